@@ -17,45 +17,17 @@ const PROGRAMS: [&str; 3] = ["hive-init", "hived", "follow-swarm-service"];
 /// Where the builder finds them when it is compiled.
 pub const NODE_PROGRAMS: &str = "HIVE_NODE_PROGRAMS";
 
-/// A profile of the workspace for what runs on this computer.
-#[derive(Debug, Clone, Copy)]
-pub enum Profile {
-    /// As people get it.
-    Release,
-    /// As unit tests have it, so that nothing is compiled twice for tests.
-    Dev,
-}
-
-impl Profile {
-    /// Its name for cargo.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Release => "release",
-            Self::Dev => "dev",
-        }
-    }
-
-    /// Where cargo puts the command.
-    pub fn hive(self) -> PathBuf {
-        target().join(match self {
-            Self::Release => "release/hive",
-            Self::Dev => "debug/hive",
-        })
-    }
-}
-
 /// Builds all; returns where the command lies.
-pub fn hive(profile: Profile) -> Result<PathBuf> {
+pub fn hive() -> Result<PathBuf> {
     let programs = node_programs()?;
-    let mut build = cargo(&["build", "--locked", "--package", "hive"]);
-    build.args(["--profile", profile.name()]);
+    let mut build = cargo(&["build", "--locked", "--package", "hive", "--release"]);
     step::run(build.env(NODE_PROGRAMS, &programs))?;
-    Ok(profile.hive())
+    Ok(target().join("release/hive"))
 }
 
 /// Builds all and says where.
 pub fn run() -> Result<PathBuf> {
-    let hive = hive(Profile::Release)?;
+    let hive = hive()?;
     println!("{}", hive.display());
     Ok(hive)
 }

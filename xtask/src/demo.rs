@@ -3,7 +3,6 @@
 
 use std::time::Instant;
 
-use crate::build::Profile;
 use crate::step::{self, Result, program, root, shown};
 use crate::{build, debian};
 
@@ -17,7 +16,7 @@ const PROOF: &str = "mount | grep ' / '; sudo docker version --format 'Docker En
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN])?;
     debian::subordinate_ids()?;
-    let hive = build::hive(Profile::Release)?;
+    let hive = build::hive()?;
     let hive = hive.to_string_lossy().into_owned();
     // Not below `target`: its machines run on, and `cargo clean` would leave nothing to stop them with.
     let site = root().join("demo");

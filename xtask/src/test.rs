@@ -2,11 +2,11 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::build::{self, Profile};
+use crate::build;
 use crate::debian;
 use crate::programs::{self, Program};
 use crate::slow_motion;
@@ -22,7 +22,9 @@ pub fn run() -> Result {
         Ok(())
     });
     if parts.all_well() {
-        parts.run("unit and integration tests", || unit(tests.unit));
+        parts.run("unit and integration tests", || {
+            unit(tests.unit, tests.made)
+        });
         match env::var_os(ONLY_THREE) {
             None => parts.run("one machine each", || alone(&tests.alone, &[])),
             Some(_) => println!("SKIPPED: one machine each, because of {ONLY_THREE}"),
@@ -71,6 +73,8 @@ struct Tests {
     alone: Vec<Program>,
     /// The whole computer, for several machines.
     together: Vec<Program>,
+    /// The programs of the node that they were built with.
+    made: Option<PathBuf>,
 }
 
 /// Builds all tests, and the command with the programs of the node that lie in `made`.
@@ -94,19 +98,22 @@ fn built(made: Option<&Path>) -> Result<Tests> {
         unit,
         alone,
         together,
+        made: made.map(Path::to_owned),
     })
 }
 
 /// Tests that need no machine, for who does not run the others.
 pub fn without_machines() -> Result {
-    unit(built(None)?.unit)
+    unit(built(None)?.unit, None)
 }
 
-fn unit(programs: Vec<Program>) -> Result {
+fn unit(programs: Vec<Program>, made: Option<PathBuf>) -> Result {
     let tests = programs::run(programs, AT_ONCE, |command| {
         with_tools(command);
     });
     let mut docs = cargo(&["test", "--workspace", "--locked", "--doc", "--quiet"]);
+    // With other programs of the node the builder would be compiled once more.
+    docs.envs(made.map(|made| (build::NODE_PROGRAMS, made)));
     tests.and(step::run(with_tools(&mut docs)))
 }
 
@@ -118,8 +125,29 @@ pub fn e2e(words: &[&str]) -> Result {
     alone.and(together(&tests.together, words))
 }
 
+/// The story of three hosts with this name, which measures and prints. What it measures runs on the hosts, so the
+/// command that tests have will do.
+pub fn benchmark(name: &str, clocks: Clocks) -> Result {
+    debian::install(&[debian::TO_RUN, debian::FOR_STORIES])?;
+    debian::subordinate_ids()?;
+    let tests = built(Some(&build::node_programs()?))?;
+    let program = tests.together.iter().find(|p| p.target == LAST);
+    let program = program.ok_or_else(|| format!("cargo built no tests named {LAST}"))?;
+    let mut command = story(program, "1", &["--ignored", "--exact", name]);
+    command.env("HIVE_BENCH", "1");
+    step::run(&mut clocks(command, None))
+}
+
+/// Gives a command its clocks; the moment is that by which it has to have ended.
+pub type Clocks = fn(Command, Option<SystemTime>) -> Command;
+
+/// The clocks of this computer.
+pub fn real_time(command: Command, _: Option<SystemTime>) -> Command {
+    command
+}
+
 fn alone(programs: &[Program], words: &[&str]) -> Result {
-    stories(programs, "2", words, |command, _| command)
+    stories(programs, "2", words, real_time)
 }
 
 fn together(programs: &[Program], words: &[&str]) -> Result {
@@ -138,14 +166,9 @@ fn takes(target: &str) -> Duration {
     Duration::from_secs(minutes * 60)
 }
 
-/// Runs stories in front of everybody's eyes, so many at once, each as `fitted`; all run, whatever fails, but none that
+/// Runs stories in front of everybody's eyes, so many at once; all run, whatever fails, but none that
 /// may not end before `HIVE_UNTIL`.
-fn stories(
-    programs: &[Program],
-    at_once: &str,
-    words: &[&str],
-    fitted: fn(Command, Option<SystemTime>) -> Command,
-) -> Result {
+fn stories(programs: &[Program], at_once: &str, words: &[&str], clocks: Clocks) -> Result {
     let until = until()?;
     let mut outcome = Ok(());
     for program in programs {
@@ -158,10 +181,7 @@ fn stories(
             );
             continue;
         }
-        let mut command = program.command();
-        story(&mut command, Profile::Dev, at_once);
-        command.arg("--nocapture").args(words);
-        let ran = step::run(&mut fitted(command, until));
+        let ran = step::run(&mut clocks(story(program, at_once, words), until));
         outcome = outcome.and(ran);
     }
     outcome
@@ -180,13 +200,17 @@ fn until() -> Result<Option<SystemTime>> {
     Ok(Some(UNIX_EPOCH + Duration::from_secs(seconds)))
 }
 
-/// What a program with stories has to know: the command that was built last with this profile, and how many run at
-/// once. Emulated machines make each other late.
-pub fn story<'a>(command: &'a mut Command, profile: Profile, at_once: &str) -> &'a mut Command {
+/// A program with stories, with what it has to know: the command that was built with it, and how many run at once.
+/// Emulated machines make each other late.
+fn story(program: &Program, at_once: &str, words: &[&str]) -> Command {
     let threads = env::var_os("RUST_TEST_THREADS").unwrap_or_else(|| OsString::from(at_once));
-    with_tools(command)
-        .env("HIVE", profile.hive())
+    let mut command = program.command();
+    with_tools(&mut command)
+        .env("HIVE", step::target().join("debug/hive"))
         .env("RUST_TEST_THREADS", threads)
+        .arg("--nocapture")
+        .args(words);
+    command
 }
 
 /// Tools for file systems are not in an ordinary user's path.

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use super::row;
 use super::site::Site;
-use crate::build::Profile;
 use crate::step::{self, Result, read};
 use crate::{build, debian};
 
@@ -22,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(1800);
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN])?;
     debian::subordinate_ids()?;
-    let site = Site::make("join", build::hive(Profile::Release)?)?;
+    let site = Site::make("join", build::hive()?)?;
     step::run(&mut site.hive(&["bake"]))?;
     let result = measure(&site);
     step::run(&mut site.hive(&["run", "--stop"]))?;

@@ -7,7 +7,6 @@ pub mod join;
 mod lock;
 mod site;
 mod stock;
-mod story;
 pub mod vip;
 pub mod volumes;
 

@@ -4,10 +4,10 @@
 //! The measuring is a test of `tests/tests/services/vip`, which is a member of the hosts' network; here is what
 //! it needs.
 
-use super::story;
 use crate::step::Result;
+use crate::test;
 
 /// Measures and prints.
 pub fn run() -> Result {
-    story::run("vip::bench::keepalived_beside_ours")
+    test::benchmark("vip::bench::keepalived_beside_ours", test::real_time)
 }

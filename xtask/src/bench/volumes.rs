@@ -3,10 +3,10 @@
 //!
 //! The measuring is a test of `tests/tests/services/volumes`; here is what it needs.
 
-use super::story;
 use crate::step::Result;
+use crate::{slow_motion, test};
 
-/// Measures and prints.
+/// Measures and prints. What counts are ratios, so the hosts may have the slow clocks that keep them a swarm.
 pub fn run() -> Result {
-    story::run("volumes::bench::beside_plain_drbd")
+    test::benchmark("volumes::bench::beside_plain_drbd", slow_motion::fitting)
 }

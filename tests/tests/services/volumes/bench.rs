@@ -47,20 +47,23 @@ fn beside_plain_drbd() {
     // On a cluster of the stories nobody else is to write.
     stage.scale(0);
     let places = places(&stage);
-    let rounds = stage.rounds(5, 5);
+    let rounds = stage.rounds(9, 9);
     let mut measured: [Vec<Measured>; 3] = Default::default();
-    for _ in 0..rounds {
-        for (folder, list) in places.folders.iter().zip(&mut measured) {
+    for round in 0..rounds {
+        // The disk may still be busy with what was written before, so the two mirrors take turns at being first.
+        let order = if round % 2 == 0 { [0, 1, 2] } else { [0, 2, 1] };
+        for place in order {
+            let folder = &places.folders[place];
             let found = measure(&stage, &places.host, folder);
             println!("{folder}: {found:?}");
-            list.push(found);
+            measured[place].push(found);
         }
     }
     let module = stage.status(&places.host).unwrap().drbd;
     let copies = stage.copies(NAME).len();
     leave(&stage, &places.host);
     println!(
-        "\n{}DRBD {}, {copies} copies, xfs; the median of {rounds} rounds",
+        "\n{}DRBD {}, {copies} copies, xfs; the median of {rounds} rounds, by the hosts' clocks",
         table(&measured),
         module.unwrap_or_default()
     );

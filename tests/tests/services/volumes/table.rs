@@ -49,7 +49,19 @@ pub fn table(measured: &[Vec<Measured>; 3]) -> String {
         )
         .unwrap();
     }
+    let [_, ours, by_hand] = measured;
+    let sequential = spread(ours, by_hand, |m| m.sequential);
+    let small = spread(ours, by_hand, |m| m.small);
+    let name = "b/c in single rounds";
+    writeln!(text, "{name:<32}{sequential:>18}{small:>20}").unwrap();
     text
+}
+
+/// The lowest and the highest ratio of rates in one round: what tells a cost from the noise of the computer.
+fn spread(ours: &[Measured], other: &[Measured], seconds: fn(&Measured) -> f64) -> String {
+    let ratios = ours.iter().zip(other).map(|(b, c)| seconds(c) / seconds(b));
+    let lowest = ratios.clone().fold(f64::INFINITY, f64::min);
+    format!("{lowest:.2} to {:.2}", ratios.fold(0.0, f64::max))
 }
 
 fn median(mut seconds: Vec<f64>) -> f64 {
@@ -76,4 +88,16 @@ fn the_table_has_rates_and_ratios_of_medians() {
     assert_eq!(words("b:"), ["64.0", "MiB/s", "250/s"]);
     assert_eq!(words("b/c"), ["0.80", "0.50"]);
     assert_eq!(words("b/a"), ["0.50", "0.25"]);
+}
+
+#[test]
+fn the_spread_compares_within_a_round() {
+    let rounds = |all: [f64; 3]| {
+        all.map(|small| Measured {
+            sequential: 1.0,
+            small,
+        })
+    };
+    let (ours, other) = (rounds([1.0, 4.0, 2.0]), rounds([1.5, 1.0, 2.0]));
+    assert_eq!(spread(&ours, &other, |m| m.small), "0.25 to 1.50");
 }
