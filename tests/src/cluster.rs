@@ -72,27 +72,21 @@ impl Cluster {
 
     /// Of hosts that are one swarm.
     pub fn of(site: Site) -> Self {
-        let cluster = Self {
+        Self {
             folder: site.path(""),
             slow: slowness(),
             _site: Some(site),
-        };
-        cluster.load(&Images::new(&IMAGES));
-        cluster
+        }
     }
 
     /// One that runs already in the site folder that `HIVE_CLUSTER` names, for working on boxes.
     pub fn running() -> Option<Self> {
         let folder = PathBuf::from(std::env::var_os("HIVE_CLUSTER")?);
-        let cluster = Self {
+        Some(Self {
             folder,
             slow: slowness(),
             _site: None,
-        };
-        if std::env::var_os("HIVE_LOADED").is_none() {
-            cluster.load(&Images::new(&IMAGES));
-        }
-        Some(cluster)
+        })
     }
 
     /// A path below the site folder.
@@ -114,14 +108,18 @@ impl Cluster {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Gives every host the images.
-    fn load(&self, images: &Images) {
-        self.give(images, &HOSTS);
+    /// With the images `box:1` and `box:2` on every host.
+    #[must_use]
+    pub fn with_boxes(self) -> Self {
+        self.load(&Images::new(&IMAGES));
+        self
     }
 
-    /// Gives these hosts the images of all boxes: what one with a new disk lacks.
-    pub fn give_boxes(&self, hosts: &[&str]) {
-        self.give(&Images::new(&IMAGES), hosts);
+    /// Gives every host images, unless `HIVE_LOADED` says that they have them.
+    pub fn load(&self, images: &Images) {
+        if std::env::var_os("HIVE_LOADED").is_none() {
+            self.give(images, &HOSTS);
+        }
     }
 
     /// Gives these hosts images.

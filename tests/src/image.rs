@@ -2,7 +2,8 @@
 //!
 //! One archive as `docker save` writes it, so that every host that loads it has the same image ids.
 //! All images share a layer with busybox (package busybox-static) and perl (perl-base, which every
-//! Debian has; busybox can't listen for UDP). Programs of the stories' own can be added to it.
+//! Debian has; busybox can't listen for UDP). A program of the stories' own can take perl's place, whose many
+//! files an emulated host takes a minute to unpack.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -74,11 +75,15 @@ pub struct Image {
 impl Images {
     /// Makes them; each runs a web server at port 80 unless told otherwise.
     pub fn new(images: &[Image]) -> Self {
-        Self::with_programs(images, &[])
+        Self::with(images, perl)
     }
 
-    /// Makes them with these programs in their `/bin`.
-    pub fn with_programs(images: &[Image], programs: &[&Path]) -> Self {
+    /// Makes them with this program in their `/bin`, and without perl.
+    pub fn with_program(images: &[Image], program: &Path) -> Self {
+        Self::with(images, |root| carry(root, program))
+    }
+
+    fn with(images: &[Image], more: impl FnOnce(&Path)) -> Self {
         let made = Self {
             dir: tempfile::Builder::new()
                 .prefix("hive-images-")
@@ -87,7 +92,10 @@ impl Images {
         };
         let root = made.dir.path();
         fs::create_dir(root.join("archive")).unwrap();
-        let shared = made.layer("shared", fill_shared);
+        let shared = made.layer("shared", |root| {
+            fill_shared(root);
+            more(root);
+        });
         let mut manifest = Vec::new();
         for image in images {
             let own = made.layer(&image.tag.replace(':', "-"), |folder| {
@@ -97,9 +105,6 @@ impl Images {
                     &format!("{}\n", image.version),
                     0o644,
                 );
-                for program in programs {
-                    carry(folder, program);
-                }
             });
             manifest.push(made.image(image, &[&shared, &own]));
         }
@@ -175,8 +180,6 @@ fn fill_shared(root: &Path) {
         }
     }
     write(root, "bin/serve", SERVE, 0o755);
-    write(root, "bin/udp-echo", UDP, 0o755);
-    write(root, "bin/front", FRONT, 0o755);
     write(root, "www/cgi-bin/who", WHO, 0o755);
     write(root, "www/index.html", "hive\n", 0o644);
     write(root, "etc/inittab", INITTAB, 0o644);
@@ -187,13 +190,14 @@ fn fill_shared(root: &Path) {
         0o644,
     );
     write(root, "etc/group", "root:x:0:\nguest:x:1000:\n", 0o644);
-    perl(root);
 }
 
-/// The interpreter with its modules as they lie here.
+/// The interpreter with its modules as they lie here, and the servers that need it.
 fn perl(root: &Path) {
     with_libraries(root, Path::new("/usr/bin/perl"), PERL);
     write(root, "usr/bin/perl", START_PERL, 0o755);
+    write(root, "bin/udp-echo", UDP, 0o755);
+    write(root, "bin/front", FRONT, 0o755);
     let modules = root.join(SHARED_PERL);
     fs::create_dir_all(modules.parent().unwrap()).unwrap();
     let from = Path::new("/").join(SHARED_PERL);

@@ -36,7 +36,7 @@ fn hosts_in_any_order_become_one_swarm_and_volumes_follow_their_services() {
 #[ignore = "takes half an hour"]
 fn every_box_of_virtual_ips_holds() {
     let mut list = Checklist::new();
-    vip::run(&mut list, &vip::ALL, cluster());
+    vip::run(&mut list, &vip::ALL, cluster().with_boxes());
     list.end();
 }
 
@@ -51,7 +51,7 @@ fn every_box_of_volumes_holds() {
 #[test]
 #[ignore = "takes most of an hour"]
 fn every_box_of_the_checklist_holds() {
-    let cluster = cluster();
+    let cluster = cluster().with_boxes();
     let mut list = Checklist::new();
     list.run(deployed::FIRST, &cluster, |_| {});
     list.run(deployed::LATER, &cluster, |_| {});

@@ -36,7 +36,9 @@ fn keepalived_beside_ours() {
     }
     let rounds = std::env::var("HIVE_ROUNDS").ok();
     let rounds: usize = rounds.map_or(1, |n| n.parse().unwrap());
-    let cluster = Cluster::running().unwrap_or_else(|| Cluster::start(site()));
+    let cluster = Cluster::running()
+        .unwrap_or_else(|| Cluster::start(site()))
+        .with_boxes();
     let stage = Stage::new(cluster, &[VIP, RIVALS[0].vip, RIVALS[1].vip]);
     stage.cluster.ok(&["build-networks"]);
     stage.cluster.ok(&["deploy-services"]);

@@ -14,6 +14,7 @@ pub const ONCE: &[Item<Stage>] = &[Item {
     id: "W7",
     name: "a rolling reboot of all hosts",
     how: How::Run(|stage| {
+        stage.intact();
         rolling(stage);
         stage.same_below_drbd();
     }),
@@ -37,9 +38,9 @@ const REBOOTS: Duration = Duration::from_secs(400);
 /// The same for a power cut.
 const CUT: Duration = Duration::from_secs(160);
 
+/// Begins and ends with all copies up to date.
 fn rolling(stage: &Stage) {
     let cluster = &stage.cluster;
-    stage.intact();
     stage.writing();
     for host in HOSTS {
         let boot = "cat /proc/sys/kernel/random/boot_id";
@@ -73,6 +74,7 @@ fn rolling(stage: &Stage) {
 /// Does it as often as there is time for.
 fn again(stage: &Stage, mut takes: Duration, deed: fn(&Stage, u64)) {
     let rounds = stage.rounds(20, 2);
+    stage.intact();
     for round in 1..=rounds {
         if !time_for(takes) {
             let why = format!(

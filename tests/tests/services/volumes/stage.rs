@@ -14,10 +14,16 @@ use serde_json::Value;
 
 use super::site::{self, FILE, WRITER};
 
-const IMAGES: [Image; 1] = [Image {
-    tag: "records:1",
-    version: "records",
-}];
+const IMAGES: [Image; 2] = [
+    Image {
+        tag: "box:1",
+        version: "one",
+    },
+    Image {
+        tag: "records:1",
+        version: "records",
+    },
+];
 
 /// What hosts tell of their volumes, by host and name.
 pub type Reports = BTreeMap<&'static str, BTreeMap<String, VolumeReport>>;
@@ -41,15 +47,13 @@ pub struct Stage {
 
 fn images() -> Images {
     let program = Path::new(env!("CARGO_BIN_EXE_record-writer"));
-    Images::with_programs(&IMAGES, &[program])
+    Images::with_program(&IMAGES, program)
 }
 
 impl Stage {
     /// Of hosts that run.
     pub fn new(cluster: Cluster, size: Size) -> Self {
-        if std::env::var_os("HIVE_LOADED").is_none() {
-            cluster.give(&images(), &HOSTS);
-        }
+        cluster.load(&images());
         site::begin(&cluster, size);
         let listener = Listener::to(&cluster, WRITER);
         Self {
@@ -61,7 +65,6 @@ impl Stage {
 
     /// Gives a host with a new disk what the others have.
     pub fn furnish(&self, host: &str) {
-        self.cluster.give_boxes(&[host]);
         self.cluster.give(&images(), &[host]);
     }
 
