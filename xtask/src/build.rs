@@ -34,6 +34,9 @@ pub fn run() -> Result<PathBuf> {
 
 /// Builds the programs of the node; returns the folder where they lie.
 pub fn node_programs() -> Result<PathBuf> {
+    if let Some(prebuilt) = std::env::var_os(NODE_PROGRAMS) {
+        return Ok(prebuilt.into());
+    }
     let folder = target().join("node");
     let mut build = cargo(&[
         "build",
