@@ -3,7 +3,7 @@
 use super::evaluate::{Evaluate, whole};
 use super::model::{Image, ImageBuild};
 use super::surroundings::Surroundings;
-use super::values;
+use super::{image_base, values};
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -11,6 +11,8 @@ use crate::yaml::tree::{Entry, Node, Value};
 
 const KEYS: &[&str] = &[
     "from",
+    "build",
+    "packages",
     "roles",
     "env",
     "stop_signal",
@@ -54,10 +56,11 @@ pub(crate) fn read(
     let node = whole(evaluate, &entry.node, &name, report)?;
     let what = format!("`image` of service `{service}`");
     let fields = Fields::open(&node, entry.place, what, KEYS, report)?;
-    let from = fields
-        .required("from", "debian:13", report)
-        .and_then(|from| reference(&from.node, "from", report));
-    let roles = fields.required("roles", "[python-aptk, web]", report);
+    let from = image_base::read(&fields, around, report);
+    let roles = match fields.entry("build").or(fields.entry("packages")) {
+        Some(_) => fields.entry("roles"),
+        None => fields.required("roles", "[python-aptk, web]", report),
+    };
     let roles = roles.map(|roles| role_names(&roles.node, "roles", around, report));
     let pull_on = fields
         .entry("pull_on")
@@ -82,8 +85,8 @@ pub(crate) fn read(
     }
     let own_standalone = fields.flag("standalone", report);
     let build = ImageBuild {
-        from: around.hive.mapped(&from?),
-        roles: roles?,
+        from: from?,
+        roles: roles.unwrap_or_default(),
         standalone: own_standalone.unwrap_or(standalone),
         env: fields
             .entry("env")

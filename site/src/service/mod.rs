@@ -25,6 +25,7 @@ pub mod device_ids;
 mod elsewhere;
 pub(crate) mod evaluate;
 mod image;
+mod image_base;
 mod json_text;
 mod lifecycle;
 mod logging;
@@ -49,6 +50,7 @@ mod volumes;
 mod words;
 
 pub use image::built_name;
+pub use image_base::ImageBase;
 pub use mounts::volume_host;
 pub use networks::DEFAULT_NETWORK;
 pub(crate) use surroundings::Surroundings;

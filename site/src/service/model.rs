@@ -132,7 +132,7 @@ impl Image {
 /// An image that the phase build-images makes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ImageBuild {
-    /// The image it starts from.
+    /// The image it starts from, or `build DIR` or `packages NAME...`; see [`Self::base`].
     pub from: String,
     /// Roles, in order.
     pub roles: Vec<String>,

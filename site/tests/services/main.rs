@@ -369,3 +369,25 @@ services:
         "example.com/web:1.0"
     );
 }
+
+#[test]
+fn an_image_starts_from_a_reference_a_dockerfile_or_packages() {
+    use hive_site::service::ImageBase::{Dockerfile, Packages, Reference};
+    for (image, base) in [
+        (
+            "from: 'packages:1', roles: []",
+            Reference("packages:1".into()),
+        ),
+        ("build: images/my web", Dockerfile("images/my web".into())),
+        (
+            "packages: [nginx, g++, nginx]",
+            Packages(vec!["g++".into(), "nginx".into()]),
+        ),
+        ("packages: [], roles: [web]", Packages(Vec::new())),
+    ] {
+        let web = one(&format!(
+            "plugin: hive_services\nservices:\n  web:\n    image: {{{image}}}\n"
+        ));
+        assert_eq!(web.build_on(StageName::Private).unwrap().base(), base);
+    }
+}
