@@ -8,23 +8,24 @@ use hive_site::StageName;
 use crate::{commands, names};
 
 const AFTER_HELP: &str = "\
-Start with:
+Quick start:
   hive init mysite && cd mysite
-  hive bake               make the sealed image of stage `private`
-  hive run p-hive0        boot a host of it on this machine
+  hive bake               build the host image of the `private` stage
+  hive run p-hive0        boot one host in QEMU
   hive ssh -t p-hive0     log in
 
-What options don't say, variables do: `hive set stage staging`, `hive list`.
+A site is a project directory; a stage is one of its environments.
+Variables store defaults for options: `hive set stage staging`, `hive list`.
 
 Exit codes:
-  0   done
-  1   something that you can put right; the message says how
-  2   the command was used wrongly
-  70  a fault of hive itself
-  130 ended by Ctrl-C
-`hive ssh` passes on the exit code of what ran on the host, and 255 when there was no connection.";
+  0   success
+  1   failure; the message gives the cause
+  2   invalid usage
+  70  internal error (a bug in hive)
+  130 interrupted by Ctrl-C
+`hive ssh` exits with the status of the remote command, or 255 if the connection fails.";
 
-/// Bakes a container site's hosts into one sealed image, and runs them.
+/// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]
 #[command(name = "hive", version, after_help = AFTER_HELP, propagate_version = false)]
 pub struct Args {
@@ -40,7 +41,7 @@ pub struct Args {
 #[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "Global options")]
 pub struct Global {
-    /// The site folder; without it the current folder, or the nearest one above that has an inventory
+    /// Site directory [default: the nearest directory with an inventory, from the current one up]
     #[arg(
         short,
         long,
@@ -50,16 +51,16 @@ pub struct Global {
         global = true
     )]
     pub root_dir: Option<PathBuf>,
-    /// The stage: private, staging or production [default: the variable `stage`, else private]
+    /// Stage: private, staging or production [default: the `stage` variable, else private]
     #[arg(short, long, env = "HIVE_STAGE", value_name = "STAGE", global = true, add = names::stages())]
     pub stage: Option<StageName>,
-    /// The folder with the definitions, said before the command [default: inventory in the site folder]
+    /// Inventory directory; must precede the subcommand [default: inventory in the site directory]
     #[arg(short, long, alias = "inventory_path", value_name = "DIR")]
     pub inventory_path: Option<PathBuf>,
-    /// The stage's private folder: keys, ssh files, images [default: .hive/STAGE in the site folder]
+    /// Directory for the stage's keys, ssh files and images [default: .hive/STAGE]
     #[arg(short, long, alias = "context_dir", value_name = "DIR", global = true)]
     pub context_dir: Option<PathBuf>,
-    /// The folder for passing files [default: /var/tmp/hive]
+    /// Directory for temporary files [default: /var/tmp/hive]
     #[arg(
         short = 'W',
         long,
@@ -68,7 +69,7 @@ pub struct Global {
         global = true
     )]
     pub temp_dir: Option<PathBuf>,
-    /// Accepted as the predecessor did; there are no playbooks
+    /// Ignored; accepted for compatibility with hive-builder
     #[arg(
         short = 'P',
         long,
@@ -78,10 +79,10 @@ pub struct Global {
         hide = true
     )]
     pub playbooks_dir: Option<PathBuf>,
-    /// Say more about what is done
+    /// Print more detail
     #[arg(short, long, global = true)]
     pub verbose: bool,
-    /// Folder of downloaded packages and finished steps [default: ~/.cache/hive]
+    /// Cache directory for packages and build steps [default: ~/.cache/hive]
     #[arg(long, env = "HIVE_CACHE", value_name = "DIR", global = true)]
     pub cache: Option<PathBuf>,
 }
@@ -89,80 +90,80 @@ pub struct Global {
 /// The commands; the struct of each lies beside its code.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write a small site that works as it is
+    /// Create a sample site
     Init(commands::init::Init),
-    /// Choose the exact packages of the image and write them down in hive.lock
+    /// Resolve the image's packages and pin them in hive.lock
     Lock(commands::lock::Lock),
-    /// Make the sealed image of a stage
+    /// Build the read-only host image of a stage
     Bake(commands::bake::Bake),
-    /// Write the documents that make machines hosts, onto images and sticks
+    /// Write signed host identities (seeds) to an image or drive
     Seed(commands::seed::Seed),
-    /// Boot hosts of a stage on this machine, in QEMU
+    /// Boot hosts locally in QEMU
     Run(commands::run::Run),
-    /// Log in to a host, or run a command there
+    /// Log in to a host or run a command on it
     Ssh(commands::ssh::Ssh),
-    /// Tell how the hosts of a stage are
+    /// Show the state of the hosts and the swarm
     Status(commands::status::Status),
-    /// Tell who holds which virtual IP, and where marks are
+    /// Show which hosts hold virtual IPs and HIVE_MARK labels
     Vips(commands::vips::Vips),
-    /// Tell where mirrored volumes are in use, and how their copies are
+    /// Show mirrored volumes and the state of their replicas
     Volumes(commands::volumes::Volumes),
-    /// Tell what is wrong, and the exact step that mends it
+    /// Diagnose problems and show how to fix them
     Doctor(commands::doctor::Doctor),
-    /// Run every phase, from where the stage has come to
+    /// Run all remaining phases in order
     All(commands::all::All),
-    /// Make the machines of a stage
+    /// Create or start the machines of a stage
     #[command(name = "build-infra")]
     BuildInfra(commands::build_infra::BuildInfra),
-    /// Wait until every host is ready and all hives are in one swarm
+    /// Wait until all hosts are ready and form one swarm
     #[command(name = "setup-hosts")]
     SetupHosts(commands::setup_hosts::SetupHosts),
-    /// Build the container images that roles make
+    /// Build container images from Ansible roles
     #[command(name = "build-images")]
     BuildImages(commands::build_images::BuildImages),
-    /// Make the volumes of the services, those of docker's drivers and mirrored ones
+    /// Create or grow the services' volumes
     #[command(name = "build-volumes")]
     BuildVolumes(commands::build_volumes::BuildVolumes),
-    /// Make the networks of the services
+    /// Create the services' networks
     #[command(name = "build-networks")]
     BuildNetworks(commands::build_networks::BuildNetworks),
-    /// Make the services what the inventory says, and wait until they run
+    /// Create or update services and wait until they run
     #[command(name = "deploy-services")]
     DeployServices(commands::deploy_services::DeployServices),
-    /// Apply roles inside running services
+    /// Apply Ansible roles inside running services
     #[command(name = "initialize-services")]
     InitializeServices(commands::initialize_services::InitializeServices),
-    /// Found the swarm though some hosts are silent
+    /// Bootstrap the swarm without unreachable hosts
     Found(commands::decisions::Found),
-    /// Make what one host knows of the swarm the site's swarm, when its majority is lost
+    /// Restore a swarm that has lost quorum from one manager
     Recover(commands::decisions::Recover),
-    /// Let a host into the swarm again that was removed from it
+    /// Allow a removed host to join the swarm again
     Rejoin(commands::decisions::Rejoin),
-    /// Deploy stacks from compose files, list and remove them
+    /// Deploy, list and remove Compose stacks
     Stack(commands::stack::Stack),
-    /// Show what the services' tasks do, and what is wrong with them
+    /// List service tasks and their errors
     Ps(commands::ps::Ps),
-    /// Show what a service's containers say
+    /// Show the logs of a service
     Logs(commands::logs::Logs),
-    /// Run a command in a container of a service, wherever it runs
+    /// Run a command in a service's container
     Exec(commands::exec::Exec),
-    /// Copy files into or out of a container of a service, wherever it runs
+    /// Copy files to or from a service's container
     Cp(commands::cp::Cp),
-    /// Lead a service back to its definition before the last update
+    /// Revert a service to its previous definition
     Rollback(commands::rollback::Rollback),
-    /// Spread tasks evenly over the hosts again
+    /// Spread tasks evenly across hosts
     Rebalance(commands::rebalance::Rebalance),
-    /// Show the swarm as a page in the browser, live
+    /// Serve a live web dashboard of the swarm
     Ui(commands::ui::Ui),
-    /// Keep a variable's value
+    /// Set a variable
     Set(commands::variables::Set),
-    /// Print a variable's value
+    /// Print the value of a variable
     Get(commands::variables::Get),
-    /// Forget a variable's value
+    /// Remove the stored value of a variable
     Unset(commands::variables::Unset),
-    /// List the variables: value, scope, and where each is from
+    /// List variables with their value, scope and source
     List(commands::variables::List),
-    /// Print all groups, names and variables that the inventory makes
+    /// Print the expanded inventory: groups, hosts and variables
     Inventory(commands::inventory::Inventory),
     /// List the hosts of a stage
     #[command(name = "list-hosts")]
@@ -173,11 +174,11 @@ pub enum Command {
     /// List the volumes of a stage
     #[command(name = "list-volumes")]
     ListVolumes(commands::listing::Listing),
-    /// Look into the cache, or clear it
+    /// List or prune the build cache
     Cache(commands::cache::Cache),
-    /// Print the completion script of a shell
+    /// Print a shell completion script
     Completion(commands::completion::Completion),
-    /// Write the manual pages
+    /// Generate man pages
     Manual(commands::manual::Manual),
     /// Print the reference of all commands as Markdown
     #[command(hide = true)]

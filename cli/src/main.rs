@@ -11,6 +11,7 @@ mod context_folder;
 mod deployment;
 mod desired;
 mod error;
+mod help;
 mod host_key;
 mod known_swarm;
 mod machines;
@@ -35,7 +36,7 @@ mod variables;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use hive_builder::namespace;
 
 fn main() -> ExitCode {
@@ -49,7 +50,7 @@ fn main() -> ExitCode {
         .var(commands::completion::ASKS)
         .complete();
     error::report_panics_as_bugs();
-    match commands::run(args::Args::parse()) {
+    match commands::run(help::parse()) {
         Ok(code) => code,
         Err(error) => error.report(),
     }

@@ -36,9 +36,9 @@ fn section(out: &mut String, command: &Command, level: usize) {
     if !args.is_empty() {
         let _ = writeln!(
             out,
-            "\n| {} | |\n|---|---|",
+            "\n| {} | Description |\n|---|---|",
             if level == 1 {
-                "Option of all commands"
+                "Global option"
             } else {
                 "Argument"
             }

@@ -14,12 +14,13 @@ use crate::{output, phases};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The phases, in their order: build-infra, setup-hosts, build-images, build-volumes, build-networks, \
-    deploy-services, initialize-services. The first that fails ends the run. How far a stage has come is kept in its variable \
-    start_phase, which a phase moves on when all of it was done: not with -C, -H, -l or -T."
+    after_help = "Phases: build-infra, setup-hosts, build-images, build-volumes, build-networks, \
+     deploy-services, initialize-services. The run stops at the first failure. Progress is \
+     stored in the stage's start_phase variable, which advances only after a complete phase (not \
+     with -C, -H, -l or -T)."
 )]
 pub struct All {
-    /// Begin with this phase; without it where the last run ended
+    /// Start at this phase [default: where the last run stopped]
     #[arg(short = 'S', long, alias = "start_phase", value_name = "PHASE", value_parser = PossibleValuesParser::new(PHASES))]
     start_phase: Option<String>,
 }

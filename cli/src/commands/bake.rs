@@ -22,13 +22,12 @@ use crate::site_keys;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The images go to .hive/STAGE/images. hive.raw is for a disk or a USB stick:\n  \
-    dd if=.hive/private/images/hive.raw of=/dev/sdX bs=4M conv=fsync\n\
-    Steps whose inputs did not change come from the cache. The same lock, inventory and public keys of .hive/STAGE give \
-    the same bytes everywhere; the image holds nothing secret."
+    after_help = "Images are written to .hive/STAGE/images; hive.raw is a bootable disk image. \
+     Unchanged steps are reused from the cache. The same hive binary, lock file, inventory and \
+     public keys produce the same bytes. The image contains no secrets."
 )]
 pub struct Bake {
-    /// Tell what would be rebuilt and why, and change nothing
+    /// Show what would be rebuilt and why, without building
     #[arg(long, conflicts_with_all = ["verify", "locked", "offline"])]
     plan: bool,
     /// Fail rather than change hive.lock
@@ -37,16 +36,16 @@ pub struct Bake {
     /// Fail rather than use the network
     #[arg(long)]
     offline: bool,
-    /// Formats of the image, separated by commas; raw is always written
+    /// Image formats, comma-separated; raw is always written
     #[arg(long, value_name = "FORMAT", value_delimiter = ',', value_parser = format, default_value = "raw")]
     format: Vec<Format>,
-    /// Leave the public admin key of .hive/STAGE out of the image: only a seed lets people in then
+    /// Omit the stage's public admin key from the image, so that only a seed grants login
     #[arg(long, conflicts_with = "verify")]
     no_admin_key: bool,
-    /// Compare two images, and name the first difference
+    /// Compare two images and report the first difference
     #[arg(long, num_args = 2, value_names = ["A", "B"], conflicts_with_all = ["locked", "offline", "format"])]
     verify: Option<Vec<PathBuf>>,
-    /// Print the outcome as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -18,10 +18,10 @@ pub struct BuildInfra {
     limit: HostLimit,
     #[command(flatten)]
     check: Check,
-    /// Switch the machines off
+    /// Power off the machines
     #[arg(short = 'H', long, conflicts_with = "destroy")]
     halt: bool,
-    /// Take the machines away
+    /// Delete the machines
     #[arg(short = 'D', long)]
     destroy: bool,
 }

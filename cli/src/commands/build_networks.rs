@@ -21,13 +21,14 @@ use crate::phases::{self, Context, Options};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Docker can't change a network. One that is not as the inventory says is made anew while no service uses it; else this \
-    says which services do, changes nothing at all, and the exit code is 1."
+    after_help = "Docker cannot modify a network. A network that differs from the inventory is \
+     recreated if it is unused. Otherwise the command lists the services that use it, changes \
+     nothing and exits with status 1."
 )]
 pub struct BuildNetworks {
     #[command(flatten)]
     limit: NetworkLimit,
-    /// Only show the plan
+    /// Show the plan without applying it
     #[arg(short = 'C', long, visible_alias = "check-mode", alias = "check_mode")]
     plan: bool,
     /// Print the plan as JSON

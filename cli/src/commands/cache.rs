@@ -22,15 +22,15 @@ pub struct Cache {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List what the cache holds, least recently used first
+    /// List cache entries, least recently used first
     Ls {
         /// Print the list as JSON
         #[arg(long)]
         json: bool,
     },
-    /// Remove what was not used for long
+    /// Remove cache entries that have not been used recently
     Gc {
-        /// Days without use; 0 removes everything
+        /// Remove entries unused for this many days; 0 removes everything
         #[arg(long, value_name = "DAYS", default_value_t = 30)]
         older_than: u64,
         /// Print what was removed as JSON

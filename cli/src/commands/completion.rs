@@ -15,13 +15,12 @@ pub const ASKS: &str = "HIVE_COMPLETE";
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "bash: hive completion bash > ~/.local/share/bash-completion/completions/hive\n\
-    zsh:  hive completion zsh > ~/.zfunc/_hive    (with `fpath+=~/.zfunc` before compinit)\n\
-    fish: hive completion fish > ~/.config/fish/completions/hive.fish\n\
-    Hosts, services, volumes and variables are completed as the site in the current folder has them. Write the script anew after an \
-    update of hive."
+     zsh:  hive completion zsh > ~/.zfunc/_hive    (with `fpath+=~/.zfunc` before compinit)\n\
+     fish: hive completion fish > ~/.config/fish/completions/hive.fish\nHost, service, volume \
+     and variable names come from the current site. Regenerate the script after upgrading hive."
 )]
 pub struct Completion {
-    /// The shell
+    /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,
 }

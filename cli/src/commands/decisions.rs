@@ -15,16 +15,16 @@ use crate::{confirmation, output, remote, site_status, ssh_files};
 /// Arguments of `hive found`.
 #[derive(Debug, clap::Args)]
 pub struct Found {
-    /// A host that is silent, has never been in the site's swarm, and will not come back with the disk it has
+    /// Unreachable host that has never joined the swarm and will not return with its current disk
     #[arg(long, value_name = "HOST", required = true, num_args = 1..)]
     without: Vec<String>,
-    /// Also if the silent host was already allowed to found, and may have done so
+    /// Proceed even if the unreachable host was already elected to bootstrap and may have done so
     #[arg(long)]
     even_if_granted: bool,
-    /// The host to tell; without it the first that answers
+    /// Host to send the request to [default: the first reachable one]
     #[arg(long, value_name = "HOST")]
     on: Option<String>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -32,10 +32,10 @@ pub struct Found {
 /// Arguments of `hive recover`.
 #[derive(Debug, clap::Args)]
 pub struct Recover {
-    /// The host whose swarm is to be the site's from now on
+    /// Manager whose swarm state to keep
     #[arg(value_name = "HOST")]
     host: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -43,10 +43,10 @@ pub struct Recover {
 /// Arguments of `hive rejoin`.
 #[derive(Debug, clap::Args)]
 pub struct Rejoin {
-    /// The host that was removed from the swarm
+    /// Host that was removed from the swarm
     #[arg(value_name = "HOST")]
     host: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

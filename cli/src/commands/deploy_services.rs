@@ -27,15 +27,14 @@ use crate::{confirmation, output};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The plan is printed before anything is done, and exactly that is done. Networks and driver volumes that the services \
-    need and that are not there are made, too; those that are there are left to build-networks and build-volumes. Mirrored volumes \
-    are made by build-volumes only. The exit code \
-    is 1 when something is in the way or a service does not come to run."
+    after_help = "The plan is printed, then applied. Missing networks and driver volumes are \
+     created; use build-networks and build-volumes for existing ones and for mirrored volumes. \
+     Exits with status 1 on a conflict or if a service fails to start."
 )]
 pub struct DeployServices {
     #[command(flatten)]
     limit: ServiceLimit,
-    /// Only show the plan
+    /// Show the plan without applying it
     #[arg(short = 'C', long, visible_alias = "check-mode", alias = "check_mode")]
     plan: bool,
     /// Remove the services, their secrets and configs
@@ -45,10 +44,10 @@ pub struct DeployServices {
     waiting: Waiting,
     #[command(flatten)]
     reveal: Reveal,
-    /// Print the plan and the outcome as JSON at the end
+    /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
-    /// Remove without asking
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

@@ -31,24 +31,25 @@ pub struct Doctor {
 /// What is examined.
 #[derive(Debug, Subcommand)]
 pub enum DoctorCommand {
-    /// Tell what is wrong with mirrored volumes, and what mends it
+    /// Diagnose mirrored volumes and show how to repair them
     Volumes(DoctorVolumes),
 }
 
 /// Arguments of `hive doctor volumes`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Steps marked `safe` lose nothing whatever the matter is: --fix does them. Those marked `you` are for a person who has \
-    read what stands above them, and are only printed. The exit code is 1 when something is wrong."
+    after_help = "Steps marked `safe` cannot lose data, and --fix runs them. The other steps are \
+     only printed: read the finding before you run them. Exits with status 1 if a problem is \
+     found."
 )]
 pub struct DoctorVolumes {
-    /// Do the steps that are safe, after a question
+    /// Run the safe repair steps after confirmation
     #[arg(long)]
     fix: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, requires = "fix")]
     yes: bool,
-    /// Print what is found as JSON
+    /// Print the findings as JSON
     #[arg(long, conflicts_with = "fix")]
     json: bool,
 }

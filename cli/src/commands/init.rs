@@ -17,11 +17,11 @@ const IGNORED: &str = ".hive/\n";
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Writes inventory/hive.yml with a stage `private` of three hosts on QEMU, one service file, and \
-    a .gitignore for what must not go into version control. Files that are there are never overwritten."
+    after_help = "Creates inventory/hive.yml with a `private` stage of three QEMU hosts, a \
+     service definition and a .gitignore. Existing files are never overwritten."
 )]
 pub struct Init {
-    /// Folder of the new site, made if need be
+    /// Directory of the new site; created if missing
     #[arg(value_name = "DIR")]
     dir: Option<PathBuf>,
 }

@@ -17,10 +17,10 @@ pub struct Inventory {
     /// Only the variables of this host, service, image (image_NAME), volume (volume_NAME) or network
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
-    /// What the variables of the stage evaluate to: {"value": …}, or {"error": …} where a template has none
+    /// Evaluate templates; each variable becomes {"value": …} or {"error": …}
     #[arg(long)]
     evaluated: bool,
-    /// Print JSON, as without it
+    /// Print JSON [default]
     #[arg(long)]
     json: bool,
     /// Print YAML

@@ -15,7 +15,7 @@ use crate::site_folder::SiteFolder;
 /// Arguments of each.
 #[derive(Debug, clap::Args)]
 pub struct Listing {
-    /// Print more than the names, as JSON
+    /// Print details as JSON
     #[arg(long)]
     json: bool,
 }

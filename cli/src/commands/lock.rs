@@ -19,11 +19,12 @@ use crate::site_folder::SiteFolder;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Without --update only what the inventory asks for newly is resolved; everything else keeps its \
-    version, as long as the mirror has it. Without -s all stages are locked. Keep hive.lock in version control."
+    after_help = "Without --update, only newly requested packages are resolved; the others keep \
+     their versions while the mirror has them. Without -s, all stages are locked. Keep hive.lock \
+     in version control."
 )]
 pub struct Lock {
-    /// Move to the newest versions: all packages, or only these
+    /// Update the named packages, or all, to the latest versions
     #[arg(long, value_name = "PKG", num_args = 0..)]
     update: Option<Vec<String>>,
     /// Print what changed as JSON

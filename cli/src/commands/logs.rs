@@ -19,19 +19,19 @@ use line::{Line, Parts, Printer};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 pub struct Logs {
-    /// The service, or one task of it: SERVICE.2, or SERVICE.HOST of a global service
+    /// Service or task: SERVICE, SERVICE.2, or SERVICE.HOST for a global service
     #[arg(value_name = "SERVICE[.N]")]
     service: String,
-    /// Go on with what comes
+    /// Follow log output
     #[arg(short, long)]
     follow: bool,
-    /// Begin with the last N lines of each task
+    /// Show only the last N lines of each task
     #[arg(long, value_name = "N")]
     tail: Option<u64>,
-    /// Begin at a time (2026-01-31T12:00:00Z) or so long ago (10m, 2h, 1d)
+    /// Show logs since a timestamp (2026-01-31T12:00:00Z) or relative time (10m, 2h, 1d)
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Show when each line was said
+    /// Show timestamps
     #[arg(short, long)]
     timestamps: bool,
 }

@@ -13,10 +13,10 @@ use crate::output;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "hive manual ~/.local/share/man/man1 && man hive\nWithout a folder the page of `hive` itself is printed, ready for `man -l -`."
+    after_help = "hive manual ~/.local/share/man/man1 && man hive\nWithout DIR, prints the main page for `man -l -`."
 )]
 pub struct Manual {
-    /// Folder for one page per command, made if need be
+    /// Output directory for one page per command; created if missing
     #[arg(value_name = "DIR")]
     folder: Option<PathBuf>,
 }

@@ -5,7 +5,7 @@ use crate::names;
 /// `-l` with hosts.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct HostLimit {
-    /// Only these hosts, separated by commas
+    /// Limit to these hosts, comma-separated
     #[arg(short = 'l', long = "limit-target", alias = "limit_target", value_name = "HOSTS", value_delimiter = ',', add = names::hosts())]
     pub names: Vec<String>,
 }
@@ -13,7 +13,7 @@ pub struct HostLimit {
 /// `-l` with services.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ServiceLimit {
-    /// Only these services, separated by commas
+    /// Limit to these services, comma-separated
     #[arg(short = 'l', long = "limit-target", alias = "limit_target", value_name = "SERVICES", value_delimiter = ',', add = names::services())]
     pub names: Vec<String>,
 }
@@ -21,7 +21,7 @@ pub struct ServiceLimit {
 /// `-C`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Check {
-    /// Only tell what would be done
+    /// Show what would be done without doing it
     #[arg(short = 'C', long = "check-mode", alias = "check_mode")]
     pub check: bool,
 }
@@ -29,7 +29,7 @@ pub struct Check {
 /// `-l` with networks.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct NetworkLimit {
-    /// Only these networks, separated by commas
+    /// Limit to these networks, comma-separated
     #[arg(
         short = 'l',
         long = "limit-target",
@@ -43,7 +43,7 @@ pub struct NetworkLimit {
 /// `-l` with volumes.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct VolumeLimit {
-    /// Only these volumes, separated by commas
+    /// Limit to these volumes, comma-separated
     #[arg(
         short = 'l',
         long = "limit-target",

@@ -17,11 +17,11 @@ use crate::{names, output};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "A second rollback leads to the newer definition again. The inventory is not changed: the next deploy-services \
-    wants what it says."
+    after_help = "A second rollback restores the newer definition. The inventory is not changed, \
+     so the next deploy-services undoes the rollback."
 )]
 pub struct Rollback {
-    /// The service
+    /// Service name
     #[arg(value_name = "SERVICE", add = names::services())]
     service: String,
     #[command(flatten)]

@@ -19,10 +19,11 @@ use crate::{output, seed_target};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "A seed makes one machine one host: name, addresses, certificate and key, peers. It holds private keys; treat \
-    what carries it like them. Without a target, seeds are written to .hive/STAGE/seeds.\n\n\
-    Several seeds on one stick: each machine takes the one that its hardware fits (`machines` in the inventory), \
-    otherwise a person chooses at its boot menu. Earlier seeds on the target are wiped; nothing else on it changes."
+    after_help = "A seed gives a machine its identity: name, addresses, certificate, keys and \
+     peers. It contains private keys, so protect any media that holds it. Without a target, \
+     seeds are written to .hive/STAGE/seeds.\n\nIf a drive has several seeds, each machine uses \
+     the one that matches its hardware (`machines` in the inventory), or the one chosen in the \
+     boot menu. Existing seeds on the target are erased; nothing else on it changes."
 )]
 pub struct Seed {
     /// Hosts by full or short name
@@ -31,10 +32,10 @@ pub struct Seed {
     /// All hosts of the stage
     #[arg(long, conflicts_with = "hosts")]
     all: bool,
-    /// Put the seeds into a baked image, raw or qcow2
+    /// Write the seeds into a baked image
     #[arg(long, value_name = "IMAGE", group = "target")]
     into: Option<PathBuf>,
-    /// Put the seeds onto a stick or disk that has a HIVE-SEED partition or file system
+    /// Write the seeds to a drive that has a HIVE-SEED partition or file system
     #[arg(long, value_name = "DEV", group = "target")]
     device: Option<PathBuf>,
     /// Print the seed of one host

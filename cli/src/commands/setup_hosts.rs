@@ -21,11 +21,12 @@ const PATIENCE: u64 = 900;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The exit code is 0 when every host is ready and all hives are in one swarm, 1 when that did not come about in time. \
-    With -l only those hosts have to be ready; with -C one look is enough, and the exit code is 1 when something is missing."
+    after_help = "Exits with status 0 once all hosts are ready and form one swarm, and 1 on \
+     timeout. With -l, only the named hosts must be ready. With -C, checks once and exits with \
+     status 1 if anything is missing."
 )]
 pub struct SetupHosts {
-    /// Give up after this many seconds
+    /// Stop waiting after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
     timeout: u64,
     /// Print the hosts as JSON at the end
@@ -35,7 +36,7 @@ pub struct SetupHosts {
     limit: HostLimit,
     #[command(flatten)]
     check: Check,
-    /// Accepted as the predecessor did; baked hosts have no steps to choose from
+    /// Ignored; accepted for compatibility with hive-builder
     #[arg(short = 'T', long, value_name = "STEPS", value_delimiter = ',')]
     tags: Vec<String>,
 }

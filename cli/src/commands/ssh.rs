@@ -18,25 +18,25 @@ const ZABBIX: i64 = 10052;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Everything goes through the system's ssh with .hive/STAGE/ssh_config, which also works by itself:\n  \
-    scp -F .hive/private/ssh_config FILE p-hive0:\n\
-    The exit code is that of what ran on the host, and 255 when there was no connection. The variables ssh_host, foward_zabbix, \
-    foward_zabbix_port and port_forwarding give what options don't."
+    after_help = "Runs the system's ssh with .hive/STAGE/ssh_config, which other tools can use \
+     too:\n  scp -F .hive/private/ssh_config FILE p-hive0:\nExits with the status of the remote \
+     command, or 255 if the connection fails. The variables ssh_host, foward_zabbix, \
+     foward_zabbix_port and port_forwarding provide defaults."
 )]
 pub struct Ssh {
-    /// The host, by full or short name; without it the last one, which is usually the repository
+    /// Host by full or short name [default: the last host, usually the repository host]
     #[arg(short = 't', long = "to", aliases = ["ssh-host", "ssh_host"], value_name = "HOST", add = names::hosts())]
     host: Option<String>,
-    /// Forward Zabbix's web page to http://localhost:10052, or the port of -Z; no baked host has one yet
+    /// Forward the Zabbix web interface to http://localhost:10052, or to the port given by -Z
     #[arg(short = 'z', long, aliases = ["foward_zabbix", "foward-zabbix"])]
     forward_zabbix: bool,
-    /// The local port for Zabbix's web page [default: 10052]
+    /// Local port for the Zabbix web interface [default: 10052]
     #[arg(short = 'Z', long, aliases = ["foward_zabbix_port", "foward-zabbix-port"], value_name = "PORT")]
     forward_zabbix_port: Option<u16>,
     /// Forward a local port, as `ssh -L` does: [ADDRESS:]PORT:HOST:HOSTPORT
     #[arg(short = 'L', long, aliases = ["port_forwarding", "port-forwarding"], value_name = "SPEC")]
     forward: Vec<String>,
-    /// A command to run there instead of a login
+    /// Command to run instead of a login shell
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

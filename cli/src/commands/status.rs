@@ -20,13 +20,13 @@ const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The exit code is 1 when a host is not ready, does not answer, or the hives are not in one swarm."
+    after_help = "Exits with status 1 if a host is not ready or unreachable, or if the nodes are not in one swarm."
 )]
 pub struct Status {
     /// Print the status as JSON
     #[arg(long)]
     json: bool,
-    /// Look again and again; off a terminal, print only what changed
+    /// Refresh continuously; if output is not a terminal, print only changes
     #[arg(short, long)]
     watch: bool,
 }

@@ -23,10 +23,10 @@ use crate::site_folder::SiteFolder;
 /// Options of `hive ui`.
 #[derive(Debug, clap::Args)]
 pub struct Ui {
-    /// Port of 127.0.0.1 to listen on; 0 is any free one
+    /// Port to listen on at 127.0.0.1; 0 picks a free port
     #[arg(long, value_name = "N", default_value_t = 0)]
     port: u16,
-    /// Open the page in the browser of this computer
+    /// Open the dashboard in a browser
     #[arg(long)]
     open: bool,
 }

@@ -24,30 +24,30 @@ const HIDDEN: &str = "(hidden)";
 /// Arguments of `hive set`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Values are kept in .hive/persistents.yml of the site folder, some for all stages, some for the stage of -s; \
-    `hive list` shows which. A dict is written as JSON. VALUE `-` reads the value from standard input, which keeps credentials out of \
-    the shell's history."
+    after_help = "Values are stored in .hive/persistents.yml, globally or per stage; `hive list` \
+     shows the scope. Write a dict as JSON. Pass `-` to read the value from standard input, \
+     which keeps credentials out of the shell history."
 )]
 pub struct Set {
-    /// The variable
+    /// Variable name
     #[arg(value_name = "NAME", add = names::variables())]
     name: String,
-    /// Its value; one that begins with a dash stands behind `--`
+    /// Value; put `--` before a value that starts with a dash
     #[arg(value_name = "VALUE")]
     value: String,
 }
 
 /// Arguments of `hive get`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "The exit code is 1 when the variable has no value.")]
+#[command(after_help = "Exits with status 1 if the variable is not set.")]
 pub struct Get {
-    /// The variable
+    /// Variable name
     #[arg(value_name = "NAME", add = names::variables())]
     name: String,
-    /// Show the value although it is a credential
+    /// Show the value even if it is a credential
     #[arg(long)]
     reveal: bool,
-    /// Print the value as JSON, with its scope and where it is from
+    /// Print the value, scope and source as JSON
     #[arg(long)]
     json: bool,
 }
@@ -55,7 +55,7 @@ pub struct Get {
 /// Arguments of `hive unset`.
 #[derive(Debug, clap::Args)]
 pub struct Unset {
-    /// The variable
+    /// Variable name
     #[arg(value_name = "NAME", add = names::variables())]
     name: String,
 }
@@ -63,7 +63,7 @@ pub struct Unset {
 /// Arguments of `hive list`.
 #[derive(Debug, clap::Args)]
 pub struct List {
-    /// Show variables without a value and those without effect, too
+    /// Include variables that are unset or have no effect
     #[arg(short, long)]
     all: bool,
     /// Show credentials
@@ -202,7 +202,7 @@ impl List {
                 ]
             };
             let rows: Vec<_> = entries.iter().map(row).collect();
-            output::data(&output::table(&["NAME", "VALUE", "SCOPE", "FROM"], &rows))?;
+            output::data(&output::table(&["NAME", "VALUE", "SCOPE", "SOURCE"], &rows))?;
         }
         Ok(ExitCode::SUCCESS)
     }

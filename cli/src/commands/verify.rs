@@ -18,14 +18,14 @@ use crate::{names, output};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "All copies have to be up to date and connected. The volume stays in use; reading all of it takes its time. The exit code \
-    is 1 when copies differ."
+    after_help = "All replicas must be connected and up to date. The whole volume is read, which \
+     can take a long time. Exits with status 1 if the replicas differ."
 )]
 pub struct Verify {
-    /// The volume
+    /// Volume name
     #[arg(value_name = "NAME", add = names::mirrored_volumes())]
     name: String,
-    /// Print the outcome as JSON
+    /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -11,10 +11,11 @@ use crate::site_status;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The exit code is 1 when a virtual IP is held by nobody though its service runs, a host may hold none, or there is a complaint."
+    after_help = "Exits with status 1 if a running service's virtual IP is unassigned, a host \
+     cannot hold virtual IPs, or a host reports an error."
 )]
 pub struct Vips {
-    /// Print them as JSON
+    /// Print JSON
     #[arg(long)]
     json: bool,
 }

@@ -20,11 +20,11 @@ use hive_site::Stage;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The exit code is 1 when a copy is not up to date, hosts do not see each other, a pool or a volume is more than 90 % full, \
-    or a host says that it needs you. `hive doctor volumes` tells what mends it."
+    after_help = "Exits with status 1 if a replica is outdated or disconnected, a pool or volume \
+     is over 90% full, or a host needs manual action. Run `hive doctor volumes` for repair steps."
 )]
 pub struct Volumes {
-    /// Print them as JSON
+    /// Print JSON
     #[arg(long)]
     json: bool,
     #[command(subcommand)]
@@ -34,7 +34,7 @@ pub struct Volumes {
 /// What is done with a volume.
 #[derive(Debug, Subcommand)]
 pub enum VolumesCommand {
-    /// Compare all copies of a volume byte by byte, while it is in use
+    /// Compare the replicas of a volume while it stays online
     Verify(Verify),
 }
 

@@ -20,7 +20,7 @@ const PRIVATE: [&str; 8] = [
 /// Option of commands that show what changes of services.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Reveal {
-    /// Show the values of environment variables, labels, command lines and driver options, too
+    /// Show the values of environment variables, labels, command lines and driver options
     #[arg(long)]
     pub reveal: bool,
 }

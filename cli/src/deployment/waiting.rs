@@ -28,7 +28,7 @@ pub struct Waiting {
     /// Do not wait for the tasks to run
     #[arg(long)]
     pub detach: bool,
-    /// Give up waiting after this many seconds
+    /// Stop waiting after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
     pub timeout: u64,
 }

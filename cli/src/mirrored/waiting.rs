@@ -27,10 +27,10 @@ const GRACE: Duration = Duration::from_secs(30);
 /// How it is waited.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Waiting {
-    /// Do not wait for the hosts to do their parts of mirrored volumes
+    /// Do not wait for the hosts to apply changes to mirrored volumes
     #[arg(long)]
     pub detach: bool,
-    /// Give up waiting for them after this many seconds
+    /// Stop waiting after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
     pub timeout: u64,
 }

@@ -6,7 +6,7 @@ use super::{HostStatus, last_heard};
 use crate::output;
 
 const HEAD: [&str; 8] = [
-    "HOST", "STATE", "SWARM", "AFTER", "ROOT", "SLOT", "DOCKER", "IMAGE",
+    "HOST", "STATE", "SWARM", "BOOT", "ROOT", "SLOT", "DOCKER", "IMAGE",
 ];
 
 /// The hosts in a table, and below what they wait for.
@@ -114,8 +114,8 @@ mod tests {
         ];
         assert_eq!(
             text(&hosts),
-            "HOST       STATE      SWARM  AFTER  ROOT      SLOT  DOCKER     IMAGE\n\
-             a.example  not ready  -      -      verified  -     no answer  -\n\
+            "HOST       STATE      SWARM  BOOT  ROOT      SLOT  DOCKER     IMAGE\n\
+             a.example  not ready  -      -     verified  -     no answer  -\n\
              b.example  no answer\n\n\
              a.example: not ready: docker.service: starting\nb.example: refused\n"
         );

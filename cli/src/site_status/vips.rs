@@ -129,7 +129,7 @@ pub fn text(vips: &Vips) -> String {
             vec![mark.name.clone(), mark.service.clone(), hosts]
         };
         let rows: Vec<Vec<String>> = vips.marks.iter().map(row).collect();
-        parts.push(output::table(&["MARK", "SERVICE", "ON"], &rows));
+        parts.push(output::table(&["MARK", "SERVICE", "HOSTS"], &rows));
     }
     let mut notes = String::new();
     for (host, why) in &vips.fenced {
@@ -234,7 +234,7 @@ mod tests {
             "VIP       SERVICE  HOLDER     INTERFACE  SINCE                 ROUTER\n\
              10.0.0.9  web      a.example  eth0       2026-01-02T03:04:05Z  10.0.0.1 answered 2026-01-02T03:04:06Z\n\
              \n\
-             MARK    SERVICE  ON\n\
+             MARK    SERVICE  HOSTS\n\
              zabbix  web      a\n\
              \n\
              b.example: no majority\n\

@@ -30,21 +30,23 @@ use crate::{confirmation, output};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Volumes with `driver` are made on every host. Of mirrored volumes (`drbd`) the swarm gets a record, and the hosts make \
-    their parts: this waits for them. Such a volume grows when its `size` does; nothing else of a volume is changed, as it holds \
-    data. Shares of a cloud (`nfs`) are not made by this version: they are named, and the exit code is 1 unless they are there. \
-    -D refuses while a service or container uses the volume."
+    after_help = "Volumes with `driver` are created on every host. Mirrored volumes (`drbd`) are \
+     recorded in the swarm, and the command waits for the hosts to create the replicas. Raising \
+     `size` grows a mirrored volume; other attributes cannot change. Cloud file shares (`nfs`) \
+     are not created: the command exits with status 1 if one is missing. -D refuses to remove a \
+     volume that is in use."
 )]
 pub struct BuildVolumes {
     #[command(flatten)]
     limit: VolumeLimit,
-    /// Only show the plan
+    /// Show the plan without applying it
     #[arg(short = 'C', long, visible_alias = "check-mode", alias = "check_mode")]
     plan: bool,
-    /// Remove the volumes, and what they hold
+    /// Remove the volumes and their data
     #[arg(short = 'D', long)]
     destroy: bool,
-    /// Hosts that are out of the inventory and whose disks are gone for good: what only they had is given up. Asks first
+    /// Give up the replicas on these hosts, which were removed from the inventory and whose disks
+    /// are permanently lost; asks for confirmation
     #[arg(
         long,
         value_name = "HOSTS",
@@ -57,7 +59,7 @@ pub struct BuildVolumes {
     /// Print the plan as JSON
     #[arg(long, conflicts_with = "destroy")]
     json: bool,
-    /// Do it without asking
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

@@ -30,21 +30,21 @@ const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "One side is in a container, SERVICE[.N]:PATH, the other here. As with `docker cp`, FOLDER/. means what is \
-    in the folder. Files come to belong to you here and to root there, unless `-a` is given. A path of this \
-    computer that has a colon is written with a slash: ./a:b"
+    after_help = "One path is in a container (SERVICE[.N]:PATH) and the other is local. As with \
+     `docker cp`, DIR/. copies the contents of a directory. Without -a, local files are owned by \
+     you and files in the container by root. Write a local path that contains a colon as ./a:b"
 )]
 pub struct Cp {
     /// Keep user and group ids and all permission bits
     #[arg(short, long)]
     archive: bool,
-    /// If SRC is a symbolic link, copy what it leads to
+    /// Follow SRC if it is a symbolic link
     #[arg(short = 'L', long)]
     follow_link: bool,
-    /// What to copy
+    /// Source: a local path or SERVICE[.N]:PATH
     #[arg(value_name = "SRC")]
     source: String,
-    /// Where to
+    /// Destination: a local path or SERVICE[.N]:PATH
     #[arg(value_name = "DST")]
     destination: String,
 }

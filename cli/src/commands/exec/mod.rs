@@ -21,28 +21,28 @@ use terminal::Raw;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The exit code is that of the command. Without N the first running task is taken."
+    after_help = "Exits with the status of the command. If no task is named, the first running task is used."
 )]
 pub struct Exec {
-    /// The service, or one task of it: SERVICE.2, or SERVICE.HOST of a global service
+    /// Service or task: SERVICE, SERVICE.2, or SERVICE.HOST for a global service
     #[arg(value_name = "SERVICE[.N]")]
     service: String,
-    /// Pass on what is typed or piped in
+    /// Forward standard input
     #[arg(short, long)]
     interactive: bool,
-    /// Give the command a terminal
+    /// Allocate a pseudo-terminal
     #[arg(short, long)]
     tty: bool,
-    /// Run as this user: NAME or UID, with :GROUP if need be
+    /// Run as this user: NAME or UID, optionally with :GROUP
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
-    /// Run in this folder
+    /// Working directory in the container
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
-    /// Set a variable: NAME=VALUE
+    /// Set an environment variable: NAME=VALUE
     #[arg(short, long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// The command
+    /// Command to run
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

@@ -14,10 +14,10 @@ use crate::output;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 pub struct Ps {
-    /// Services to show, all without a name
+    /// Services to show [default: all]
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Show tasks of the past, too
+    /// Include finished tasks
     #[arg(long, short)]
     all: bool,
     /// Print JSON

@@ -25,19 +25,19 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "All tasks of an uneven service are started anew, in the way its update_config says."
+    after_help = "All tasks of an unbalanced service are restarted according to its update_config."
 )]
 pub struct Rebalance {
-    /// Services to look at, all without a name
+    /// Services to rebalance [default: all]
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Only tell what would be done
+    /// Show the plan without applying it
     #[arg(long)]
     plan: bool,
-    /// Print what was found as JSON
+    /// Print the task distribution as JSON
     #[arg(long)]
     json: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }

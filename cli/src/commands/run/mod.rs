@@ -21,24 +21,24 @@ use crate::{known_swarm, output, site_status, ssh_files};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Machines run on after the command has ended; `hive run --stop` switches them off. Each has its \
-    disks, its console (serial.log) and its sockets in .hive/STAGE/run/HOST. Hosts that run already are left alone, and \
-    a host keeps the disk that it was made with: a newer bake comes in with --fresh only."
+    after_help = "The VMs keep running until `hive run --stop`. Their disks, console log \
+     (serial.log) and sockets are in .hive/STAGE/run/HOST. Running hosts are not restarted. A \
+     host keeps its disks; use --fresh to boot a newer image."
 )]
 pub struct Run {
-    /// Hosts by full or short name; without them all hosts of the stage
+    /// Hosts by full or short name [default: all hosts of the stage]
     #[arg(value_name = "HOST")]
     hosts: Vec<String>,
-    /// Switch the hosts off: by the power button, and by force if that takes too long
+    /// Shut down the hosts; force power-off after a timeout
     #[arg(long, conflicts_with_all = ["fresh", "wait", "no_wait"])]
     stop: bool,
-    /// Make the hosts' disks anew from the last bake; what was on them is lost
+    /// Recreate the hosts' disks from the latest image, erasing their data
     #[arg(long)]
     fresh: bool,
     /// Wait until the hosts are ready [default]
     #[arg(long, overrides_with = "no_wait")]
     wait: bool,
-    /// Only start the hosts
+    /// Start the hosts without waiting
     #[arg(long, overrides_with = "wait")]
     no_wait: bool,
     /// What executes the machines: tcg (software, works everywhere) or kvm (fast, needs /dev/kvm)

@@ -31,31 +31,31 @@ use crate::{output, outside};
 #[derive(Debug, clap::Args)]
 #[command(
     override_usage = "hive stack deploy [OPTIONS] FILE [NAME]\n       hive stack deploy [OPTIONS] -f FILE [-f FILE] NAME",
-    after_help = "Without NAME the stack is called as `name:` in the file says, else as the file's folder. The plan is printed before \
-    anything is done, and exactly that is done. Variables are those of the environment. What has no effect in a swarm is \
-    warned of, with its line."
+    after_help = "NAME defaults to `name:` in the file, then to the name of its directory. The \
+     plan is printed, then applied. Variables are interpolated from the environment. Keys that \
+     have no effect in a swarm produce a warning."
 )]
 pub struct Deploy {
-    /// The compose file (`-` is standard input), and the stack's name
+    /// Compose file (`-` for standard input) and stack name
     #[arg(value_name = "FILE", num_args = 0..=2)]
     words: Vec<String>,
-    /// A compose file; each one is put over those before it
+    /// Compose file; repeat to override earlier files
     #[arg(short = 'f', long = "compose-file", value_name = "FILE")]
     files: Vec<String>,
-    /// Only show the plan
+    /// Show the plan without applying it
     #[arg(short = 'C', long)]
     plan: bool,
-    /// Remove what the file does not have any more
+    /// Remove objects that are no longer in the Compose files
     #[arg(long)]
     prune: bool,
-    /// Give the swarm the site's logins at registries
+    /// Send the site's registry credentials to the swarm
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
     waiting: Waiting,
     #[command(flatten)]
     reveal: Reveal,
-    /// Print the plan and the outcome as JSON at the end
+    /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
 }

@@ -27,7 +27,7 @@ pub struct Ls {
 /// Arguments.
 #[derive(Debug, clap::Args)]
 pub struct Services {
-    /// The stack
+    /// Stack name
     #[arg(value_name = "NAME")]
     name: String,
     /// Print JSON
@@ -38,10 +38,10 @@ pub struct Services {
 /// Arguments.
 #[derive(Debug, clap::Args)]
 pub struct Ps {
-    /// The stack
+    /// Stack name
     #[arg(value_name = "NAME")]
     name: String,
-    /// Show tasks of the past, too
+    /// Include finished tasks
     #[arg(long, short)]
     all: bool,
     /// Print JSON

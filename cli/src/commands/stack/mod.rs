@@ -31,15 +31,15 @@ pub struct Stack {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Make the swarm have what compose files say: plan, show, apply, wait
+    /// Create or update a stack from Compose files
     Deploy(deploy::Deploy),
-    /// List the stacks
+    /// List stacks
     Ls(listing::Ls),
-    /// Show what the tasks of a stack do, and what is wrong with them
+    /// List the tasks of a stack and their errors
     Ps(listing::Ps),
     /// List the services of a stack
     Services(listing::Services),
-    /// Remove a stack; its volumes stay
+    /// Remove a stack but keep its volumes
     Rm(removal::Rm),
 }
 

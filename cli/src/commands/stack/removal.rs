@@ -20,16 +20,16 @@ use crate::{confirmation, output};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 pub struct Rm {
-    /// The stack
+    /// Stack name
     #[arg(value_name = "NAME")]
     name: String,
-    /// Only show the plan
+    /// Show the plan without applying it
     #[arg(short = 'C', long)]
     plan: bool,
-    /// Remove without asking
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Print the plan and the outcome as JSON at the end
+    /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
 }

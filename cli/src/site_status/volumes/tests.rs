@@ -80,10 +80,10 @@ fn what_is_well_reads_like_this() {
     assert!(all.is_content());
     assert_eq!(
         text(&all),
-        "VOLUME  SIZE   ON              IN USE ON  UP TO DATE  OUT OF SYNC  USED\n\
+        "VOLUME  SIZE   REPLICAS        IN USE ON  UP TO DATE  OUT OF SYNC  USED\n\
          data    1 GiB  /dev/drbd1 xfs  h0         2 of 2      0 B          12.3 % of 1000.0 MiB\n\
          \n\
-         HOST  POOL             SIZE      USED    NOTES USED\n\
+         HOST  POOL             SIZE      USED    METADATA USED\n\
          h0    drbdvg/drbdpool  20.0 GiB  12.3 %  4.1 %\n\
          h1    drbdvg/drbdpool  20.0 GiB  12.3 %  4.1 %\n"
     );

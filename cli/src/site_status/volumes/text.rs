@@ -13,7 +13,7 @@ pub fn text(all: &Volumes) -> String {
         let head = [
             "VOLUME",
             "SIZE",
-            "ON",
+            "REPLICAS",
             "IN USE ON",
             "UP TO DATE",
             "OUT OF SYNC",
@@ -33,7 +33,7 @@ pub fn text(all: &Volumes) -> String {
             ]
         };
         let rows: Vec<Vec<String>> = all.pools.iter().map(row).collect();
-        let head = ["HOST", "POOL", "SIZE", "USED", "NOTES USED"];
+        let head = ["HOST", "POOL", "SIZE", "USED", "METADATA USED"];
         parts.push(output::table(&head, &rows));
     }
     let notes = notes(all);

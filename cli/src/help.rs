@@ -1,0 +1,85 @@
+//! Groups the subcommands in `hive --help`, which clap would print as one list.
+
+use clap::{Command, CommandFactory, FromArgMatches};
+
+use crate::args::Args;
+
+/// Headings with the names of their subcommands. Any other subcommand is listed under [`OTHER`].
+const GROUPS: [(&str, &str); 7] = [
+    (
+        "Images and media",
+        "init lock bake seed flash publish images bundle",
+    ),
+    (
+        "Deployment phases",
+        "all build-infra setup-hosts build-images build-volumes build-networks \
+         deploy-services initialize-services",
+    ),
+    ("Hosts", "run ssh status volumes vips ui"),
+    ("Services", "stack ps logs exec cp rollback rebalance"),
+    ("Recovery", "doctor backup restore found recover rejoin"),
+    (
+        "Inventory",
+        "inventory list-hosts list-services list-volumes schema",
+    ),
+    ("Variables", "set get unset list"),
+];
+
+const OTHER: &str = "Other commands";
+
+/// Parses the command line; prints help or a usage error and exits where clap would.
+pub fn parse() -> Args {
+    let mut command = grouped(Args::command());
+    Args::from_arg_matches(&command.get_matches_mut())
+        .unwrap_or_else(|error| error.format(&mut command).exit())
+}
+
+fn grouped(root: Command) -> Command {
+    let mut rest: Vec<_> = root.get_subcommands().collect();
+    let mut sections = String::new();
+    for (heading, names) in GROUPS {
+        let members = names.split(' ').filter_map(|name| {
+            let index = rest.iter().position(|c| c.get_name() == name)?;
+            Some(rest.remove(index))
+        });
+        sections += &section(heading, members);
+    }
+    sections += &section(OTHER, rest.into_iter());
+    let header = *root.get_styles().get_header();
+    root.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{sections}\
+         {header}Options:{header:#}\n{{options}}{{after-help}}"
+    ))
+}
+
+/// Lets clap render one group, so that it is styled and wrapped like the rest of the help.
+fn section<'a>(heading: &'static str, members: impl Iterator<Item = &'a Command>) -> String {
+    let members = members.enumerate().map(|(i, c)| c.clone().display_order(i));
+    let help = Command::new("group")
+        .disable_help_flag(true)
+        .disable_help_subcommand(true)
+        .subcommand_help_heading(heading)
+        .subcommands(members)
+        .help_template("{all-args}")
+        .render_help();
+    format!("{}\n", help.ansi())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_visible_subcommand_is_listed_once() {
+        let root = Args::command().subcommand(Command::new("ungrouped").about("New"));
+        let help = grouped(root.clone()).render_help().to_string();
+        for command in root.get_subcommands() {
+            let row = format!("\n  {} ", command.get_name());
+            let expected = usize::from(!command.is_hide_set());
+            assert_eq!(help.matches(&row).count(), expected, "{row}\n{help}");
+        }
+        let (_, other) = help.split_once(OTHER).unwrap();
+        assert!(other.contains("\n  ungrouped ") && !other.contains("\n  bake "));
+        assert!(other.contains("--root-dir"), "{help}");
+    }
+}
