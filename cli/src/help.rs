@@ -2,7 +2,7 @@
 
 use clap::{Command, CommandFactory, FromArgMatches};
 
-use crate::args::Args;
+use crate::command_line::Args;
 
 /// Headings with the names of their subcommands. Any other subcommand is listed under [`OTHER`].
 const GROUPS: [(&str, &str); 7] = [

@@ -1,43 +1,36 @@
-//! The `hive` command. A command's story is in `commands/`, its words in `args.rs`, what becomes
-//! of its errors in `error.rs`.
+//! The `hive` CLI. `command_line.rs` lists the subcommands, and `commands/` implements them.
 
-mod admin_key;
 mod args;
-mod calendar;
 mod cluster;
+mod command_line;
 mod commands;
 mod confirmation;
-mod context_folder;
 mod deployment;
 mod desired;
-mod error;
 mod help;
-mod host_key;
-mod known_swarm;
 mod machines;
 mod mirrored;
 mod moment;
 mod names;
-mod output;
 mod outside;
 mod phases;
 mod progress;
 mod random;
 mod reference;
-mod remote;
-mod seed_target;
-mod seeds;
 mod service_names;
 mod site_folder;
-mod site_keys;
 mod site_status;
-mod ssh_files;
+#[cfg(test)]
+mod test_stages;
 mod variables;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory;
 use hive_builder::namespace;
+use hive_context::{calendar, context_folder, error, output};
+use hive_seeds::{admin_key, known_swarm, seed_target, seeds, site_keys};
+use hive_ssh::{remote, ssh_files};
 
 fn main() -> ExitCode {
     if std::env::args_os()
@@ -46,7 +39,8 @@ fn main() -> ExitCode {
     {
         return namespace::enter();
     }
-    clap_complete::CompleteEnv::with_factory(args::Args::command)
+    names::PARSER.get_or_init(|| command_line::Args::command);
+    clap_complete::CompleteEnv::with_factory(command_line::Args::command)
         .var(commands::completion::ASKS)
         .complete();
     error::report_panics_as_bugs();

@@ -4,15 +4,18 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
-use clap::{ArgMatches, CommandFactory, FromArgMatches};
+use clap::{ArgMatches, Command, FromArgMatches};
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
-use hive_site::StageName;
 
-use crate::args::{Args, Global};
+use crate::args::Global;
 use crate::service_names;
 use crate::site_folder::SiteFolder;
 use crate::variables::definition;
+
+/// Builds the command line parser. `main` sets it, because the parser depends on this module.
+pub static PARSER: OnceLock<fn() -> Command> = OnceLock::new();
 
 /// Hosts of the stage, by short name.
 pub fn hosts() -> ArgValueCandidates {
@@ -24,16 +27,6 @@ pub fn hosts() -> ArgValueCandidates {
         let hosts = stage.into_iter().flat_map(|stage| stage.hosts());
         hosts
             .map(|host| CompletionCandidate::new(host.short_name()))
-            .collect()
-    })
-}
-
-/// The three stages.
-pub fn stages() -> ArgValueCandidates {
-    ArgValueCandidates::new(|| {
-        StageName::ALL
-            .iter()
-            .map(|stage| CompletionCandidate::new(stage.name()))
             .collect()
     })
 }
@@ -89,7 +82,7 @@ fn site() -> Option<(SiteFolder, Global)> {
 
 /// The options of every command among words of which the rest may be unfinished.
 fn global(words: &[OsString]) -> Option<Global> {
-    let command = Args::command()
+    let command = PARSER.get()?()
         .ignore_errors(true)
         .disable_help_flag(true)
         .disable_version_flag(true);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory};
 
-use crate::args::Args;
+use crate::command_line::Args;
 
 /// The whole reference; `docs/reference/hive.md` is this text.
 pub fn markdown() -> String {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::step::{Result, cargo, read};
 
 /// What is not written here is not used.
-const ARROWS: [(&str, &[&str]); 20] = [
+const ARROWS: &[(&str, &[&str])] = &[
     ("hive-inventory", &[]),
     ("hive-templates", &[]),
     (
@@ -24,6 +24,41 @@ const ARROWS: [(&str, &[&str]); 20] = [
     ("hive-system", &[]),
     ("hive-fat", &[]),
     ("hive-qemu", &["hive-system"]),
+    ("hive-context", &["hive-site"]),
+    (
+        "hive-ssh",
+        &[
+            "hive-context",
+            "hive-deploy",
+            "hive-inventory",
+            "hive-site",
+            "hive-system",
+        ],
+    ),
+    (
+        "hive-seeds",
+        &[
+            "hive-builder",
+            "hive-context",
+            "hive-inventory",
+            "hive-qemu",
+            "hive-site",
+            "hive-ssh",
+            "hive-system",
+        ],
+    ),
+    (
+        "hive-providers",
+        &[
+            "hive-builder",
+            "hive-context",
+            "hive-inventory",
+            "hive-qemu",
+            "hive-seeds",
+            "hive-site",
+            "hive-ssh",
+        ],
+    ),
     (
         "hive-firstboot",
         &["hive-inventory", "hive-system", "hive-fat"],
@@ -51,6 +86,10 @@ const ARROWS: [(&str, &[&str]); 20] = [
             "hive-inventory",
             "hive-templates",
             "hive-site",
+            "hive-context",
+            "hive-ssh",
+            "hive-seeds",
+            "hive-providers",
             "hive-compose",
             "hive-deploy",
             "hive-ui",

@@ -48,7 +48,7 @@ impl All {
             }
             (None, None) => PHASES[0].to_owned(),
         };
-        phases::run_from(global, &folder, &first)?;
+        phases::table::run_from(global, &folder, &first)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -4,9 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::CommandFactory;
 
-use crate::args::Args;
 use crate::error::Result;
 use crate::output;
 
@@ -26,16 +24,16 @@ impl Manual {
     ///
     /// # Errors
     /// The folder can't be written.
-    pub fn run(self) -> Result<ExitCode> {
+    pub fn run(self, command: clap::Command) -> Result<ExitCode> {
         let Some(folder) = self.folder else {
             let mut page = Vec::new();
-            clap_mangen::Man::new(Args::command()).render(&mut page)?;
+            clap_mangen::Man::new(command).render(&mut page)?;
             output::data(&String::from_utf8_lossy(&page))?;
             return Ok(ExitCode::SUCCESS);
         };
         let doing = || format!("writing manual pages to {}", folder.display());
         std::fs::create_dir_all(&folder).with_context(doing)?;
-        clap_mangen::generate_to(Args::command(), &folder).with_context(doing)?;
+        clap_mangen::generate_to(command, &folder).with_context(doing)?;
         output::say(&format!("Wrote the manual pages to {}", folder.display()));
         Ok(ExitCode::SUCCESS)
     }

@@ -38,7 +38,7 @@ pub mod volumes;
 
 use std::process::ExitCode;
 
-use crate::args::{Args, Command};
+use crate::command_line::{Args, Command};
 use crate::error::Result;
 use crate::{output, reference};
 
@@ -91,7 +91,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::ListVolumes(listing) => listing.volumes(&global),
         Command::Cache(cache) => cache.run(&global),
         Command::Completion(completion) => completion.run(),
-        Command::Manual(manual) => manual.run(),
+        Command::Manual(manual) => manual.run(<Args as clap::CommandFactory>::command()),
         Command::Reference => output::data(&reference::markdown()).map(|()| ExitCode::SUCCESS),
     }
 }

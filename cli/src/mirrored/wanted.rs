@@ -91,7 +91,7 @@ fn disk(stage: &Stage, host: &Host, here: bool, pool: Option<&PoolReport>) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seeds::document::tests::stage;
+    use crate::test_stages::stage;
     use hive_inventory::volumes::{VOLUMES_VERSION, VolumesReport};
 
     const SITE: &str = "plugin: hive_inventory\nname: example.com\nstages:\n  private:\n    provider: qemu\n    cidr: 192.168.0.0/24\n    \

@@ -10,19 +10,17 @@
 
 pub mod elsewhere;
 pub mod infrastructure;
+pub mod table;
 
 use std::process::ExitCode;
 
 use hive_site::Stage;
 
 use crate::args::Global;
-use crate::commands::build_networks::BuildNetworks;
-use crate::commands::build_volumes::BuildVolumes;
-use crate::commands::deploy_services::DeployServices;
-use crate::commands::setup_hosts::SetupHosts;
 use crate::context_folder::ContextFolder;
 use crate::error::{Bug, CommandError, Result};
 use crate::site_folder::SiteFolder;
+use crate::variables::definition::PHASES;
 use crate::variables::value::without_password;
 use crate::variables::{Given, Variables};
 use crate::{calendar, output};
@@ -85,53 +83,9 @@ impl Options {
     }
 }
 
-/// What a phase does when nothing but the stage is said.
-pub type Work = fn(&Context<'_>) -> Result<()>;
-
-/// A phase.
-#[derive(Debug)]
-pub struct Phase {
-    /// Its name, which is its command's.
-    pub name: &'static str,
-    /// What `hive all` does; `None`: this program has no such phase yet.
-    pub work: Option<Work>,
-}
-
-/// All phases in their order.
-pub static TABLE: [Phase; 7] = [
-    Phase {
-        name: "build-infra",
-        work: Some(infrastructure::build),
-    },
-    Phase {
-        name: "setup-hosts",
-        work: Some(SetupHosts::phase),
-    },
-    Phase {
-        name: "build-images",
-        work: Some(elsewhere::build_images),
-    },
-    Phase {
-        name: "build-volumes",
-        work: Some(BuildVolumes::phase),
-    },
-    Phase {
-        name: "build-networks",
-        work: Some(BuildNetworks::phase),
-    },
-    Phase {
-        name: "deploy-services",
-        work: Some(DeployServices::phase),
-    },
-    Phase {
-        name: "initialize-services",
-        work: Some(elsewhere::initialize_services),
-    },
-];
-
 /// Where a phase stands in the table.
 fn index(name: &str) -> Result<usize> {
-    let found = TABLE.iter().position(|phase| phase.name == name);
+    let found = PHASES.iter().position(|phase| *phase == name);
     found.ok_or_else(|| Bug(format!("there is no phase `{name}`")).into())
 }
 
@@ -198,26 +152,7 @@ pub fn run_in(
 /// The phase to go on with after this one.
 fn next(position: usize, destroyed: bool) -> &'static str {
     let next = if destroyed { position } else { position + 1 };
-    TABLE[next.min(TABLE.len() - 1)].name
-}
-
-/// Runs all phases from one on; the first that fails ends it.
-///
-/// # Errors
-/// What the phase says, and how to go on.
-pub fn run_from(global: &Global, folder: &SiteFolder, first: &str) -> Result<()> {
-    for phase in &TABLE[index(first)?..] {
-        let Some(work) = phase.work else {
-            output::warn(&format!(
-                "phase {} is passed over: this version of hive does not have it yet",
-                phase.name
-            ));
-            continue;
-        };
-        run_in(folder, global, phase.name, Options::default(), work)
-            .map_err(|error| error.hint(go_on(folder, phase.name)))?;
-    }
-    Ok(())
+    PHASES[next.min(PHASES.len() - 1)]
 }
 
 /// How to go on from a phase.
@@ -236,14 +171,7 @@ pub fn not_here(what: String, instead: impl Into<String>) -> CommandError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::variables::definition::PHASES;
     use serde_json::json;
-
-    #[test]
-    fn the_table_has_the_phases_of_the_variable_in_their_order() {
-        let names: Vec<_> = TABLE.iter().map(|phase| phase.name).collect();
-        assert_eq!(names, PHASES);
-    }
 
     #[test]
     fn only_whole_runs_count() {

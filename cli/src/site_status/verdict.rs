@@ -106,7 +106,7 @@ pub(super) mod tests {
     use hive_inventory::seed::KnownSwarm;
 
     use super::*;
-    use crate::site_keys::tests::stage;
+    use crate::test_stages::sample as stage;
 
     /// A node that is content and in no swarm.
     pub fn status(host: &str) -> NodeStatus {

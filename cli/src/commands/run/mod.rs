@@ -1,11 +1,11 @@
 //! `hive run`: the hosts of a stage as virtual machines here.
 
-mod stopping;
 mod waiting;
 
 use std::process::ExitCode;
 
 use hive_builder::bake::record::Record;
+use hive_providers::qemu::stopping;
 use hive_qemu::{Accelerator, Error as VmError, Lifetime, Switch, Vm};
 use hive_site::{Host, Provider, Stage};
 

@@ -1,10 +1,5 @@
-//! The hosts of a stage as virtual machines on this computer: [`machine`] starts and stops one,
-//! [`disk`] makes its disk of the baked image, [`wiring`] is its network, and [`readiness`] waits until
-//! it does its work.
+//! What seeds and logins depend on when hosts run in QEMU: which ones run, and their [`wiring`].
 
-pub mod disk;
-pub mod machine;
-pub mod readiness;
 pub mod wiring;
 
 use std::fs;

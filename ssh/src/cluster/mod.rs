@@ -12,7 +12,6 @@ mod link;
 pub mod session;
 mod socket_folder;
 mod standing;
-pub mod tasks;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,10 +27,8 @@ use tokio::sync::Mutex;
 pub use hijack::Hijacked;
 pub use link::Link;
 
-use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result, Usage};
-use crate::site_folder::SiteFolder;
 use crate::ssh_files;
 use socket_folder::SocketFolder;
 use standing::{Standing, no_manager};
@@ -198,15 +195,4 @@ async fn first_manager(
         }
     }
     Err(no_manager(&answers))
-}
-
-/// The swarm of the stage that the options mean.
-///
-/// # Errors
-/// There is no such stage, or as [`Cluster::connect`].
-pub async fn of_stage(global: &Global) -> Result<Cluster> {
-    let folder = SiteFolder::open(global)?;
-    let stage = folder.stage(global)?;
-    let context = folder.context();
-    Cluster::connect(&context, stage).await
 }

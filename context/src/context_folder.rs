@@ -33,7 +33,6 @@ impl ContextFolder {
     ///
     /// # Errors
     /// It can't be made.
-    #[cfg(test)]
     pub fn make(root: &Path, stage: StageName) -> Result<Self> {
         Self::of(root, stage).made()
     }

@@ -115,7 +115,7 @@ pub fn mirrored(stage: &Stage, host: &Host, here: bool) -> Option<MirroredDisk> 
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(crate) mod tests {
     use super::*;
     use hive_inventory::seed::Member;
     use hive_site::{SourceFile, StageName};

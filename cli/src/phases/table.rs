@@ -1,0 +1,86 @@
+//! The phases in the order in which `hive all` runs them.
+
+use super::{Context, Options, elsewhere, go_on, index, infrastructure, run_in};
+use crate::args::Global;
+use crate::commands::build_networks::BuildNetworks;
+use crate::commands::build_volumes::BuildVolumes;
+use crate::commands::deploy_services::DeployServices;
+use crate::commands::setup_hosts::SetupHosts;
+use crate::error::Result;
+use crate::output;
+use crate::site_folder::SiteFolder;
+
+/// What a phase does when nothing but the stage is said.
+pub type Work = fn(&Context<'_>) -> Result<()>;
+
+/// A phase.
+#[derive(Debug)]
+pub struct Phase {
+    /// Its name, which is its command's.
+    pub name: &'static str,
+    /// What `hive all` does; `None`: this program has no such phase yet.
+    pub work: Option<Work>,
+}
+
+/// All phases in their order.
+pub static TABLE: [Phase; 7] = [
+    Phase {
+        name: "build-infra",
+        work: Some(infrastructure::build),
+    },
+    Phase {
+        name: "setup-hosts",
+        work: Some(SetupHosts::phase),
+    },
+    Phase {
+        name: "build-images",
+        work: Some(elsewhere::build_images),
+    },
+    Phase {
+        name: "build-volumes",
+        work: Some(BuildVolumes::phase),
+    },
+    Phase {
+        name: "build-networks",
+        work: Some(BuildNetworks::phase),
+    },
+    Phase {
+        name: "deploy-services",
+        work: Some(DeployServices::phase),
+    },
+    Phase {
+        name: "initialize-services",
+        work: Some(elsewhere::initialize_services),
+    },
+];
+
+/// Runs all phases from one on; the first that fails ends it.
+///
+/// # Errors
+/// What the phase says, and how to go on.
+pub fn run_from(global: &Global, folder: &SiteFolder, first: &str) -> Result<()> {
+    for phase in &TABLE[index(first)?..] {
+        let Some(work) = phase.work else {
+            output::warn(&format!(
+                "phase {} is passed over: this version of hive does not have it yet",
+                phase.name
+            ));
+            continue;
+        };
+        run_in(folder, global, phase.name, Options::default(), work)
+            .map_err(|error| error.hint(go_on(folder, phase.name)))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::variables::definition::PHASES;
+
+    #[test]
+    fn the_table_has_the_phases_of_the_variable_in_their_order() {
+        let names: Vec<_> = TABLE.iter().map(|phase| phase.name).collect();
+        assert_eq!(names, PHASES);
+    }
+}

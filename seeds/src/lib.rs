@@ -1,0 +1,13 @@
+//! A stage's keys and its hosts' seeds. [`seeds::Seeder`] creates and signs seeds, and
+//! [`seed_target`] writes them to images and drives.
+
+pub mod admin_key;
+pub mod host_key;
+pub mod known_swarm;
+pub mod machines;
+pub mod seed_target;
+pub mod seeds;
+pub mod site_keys;
+
+use hive_context::{calendar, context_folder, error};
+use hive_ssh::ssh_files;
