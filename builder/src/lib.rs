@@ -1,6 +1,7 @@
 //! Bakes a stage's golden image.
 
 pub mod bake;
+pub mod bundle;
 pub mod cache;
 pub mod chroot;
 pub mod confinement;
@@ -12,6 +13,7 @@ pub mod lock;
 pub mod modules;
 pub mod namespace;
 pub mod node_programs;
+pub mod oci;
 pub mod progress;
 pub mod recipe;
 pub mod site_layer;

@@ -77,6 +77,14 @@ impl Task {
     }
 }
 
+/// What the child accepts: a public [`Task`] or an internal one.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Job {
+    Task(Task),
+    Layer(crate::oci::layer::LayerTask),
+}
+
 /// What the child reports.
 #[derive(Debug, Serialize, Deserialize)]
 enum Message {
@@ -93,6 +101,15 @@ enum Message {
 /// # Errors
 /// Namespaces are not to be had (the error says what to enable), or the task failed.
 pub fn run(program: &Path, task: &Task, progress: &dyn Progress) -> Result<()> {
+    run_job(program, task, progress)
+}
+
+/// Runs anything that deserializes as a [`Job`].
+pub(crate) fn run_job(
+    program: &Path,
+    task: &impl Serialize,
+    progress: &dyn Progress,
+) -> Result<()> {
     let mut child = Command::new(program)
         .arg(SUBCOMMAND)
         .stdin(Stdio::piped())
@@ -115,7 +132,7 @@ pub fn run(program: &Path, task: &Task, progress: &dyn Progress) -> Result<()> {
     Ok(())
 }
 
-fn converse(child: &mut Child, task: &Task, progress: &dyn Progress) -> Result<()> {
+fn converse(child: &mut Child, task: &impl Serialize, progress: &dyn Progress) -> Result<()> {
     let mut lines = BufReader::new(
         child
             .stdout
@@ -221,7 +238,7 @@ fn prepare_and_do() -> Result<ExitCode> {
         // The parent has said why.
         return Ok(ExitCode::FAILURE);
     }
-    let task: Task = serde_json::from_str(&line).context("reading the task")?;
+    let task: Job = serde_json::from_str(&line).context("reading the task")?;
     if ordinary {
         // Ubuntu lets everybody have a namespace, but nobody be anything in it.
         let inside = set_thread_groups(&[])
@@ -270,12 +287,28 @@ fn prepare_and_do() -> Result<ExitCode> {
     }
 }
 
-fn first_process(task: &Task) -> bool {
+fn first_process(job: &Job) -> bool {
     let outcome = (|| {
         set_parent_process_death_signal(Some(Signal::KILL))
             .context("binding this process to its parent")?;
         rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
         rustix::system::sethostname(b"localhost").context("naming the namespace")?;
+        let task = match job {
+            Job::Task(task) => task,
+            Job::Layer(task) => {
+                let files = task.packages.iter().map(|package| &package.path);
+                let parents = files
+                    .chain([&task.scratch])
+                    .filter_map(|path| path.parent());
+                confine(
+                    &parents
+                        .map(Path::to_owned)
+                        .chain([task.out.clone()])
+                        .collect(),
+                )?;
+                return task.run();
+            }
+        };
         confine(&task.folders())?;
         match task {
             Task::Root(task) => tree::build(task, &Pipe),

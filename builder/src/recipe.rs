@@ -94,6 +94,23 @@ pub fn scrub() -> String {
     text("node/scrub")
 }
 
+/// What is deleted from container images.
+pub(crate) fn container_scrub() -> String {
+    text("container/scrub")
+}
+
+/// Recipe packages that an older lock may lack without failing the bake.
+pub(crate) fn optional_packages(image: &ImageSettings) -> Vec<String> {
+    let required: Vec<String> = names(&text("required-packages")).collect();
+    let mut all = [packages(image), tool_packages(), boot_packages()].concat();
+    all.retain(|name| {
+        ![&required, &image.packages, &image.firmware]
+            .iter()
+            .any(|list| list.contains(name))
+    });
+    all
+}
+
 /// The files that are laid over the packages' own.
 pub fn tree() -> Vec<TreeFile> {
     let modes = text("node/modes");

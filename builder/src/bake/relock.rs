@@ -44,6 +44,19 @@ pub fn lock_for(request: &BakeRequest, cache: &Cache, progress: &dyn Progress) -
         return Lock::load(&request.site)?.context("the lock vanished while it was read");
     }
     if request.locked || request.offline {
+        let lock = Lock::load(&request.site)?.unwrap_or_default();
+        let sets = wanted::sets(request)?;
+        let additions: Vec<_> = sets
+            .iter()
+            .filter_map(|set| set.additions(&lock, &request.site))
+            .collect();
+        if additions.len() == stale.len() {
+            progress.warn(&left_out(
+                &additions.concat(),
+                "run `hive lock` to add them",
+            ));
+            return Ok(lock);
+        }
         bail!(
             "hive.lock does not fit the inventory ({} asks for other packages), and --{} forbids changing it; run `hive lock` and commit the result",
             stale.join(", "),
@@ -92,7 +105,10 @@ pub fn relock(
         resolvers: Vec::new(),
     };
     for wanted in wanted::sets(request)? {
-        relock.bring_up(wanted)?;
+        match wanted.additions(&relock.before, &request.site) {
+            Some(added) if update.is_none() => relock.extend(wanted, &added),
+            _ => relock.bring_up(wanted)?,
+        }
     }
     if let Some(modules) = wanted::modules(request, &relock.lock)? {
         relock.bring_up(modules)?;
@@ -108,6 +124,52 @@ pub fn relock(
     Ok((lock, changes))
 }
 
+/// Locks the package sets of container images and leaves all other sets alone.
+pub(crate) fn container_images(
+    request: &BakeRequest,
+    specs: &[crate::oci::ImageSpec],
+    cache: &Cache,
+    update: Option<&[String]>,
+    progress: &dyn Progress,
+) -> Result<Lock> {
+    let _guard = Lock::turn(&request.site)?;
+    let before = Lock::load(&request.site)?.unwrap_or_default();
+    let lock = before.clone();
+    let mut relock = Relock {
+        request,
+        cache,
+        update,
+        progress,
+        before,
+        lock,
+        resolvers: Vec::new(),
+    };
+    for spec in specs {
+        let wanted = wanted::container(request, spec)?;
+        if (request.locked || request.offline) && !wanted.stands_in(&relock.before, &request.site) {
+            bail!(
+                "hive.lock lacks the packages of image {}; run `hive lock` and commit the result",
+                spec.name
+            );
+        }
+        relock
+            .bring_up(wanted)
+            .with_context(|| format!("locking the packages of image {}", spec.name))?;
+    }
+    if relock.lock != relock.before {
+        relock.lock.version = LOCK_VERSION;
+        relock.lock.save(&request.site)?;
+    }
+    Ok(relock.lock)
+}
+
+fn left_out(packages: &[String], next: &str) -> String {
+    format!(
+        "hive.lock predates the packages {}, so features that need them are unavailable; {next}",
+        packages.join(", ")
+    )
+}
+
 struct Relock<'a> {
     request: &'a BakeRequest,
     cache: &'a Cache,
@@ -119,6 +181,29 @@ struct Relock<'a> {
 }
 
 impl Relock<'_> {
+    /// Adds packages that the recipe gained, unless that fails or would move a pinned version.
+    /// Upgrading hive must not upgrade a site's packages.
+    fn extend(&mut self, wanted: Wanted, added: &[String]) {
+        let (previous, set) = (self.lock.clone(), wanted.set.name.clone());
+        let reason = match self.bring_up(wanted) {
+            Ok(()) => {
+                let now = self.lock.set(&set);
+                let mut pinned = previous.set(&set).into_iter();
+                let Some(moved) = pinned.find(|old| now.iter().all(|new| new.sha256 != old.sha256))
+                else {
+                    return;
+                };
+                format!("adding them would replace {} {}", moved.name, moved.version)
+            }
+            Err(error) => format!("adding them failed ({error})"),
+        };
+        self.lock = previous;
+        self.progress.warn(&left_out(
+            added,
+            &format!("{reason}; run `hive lock --update`"),
+        ));
+    }
+
     fn bring_up(&mut self, wanted: Wanted) -> Result<()> {
         if self.update.is_none() && wanted.stands_in(&self.before, &self.request.site) {
             return Ok(());

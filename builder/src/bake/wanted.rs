@@ -32,13 +32,40 @@ pub(super) struct Wanted {
 impl Wanted {
     /// Whether a lock has this set as it is asked for, with local packages as they are now.
     pub fn stands_in(&self, lock: &Lock, site: &Path) -> bool {
+        lock.request(&self.set.name) == Some(&self.set) && self.local_debs_match(lock, site)
+    }
+
+    /// The optional packages that the recipe gained since the set was locked. `None` if the lock
+    /// is current or differs in any other way.
+    pub fn additions(&self, lock: &Lock, site: &Path) -> Option<Vec<String>> {
+        let locked = lock.request(&self.set.name)?;
+        let optional = recipe::optional_packages(&self.image);
+        let (added, rest): (Vec<_>, Vec<_>) = self
+            .set
+            .request
+            .iter()
+            .cloned()
+            .partition(|name| optional.contains(name) && !locked.request.contains(name));
+        let sorted = |names: &[String]| {
+            names
+                .iter()
+                .cloned()
+                .collect::<std::collections::BTreeSet<_>>()
+        };
+        let compatible = sorted(&rest) == sorted(&locked.request) && locked.suite == self.set.suite;
+        (compatible && !added.is_empty() && self.local_debs_match(lock, site)).then_some(added)
+    }
+
+    fn local_debs_match(&self, lock: &Lock, site: &Path) -> bool {
         let mut local = lock
             .set(&self.set.name)
             .into_iter()
             .filter(|p| p.archive == LOCAL);
-        lock.request(&self.set.name) == Some(&self.set)
-            // One that came in as a dependency is not in the request.
-            && local.all(|p| self.debs.contains(&p.path) && deb_hash(site, &p.path).is_ok_and(|hash| hash == p.sha256))
+        // One that came in as a dependency is not in the request.
+        local.all(|p| {
+            self.debs.contains(&p.path)
+                && deb_hash(site, &p.path).is_ok_and(|hash| hash == p.sha256)
+        })
     }
 }
 
@@ -116,6 +143,19 @@ pub(super) fn modules(request: &BakeRequest, lock: &Lock) -> Result<Option<Wante
     let mut modules = of_stage(request, "modules", names, &local.source)?;
     modules.request.essential = true;
     Ok(Some(modules))
+}
+
+/// The set of a container image.
+pub(super) fn container(request: &BakeRequest, spec: &crate::oci::ImageSpec) -> Result<Wanted> {
+    let mut names = spec.packages.clone();
+    // Package scripts run before alternatives exist, with `awk` linked to mawk.
+    names.push("mawk".into());
+    names.sort();
+    names.dedup();
+    let mut wanted = of_stage(request, "", names, &[])?;
+    wanted.set.name = crate::oci::set_name(&request.stage, &spec.name);
+    wanted.request.essential = true;
+    Ok(wanted)
 }
 
 /// The lock's set for building modules where nothing is built any more. It must go: a package file

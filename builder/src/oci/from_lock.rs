@@ -1,0 +1,174 @@
+//! Builds container images from package sets in `hive.lock`.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+
+use super::layer::{self, LayerTask, Summary};
+use super::{Blob, Digest, Image, RunConfig};
+use crate::bake::{BakeRequest, packages, relock};
+use crate::cache::{Cache, Inputs};
+use crate::lock::Lock;
+use crate::progress::Progress;
+use crate::recipe::{self, TreeFile};
+use crate::tree::ground::Place;
+use crate::{fetch, namespace};
+
+/// The step's name in the cache.
+const STEP: &str = "container";
+
+/// What an image is built from.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImageSpec {
+    /// Names the package set; see [`set_name`].
+    pub name: String,
+    /// Packages to install in addition to Debian's essential ones.
+    pub packages: Vec<String>,
+    /// Scripts (name and content) that run in the tree after the packages are configured.
+    pub scripts: Vec<(String, Vec<u8>)>,
+    /// Files for a second layer.
+    pub files: Vec<TreeFile>,
+    /// Defaults for containers.
+    pub config: RunConfig,
+}
+
+impl ImageSpec {
+    /// An image that contains only packages.
+    pub fn new(name: &str, packages: Vec<String>) -> Self {
+        Self {
+            name: name.into(),
+            packages,
+            ..Self::default()
+        }
+    }
+}
+
+/// The name of an image's package set in the lock.
+pub fn set_name(stage: &str, image: &str) -> String {
+    packages::set(stage, &format!("image.{image}"))
+}
+
+/// Locks the packages of images. `update` is as for [`relock::relock`].
+///
+/// # Errors
+/// Resolving fails, or the request forbids a necessary change.
+pub fn lock(
+    request: &BakeRequest,
+    specs: &[ImageSpec],
+    cache: &Cache,
+    update: Option<&[String]>,
+    progress: &dyn Progress,
+) -> Result<Lock> {
+    relock::container_images(request, specs, cache, update, progress)
+}
+
+/// Builds an image or takes it from the cache. `program` is the `hive` executable.
+///
+/// # Errors
+/// Packages cannot be locked, fetched or configured.
+pub fn build(
+    request: &BakeRequest,
+    spec: &ImageSpec,
+    cache: &Cache,
+    program: &Path,
+    progress: &dyn Progress,
+) -> Result<Image> {
+    let base = package_layer(request, spec, cache, program, progress)?;
+    let mut layers = vec![(base.blob(cache)?, base.summary.diff_id)];
+    if !spec.files.is_empty() {
+        layers.push(layer::from_files(&spec.files)?);
+    }
+    let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
+    Image::assemble(spec.config.render(&diff_ids), layers)
+}
+
+/// A layer of installed packages in the cache. Images with the same packages share it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PackageLayer {
+    inputs: Inputs,
+    summary: Summary,
+}
+
+impl PackageLayer {
+    pub(crate) fn digest(&self) -> &Digest {
+        &self.summary.digest
+    }
+
+    pub(crate) fn blob(&self, cache: &Cache) -> Result<Blob> {
+        let dir = cache
+            .lookup(STEP, &self.inputs)
+            .context("the image layer was removed from the cache")?;
+        Ok(Blob::at(
+            dir.join(layer::FILE),
+            self.digest().clone(),
+            self.summary.size,
+        ))
+    }
+
+    /// Adds the layer to a cache from a verified file on the same file system.
+    pub(crate) fn restore(&self, cache: &Cache, file: &Path) -> Result<()> {
+        let step = cache.step(STEP, &self.inputs, |out| {
+            fs::hard_link(file, out.join(layer::FILE))?;
+            Ok(fs::write(
+                out.join(layer::SUMMARY),
+                serde_json::to_vec(&self.summary)?,
+            )?)
+        });
+        step.map(drop)
+    }
+}
+
+/// Builds the first layer of an image, unless it is cached.
+///
+/// # Errors
+/// As [`build`].
+pub fn package_layer(
+    request: &BakeRequest,
+    spec: &ImageSpec,
+    cache: &Cache,
+    program: &Path,
+    progress: &dyn Progress,
+) -> Result<PackageLayer> {
+    let lock = lock(request, std::slice::from_ref(spec), cache, None, progress)?;
+    let set = set_name(&request.stage, &spec.name);
+    let locked = lock.set(&set);
+    cache.uses(locked.iter().map(|package| package.sha256.as_str()));
+    let mut inputs = Inputs::default()
+        .text("hive itself", env!("HIVE_BUILDER_SOURCES"))
+        .bytes("scrub list", recipe::container_scrub().as_bytes());
+    for package in &locked {
+        inputs = inputs.text(&format!("package {}", package.name), &package.sha256);
+    }
+    for (name, content) in &spec.scripts {
+        inputs = inputs.bytes(&format!("script {name}"), content);
+    }
+    let step = format!("image {}", spec.name);
+    let dir = cache.step(STEP, &inputs, |out| {
+        let archives = || packages::archives(request);
+        fetch::fetch(
+            cache,
+            &request.site,
+            archives,
+            &locked,
+            request.offline,
+            progress,
+        )?;
+        progress.begin(&step, &format!("{} packages", locked.len()));
+        let scratch = cache.scratch("tree")?;
+        let task = LayerTask {
+            packages: packages::files(cache, &lock, &set),
+            scripts: spec.scripts.clone(),
+            scratch: scratch.path().to_owned(),
+            place: Place::choose()?,
+            out: out.to_owned(),
+        };
+        namespace::run_job(program, &task, progress)?;
+        progress.end(&step);
+        Ok(())
+    });
+    let dir = dir.with_context(|| format!("building {step}"))?;
+    let summary = serde_json::from_slice(&fs::read(dir.join(layer::SUMMARY))?)?;
+    Ok(PackageLayer { inputs, summary })
+}

@@ -1,0 +1,220 @@
+//! Manifests, indexes, and the image that they describe.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::{Blob, Digest, RunConfig, layer};
+use crate::recipe::TreeFile;
+
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
+/// The media types that [`Manifest`] parses.
+pub const MANIFEST_TYPES: [&str; 4] = [
+    MANIFEST,
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+];
+const MAX_INDEX_DEPTH: usize = 4;
+
+/// A reference to a blob.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Descriptor {
+    /// Media type of the blob.
+    pub media_type: String,
+    /// Digest of the blob.
+    pub digest: Digest,
+    /// Size in bytes.
+    pub size: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    platform: Option<Platform>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) annotations: BTreeMap<String, String>,
+}
+
+impl Descriptor {
+    fn of(media_type: &str, blob: &Blob) -> Self {
+        Self {
+            media_type: media_type.into(),
+            digest: blob.digest.clone(),
+            size: blob.size,
+            platform: None,
+            annotations: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn runs_on_hosts(&self) -> bool {
+        self.platform.as_ref().is_none_or(Platform::is_supported)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Platform {
+    os: String,
+    architecture: String,
+}
+
+impl Platform {
+    fn is_supported(&self) -> bool {
+        self.os == "linux" && self.architecture == "amd64"
+    }
+}
+
+/// An image manifest or an index of manifests.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Manifest {
+    schema_version: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    media_type: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    config: Option<Descriptor>,
+    /// Layers of an image; empty in an index.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub layers: Vec<Descriptor>,
+    /// Entries of an index; empty in an image manifest.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub manifests: Vec<Descriptor>,
+}
+
+impl Manifest {
+    /// Parses a manifest or index.
+    ///
+    /// # Errors
+    /// The blob is unreadable or is neither.
+    pub fn parse(blob: &Blob) -> Result<Self> {
+        serde_json::from_slice(&blob.bytes()?).with_context(|| format!("parsing manifest {blob}"))
+    }
+
+    pub(super) fn index(manifests: Vec<Descriptor>) -> Self {
+        Self {
+            schema_version: 2,
+            manifests,
+            ..Self::default()
+        }
+    }
+}
+
+/// A linux/amd64 container image.
+#[derive(Debug, Clone)]
+pub struct Image {
+    /// The manifest.
+    pub manifest: Blob,
+    /// The configuration.
+    pub config: Blob,
+    /// The layers, lowest first.
+    pub layers: Vec<Blob>,
+    media_type: String,
+}
+
+impl Image {
+    /// Creates an image that contains only `files`.
+    ///
+    /// # Errors
+    /// A path is absolute or contains `..`.
+    pub fn from_files(files: &[TreeFile], config: &RunConfig) -> Result<Self> {
+        let (layer, diff_id) = layer::from_files(files)?;
+        Self::assemble(config.render(&[diff_id]), vec![layer])
+    }
+
+    /// Creates the manifest for a configuration and gzip layers.
+    pub(super) fn assemble(config: Blob, layers: Vec<Blob>) -> Result<Self> {
+        check_platform(&config)?;
+        let manifest = Manifest {
+            schema_version: 2,
+            media_type: Some(MANIFEST.into()),
+            config: Some(Descriptor::of(CONFIG, &config)),
+            layers: layers
+                .iter()
+                .map(|layer| Descriptor::of(LAYER, layer))
+                .collect(),
+            manifests: Vec::new(),
+        };
+        let manifest = Blob::from_bytes(&serde_json::to_vec(&manifest)?);
+        Ok(Self {
+            manifest,
+            config,
+            layers,
+            media_type: MANIFEST.into(),
+        })
+    }
+
+    /// Follows a manifest or index to the linux/amd64 image, getting blobs through `fetch`.
+    ///
+    /// # Errors
+    /// `fetch` fails, or there is no image for that platform.
+    pub fn resolve(
+        mut manifest: Blob,
+        fetch: &dyn Fn(&Descriptor) -> Result<Blob>,
+    ) -> Result<Self> {
+        for _ in 0..MAX_INDEX_DEPTH {
+            let parsed = Manifest::parse(&manifest)?;
+            if let Some(config) = &parsed.config {
+                let config = fetch(config)?;
+                check_platform(&config)?;
+                return Ok(Self {
+                    manifest,
+                    config,
+                    layers: parsed.layers.iter().map(fetch).collect::<Result<_>>()?,
+                    media_type: parsed.media_type.unwrap_or_else(|| MANIFEST.into()),
+                });
+            }
+            let entry = parsed.manifests.iter().find(|entry| entry.runs_on_hosts());
+            manifest = fetch(entry.context("the manifest lists no image for linux/amd64")?)?;
+        }
+        bail!("image indexes are nested more than {MAX_INDEX_DEPTH} levels deep")
+    }
+
+    /// Opens an image whose blobs are in `dir/blobs/sha256`.
+    ///
+    /// # Errors
+    /// As [`Self::resolve`], or a blob is missing.
+    pub fn from_layout(dir: &Path, manifest: &Descriptor) -> Result<Self> {
+        let fetch = |entry: &Descriptor| {
+            let blob = Blob::at(
+                dir.join(entry.digest.path()),
+                entry.digest.clone(),
+                entry.size,
+            );
+            blob.open().map(|_| blob)
+        };
+        Self::resolve(fetch(manifest)?, &fetch)
+    }
+
+    /// The image ID, which is the digest of the configuration.
+    pub fn id(&self) -> &str {
+        self.config.digest.as_str()
+    }
+
+    /// The digest of the manifest, by which a registry identifies the image.
+    pub fn digest(&self) -> &str {
+        self.manifest.digest.as_str()
+    }
+
+    /// A reference to the manifest.
+    pub fn descriptor(&self) -> Descriptor {
+        Descriptor::of(&self.media_type, &self.manifest)
+    }
+
+    /// Layers, configuration and manifest.
+    pub fn blobs(&self) -> impl Iterator<Item = &Blob> {
+        self.layers.iter().chain([&self.config, &self.manifest])
+    }
+}
+
+fn check_platform(config: &Blob) -> Result<()> {
+    let platform: Platform =
+        serde_json::from_slice(&config.bytes()?).context("parsing the image configuration")?;
+    ensure!(
+        platform.is_supported(),
+        "the image is for {}/{}, but hosts run linux/amd64; build or pull it with `--platform linux/amd64`",
+        platform.os,
+        platform.architecture
+    );
+    Ok(())
+}

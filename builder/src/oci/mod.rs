@@ -1,0 +1,16 @@
+//! Container images: [`build`] creates one from locked Debian packages, and [`archive`] reads and
+//! writes OCI layouts and `docker save` archives. Layers are streamed, never held in memory.
+
+pub mod archive;
+mod blob;
+mod config;
+mod from_lock;
+mod image;
+pub(crate) mod layer;
+#[cfg(test)]
+mod tests;
+
+pub use blob::{Blob, Digest};
+pub use config::RunConfig;
+pub use from_lock::{ImageSpec, PackageLayer, build, lock, package_layer, set_name};
+pub use image::{Descriptor, Image, MANIFEST_TYPES, Manifest};
