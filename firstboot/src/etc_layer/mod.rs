@@ -4,6 +4,7 @@
 mod network;
 mod peers;
 mod render;
+mod repository;
 mod ssh_key;
 mod tls;
 

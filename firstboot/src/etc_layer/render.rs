@@ -89,6 +89,7 @@ pub fn render(seed: Option<&Seed>, site: &SiteLayer) -> Result<Vec<EtcFile>, Ren
     if let Some(identity) = &seed.identity {
         files.extend(tls::files(identity)?);
     }
+    files.extend(super::repository::files(seed));
     if !seed.admin_keys.is_empty() {
         files.push(EtcFile::text(
             format!("ssh/authorized_keys.d/{}", site.admin),
