@@ -83,7 +83,9 @@ pub fn assess(seen: &Observed, view: &View, ready_since: Option<f64>) -> Assessm
     let mut notices = view.notices.clone();
     if let Some(used) = seen.state_used.filter(|used| *used >= FULL) {
         let what = format!(
-            "/var is {used} % full, and a swarm can lose a manager that can't write; `docker system df` on this host tells what takes the room, and `docker image prune --all` removes images that no container here uses (do this only where hosts reach the registry, or no task can move here)"
+            "/var is {used} % full, and a manager that cannot write drops out of the swarm; \
+             `docker system df` shows usage, and `docker image prune --all` removes unused \
+             images (only do this if the host can pull them again)"
         );
         match used >= TOO_FULL {
             true => waiting.push(what),
@@ -143,9 +145,7 @@ fn root_fault(seen: &Observed, expected_hash: Option<&str>) -> Option<String> {
     };
     let expected = expected_hash.and_then(|hash| hash.get(..UUID_HASH_DIGITS))?;
     (!rest.starts_with(expected)).then(|| {
-        format!(
-            "the root device is sealed with another hash than the initrd's, {expected}…: {rest}"
-        )
+        format!("the root device's dm-verity hash differs from the initrd's, {expected}…: {rest}")
     })
 }
 
@@ -154,7 +154,8 @@ fn seed_fault(boot: &BootReport) -> Option<String> {
     if boot.seed_source.is_some() {
         return boot.seed_fault.clone();
     }
-    let missing = "no seed was found, so this machine is no host yet; give it one on a stick or a partition labelled HIVE-SEED and start it again";
+    let missing = "no seed was found, so this machine has no identity; provide one on a USB \
+     drive or partition labelled HIVE-SEED and reboot";
     Some(boot.seed_fault.clone().unwrap_or_else(|| missing.into()))
 }
 
@@ -179,7 +180,7 @@ fn drbd_fault(baked: &str, seen: &Observed) -> Option<String> {
             "DRBD {loaded} is loaded, the image was baked with {baked}"
         )),
         None => Some(format!(
-            "the DRBD module {baked} is not loaded; `modprobe drbd` tells why"
+            "the DRBD module {baked} is not loaded; `modprobe drbd` shows why"
         )),
     }
 }
@@ -279,7 +280,7 @@ mod tests {
         assert!(waits(&seen).contains("not checked by dm-verity"));
         seen = well();
         seen.root_uuid = format!("CRYPT-VERITY-{}-hive-root", "f".repeat(32));
-        assert!(waits(&seen).contains("another hash"));
+        assert!(waits(&seen).contains("hash differs"));
         seen = well();
         if let Some(root) = &mut seen.root {
             root.read_only = false;

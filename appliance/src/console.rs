@@ -38,7 +38,7 @@ pub fn text(status: &NodeStatus) -> String {
     );
     row(
         "docker",
-        status.docker.as_deref().unwrap_or("does not answer"),
+        status.docker.as_deref().unwrap_or("not responding"),
     );
     row("drbd", status.drbd.as_deref().unwrap_or("not loaded"));
     if let Some(swarm) = &status.swarm {
@@ -75,7 +75,7 @@ fn headline(status: &NodeStatus) -> String {
 fn swarm_words(swarm: &SwarmStatus) -> String {
     let mut words = role_words(swarm.role).to_owned();
     if let (Some(all), Some(reachable)) = (swarm.managers, swarm.managers_reachable) {
-        words += &format!(", {reachable} of {all} managers in reach");
+        words += &format!(", {reachable} of {all} managers reachable");
     }
     if let Some(known) = &swarm.known {
         words += &format!(", swarm {}", known.cluster);
@@ -86,12 +86,12 @@ fn swarm_words(swarm: &SwarmStatus) -> String {
 fn role_words(role: SwarmRole) -> &'static str {
     match role {
         SwarmRole::Blank => "in no swarm yet",
-        SwarmRole::Founding => "founding the swarm",
+        SwarmRole::Founding => "bootstrapping the swarm",
         SwarmRole::Joining => "joining the swarm",
         SwarmRole::Worker => "worker",
         SwarmRole::Manager => "manager",
         SwarmRole::Removed => "removed from the swarm",
-        SwarmRole::Lost => "manager without a majority",
+        SwarmRole::Lost => "manager without quorum",
     }
 }
 
@@ -101,8 +101,8 @@ fn peer_words(peer: &PeerStatus) -> String {
     let mut words = match (&peer.last_heard, peer.role) {
         (_, Some(role)) if peer.heard => format!("{name}: {}", role_words(role)),
         _ if peer.heard => format!("{name}: heard"),
-        (Some(since), _) => format!("{name}: silent since {since}"),
-        (None, _) => format!("{name}: not heard yet"),
+        (Some(since), _) => format!("{name}: unreachable since {since}"),
+        (None, _) => format!("{name}: not seen yet"),
     };
     if let Some(trouble) = &peer.trouble {
         words += &format!(" ({trouble})");
@@ -176,7 +176,7 @@ pub(crate) mod tests {
             text(&status()),
             "p-hive0: not ready
   root     verified, read-only
-  docker   does not answer
+  docker   not responding
   drbd     8.4.11
   ready    first after 42 s
   waiting: Docker answers \\n
@@ -220,7 +220,7 @@ pub(crate) mod tests {
         told.notices = vec!["a stranger".into()];
         let words = text(&told);
         for line in [
-            "  swarm    manager, 2 of 3 managers in reach\n",
+            "  swarm    manager, 2 of 3 managers reachable\n",
             "  peer     p-hive1: worker\n",
             "  notice: a stranger\n",
         ] {
@@ -229,9 +229,9 @@ pub(crate) mod tests {
         assert_eq!(
             issue(&told).lines().skip(1).collect::<Vec<_>>(),
             [
-                "  swarm: manager, 2 of 3 managers in reach",
-                "  peer: p-hive2: silent since 2026-11-20T13:00:00Z",
-                "  peer: p-hive3: not heard yet (does not answer)",
+                "  swarm: manager, 2 of 3 managers reachable",
+                "  peer: p-hive2: unreachable since 2026-11-20T13:00:00Z",
+                "  peer: p-hive3: not seen yet (does not answer)",
                 r"  waiting: Docker answers \\n",
                 "  notice: a stranger",
                 "",

@@ -147,7 +147,7 @@ fn write(path: &Path, status: &NodeStatus, told: bool) -> bool {
         return true;
     };
     if told {
-        eprintln!("hived: telling the status: {e}; `df /run` tells how full it is");
+        eprintln!("hived: writing the status: {e}; check `df /run`");
     }
     // It may be gone already.
     drop(fs::remove_file(path));
@@ -177,7 +177,8 @@ async fn round(memory: &mut Memory, seen: &Observed, view: &View) -> io::Result<
         }
         if let Some((_, fault)) = &memory.blessing_fault {
             boot.notices.push(format!(
-                "this boot works but could not be marked good, and the boot loader gives up on it after its last try: {fault}"
+                "this boot could not be marked successful, so the boot loader will skip the \
+                 entry after its last try: {fault}"
             ));
         }
     }

@@ -18,7 +18,7 @@ const LONGEST_ANSWER: u64 = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum DockerError {
     /// The socket is not there, refuses, or says nothing in time.
-    #[error("Docker does not answer on {socket}: {source}; `systemctl status docker` tells more")]
+    #[error("Docker is not responding on {socket}: {source}; see `systemctl status docker`")]
     Silent {
         /// Path of the socket.
         socket: String,
@@ -26,7 +26,7 @@ pub enum DockerError {
         source: io::Error,
     },
     /// It answers, and is not well.
-    #[error("Docker answers {path} with {answer:?}; `journalctl -u docker` tells more")]
+    #[error("Docker responded to {path} with {answer:?}; see `journalctl -u docker`")]
     Unwell {
         /// What was asked for.
         path: &'static str,

@@ -79,7 +79,7 @@ fn tell(paths: &Paths, told: &mut Option<DiskReport>, report: &DiskReport) -> Re
         return Ok(());
     }
     match (&report.device, &report.waiting_for) {
-        (Some(device), _) => eprintln!("hived: mirrored volumes lie on {device}"),
+        (Some(device), _) => eprintln!("hived: mirrored volumes are on {device}"),
         (None, Some(cause)) => eprintln!("hived: {cause}"),
         (None, None) => {}
     }

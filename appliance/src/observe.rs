@@ -54,7 +54,7 @@ pub fn boot_report(path: &Path) -> Result<BootReport, String> {
         )
     })?;
     serde_json::from_str(&text)
-        .map_err(|e| format!("the boot report {} does not read: {e}", path.display()))
+        .map_err(|e| format!("the boot report {} is invalid: {e}", path.display()))
 }
 
 /// How full the file system for state is, in per cent: of its blocks or of its inodes, whichever run out first. `file` lies
@@ -69,7 +69,7 @@ fn state_used(file: &Path) -> Option<u64> {
 fn disk_report(path: &Path) -> Option<Result<DiskReport, String>> {
     let text = fs::read_to_string(path).ok()?;
     let report = serde_json::from_str(&text);
-    Some(report.map_err(|e| format!("the report {} does not read: {e}", path.display())))
+    Some(report.map_err(|e| format!("the report {} is invalid: {e}", path.display())))
 }
 
 /// Reads what `follow-swarm-service` reports, without what is news every second and for itself only.
@@ -130,7 +130,7 @@ mod tests {
         );
         fs::write(&path, "{}").unwrap();
         let broken = boot_report(&path).unwrap_err();
-        assert!(broken.contains("does not read"), "{broken}");
+        assert!(broken.contains("is invalid"), "{broken}");
     }
 
     #[test]

@@ -102,19 +102,19 @@ impl Cache {
                 .filter(|v| !v.is_empty())
                 .map(PathBuf::from)
                 .or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")))
-                .context("no place for the cache: set HOME, XDG_CACHE_HOME or --cache DIR")?
+                .context("no cache directory: set HOME, XDG_CACHE_HOME or --cache DIR")?
                 .join("hive"),
         };
         let cache = Self { root };
         for dir in ["debs", "steps", "apt", "tmp"] {
             let dir = cache.root.join(dir);
             fs::create_dir_all(&dir)
-                .with_context(|| format!("making the cache folder {}", dir.display()))?;
+                .with_context(|| format!("creating the cache directory {}", dir.display()))?;
         }
         // Programs with other names than ours must be able to be found below; a relative path would
         // change its meaning inside a namespace.
         let root = fs::canonicalize(&cache.root)
-            .with_context(|| format!("resolving the cache folder {}", cache.root.display()))?;
+            .with_context(|| format!("resolving the cache directory {}", cache.root.display()))?;
         let cache = Self { root };
         cache.sweep();
         Ok(cache)
@@ -312,12 +312,7 @@ impl Scratch {
     }
 
     fn below(folder: &Path, prefix: &str) -> Result<Self> {
-        let making = || {
-            format!(
-                "making a folder for unfinished work in {}",
-                folder.display()
-            )
-        };
+        let making = || format!("creating a temporary directory in {}", folder.display());
         loop {
             let dir = tempfile::Builder::new().prefix(prefix).tempdir_in(folder);
             let dir = dir.with_context(making)?;
@@ -366,7 +361,7 @@ fn entry(kind: &str, path: &Path) -> Result<Entry> {
 
 fn disk_usage(path: &Path) -> Result<u64> {
     let meta =
-        fs::symlink_metadata(path).with_context(|| format!("looking at {}", path.display()))?;
+        fs::symlink_metadata(path).with_context(|| format!("inspecting {}", path.display()))?;
     let mut bytes = meta.blocks() * 512;
     if meta.is_dir() {
         for inner in read_dir(path)? {

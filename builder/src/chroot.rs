@@ -100,7 +100,7 @@ impl Chroot {
     /// It can't be mounted.
     pub fn bind(&mut self, from: &Path, to: &Path) -> Result<()> {
         mount_bind(from, to)
-            .with_context(|| format!("showing {} at {}", from.display(), to.display()))?;
+            .with_context(|| format!("bind-mounting {} at {}", from.display(), to.display()))?;
         self.mounted.push(to.to_owned());
         Ok(())
     }
@@ -198,7 +198,7 @@ pub fn tool(task: &ToolTask) -> Result<()> {
 pub fn run_tool(task: &ToolTask) -> Result<Output> {
     // The tool root is shared by all bakes: mount over a private view of it.
     mount_bind_recursive(&task.tools, &task.tools)
-        .with_context(|| format!("showing the tool root {}", task.tools.display()))?;
+        .with_context(|| format!("mounting the tool root {}", task.tools.display()))?;
     let mut chroot = Chroot::enter(&task.tools)?;
     for (from, to) in &task.binds {
         chroot.bind(from, &task.tools.join(to))?;

@@ -39,7 +39,7 @@ pub fn confine(folders: &BTreeSet<PathBuf>) -> Result<()> {
     // Otherwise /dev/tty were the terminal of whoever bakes, and could be typed on.
     setsid().context("leaving the terminal")?;
     show_only(folders)?;
-    limit_programs().context("taking rights from the programs of the image")
+    limit_programs().context("dropping privileges for package scripts")
 }
 
 /// Leaves nothing to be seen but the folders, in their own places. A link that a script laid can then lead the builder

@@ -23,15 +23,15 @@ pub fn verdict(version: &str) -> Verdict {
     match (next(), next(), next()) {
         (8, 4, _) => Verdict::Good,
         (9, 3, _) => Verdict::Bad(
-            "with 9.3 a node that another node overtakes while it resynchronises ends with wrong data and calls itself up to date",
+            "with 9.3, a failover during a resync can leave a node with wrong data that it reports as up to date",
         ),
         (9, 2, 19..) => Verdict::Good,
-        (9, 2, 18) => Verdict::Better("9.2.19 mends silent divergence in rare orders of events"),
-        (9, 2, _) => Verdict::Bad(
-            "releases of 9.2 before 9.2.18 were not tried, and later ones mend data loss in them",
-        ),
+        (9, 2, 18) => Verdict::Better("9.2.19 fixes rare cases of silent divergence"),
+        (9, 2, _) => {
+            Verdict::Bad("9.2 releases before 9.2.18 are untested and lack later data-loss fixes")
+        }
         (9, 0 | 1, _) => Verdict::Bad(
-            "9.0 and 9.1 were not tried with this kernel, and lack mends of data loss in 9.2",
+            "9.0 and 9.1 are untested with this kernel and lack the data-loss fixes of 9.2",
         ),
         _ => Verdict::Bad("nothing is known of this version"),
     }

@@ -176,7 +176,8 @@ fn one(
             Err(e) if e.status().is_some_and(is_gone) => {
                 return Err(e).with_context(|| {
                     format!(
-                        "the archive `{}` no longer has {} {}; move the lock with `hive lock --update {}`, or use a mirror that keeps old packages",
+                        "the archive `{}` no longer has {} {}; run `hive lock --update {}`, or \
+                         use a mirror that keeps old packages",
                         archive.name, package.name, package.version, package.name
                     )
                 });
@@ -184,7 +185,7 @@ fn one(
             Err(e) if e.status().is_some_and(|s| s.is_client_error()) => {
                 return Err(e).with_context(|| {
                     format!(
-                        "the archive `{}`, or a proxy before it, refuses {}; look at the logins in the mirror's and the proxy's address",
+                        "the archive `{}` or a proxy refuses {}; check the credentials in the mirror and proxy URLs",
                         archive.name, package.name
                     )
                 });
@@ -238,13 +239,15 @@ fn keep(cache: &Cache, package: &LockedPackage, mut body: impl Read) -> Result<(
         hash.update(&buffer[..n]);
         size += n as u64;
         file.write_all(&buffer[..n]).map_err(|e| {
-            anyhow!("writing {} into the cache {}: {e}; make room there, or choose another place with --cache", package.name, cache.root().display())
+            anyhow!("writing {} into the cache {}: {e}; free some space, or choose another directory with --cache", package.name, cache.root().display())
         })?;
     }
     let found = hex(&hash.finalize());
     if found != package.sha256 {
         bail!(
-            "{} {} came with other bytes than hive.lock names ({size} bytes with SHA-256 {found}; locked are {} bytes with {}): nothing was kept. The mirror or something on the way changed it; try another mirror",
+            "{} {} does not match hive.lock ({size} bytes with SHA-256 {found}; expected {} \
+             bytes with {}) and was discarded. The mirror or a proxy changed it; try another \
+             mirror",
             package.name,
             package.version,
             package.size,
@@ -324,10 +327,7 @@ mod tests {
             )
         };
         let error = run(&package(b"tampered"), false).unwrap_err().to_string();
-        assert!(
-            error.contains("other bytes than hive.lock names"),
-            "{error}"
-        );
+        assert!(error.contains("does not match hive.lock"), "{error}");
         let good = package(b"content");
         let error = run(&good, true).unwrap_err().to_string();
         assert!(error.contains("--offline forbids"), "{error}");

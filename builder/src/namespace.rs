@@ -115,19 +115,17 @@ pub(crate) fn run_job(
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .with_context(|| format!("starting {} for work inside namespaces", program.display()))?;
+        .with_context(|| format!("starting {} as the build sandbox", program.display()))?;
     let outcome = converse(&mut child, task, progress);
     // After an error the child may still wait for us.
     drop(child.stdin.take());
     if outcome.is_err() {
         drop(child.kill());
     }
-    let status = child
-        .wait()
-        .context("waiting for the work inside namespaces")?;
+    let status = child.wait().context("waiting for the build sandbox")?;
     outcome?;
     if !status.success() {
-        bail!("the work inside namespaces ended with {status} after it had reported success");
+        bail!("the build sandbox failed with {status} after reporting success");
     }
     Ok(())
 }
@@ -170,11 +168,12 @@ fn receive(lines: &mut BufReader<ChildStdout>) -> Result<Message> {
     let mut line = String::new();
     lines
         .read_line(&mut line)
-        .context("reading from the work inside namespaces")?;
+        .context("reading from the build sandbox")?;
     if line.is_empty() {
-        bail!("the work inside namespaces was killed (out of memory? `dmesg` tells)");
+        bail!("the build sandbox was killed; check `dmesg` for an out-of-memory kill");
     }
-    serde_json::from_str(&line).with_context(|| format!("the work inside namespaces said {line:?}"))
+    serde_json::from_str(&line)
+        .with_context(|| format!("unexpected output from the build sandbox: {line:?}"))
 }
 
 fn denied(error: io::Error) -> String {
@@ -197,7 +196,8 @@ fn denied(error: io::Error) -> String {
         steps.push("bake as root, or outside the container that forbids them");
     }
     format!(
-        "this machine does not let an ordinary user make user namespaces ({error}), which the bake runs Debian's package scripts in. To allow it:\n    {}",
+        "unprivileged user namespaces are disabled ({error}), but the bake needs them to run \
+         Debian's package scripts. To allow them:\n    {}",
         steps.join("\n    ")
     )
 }
@@ -255,7 +255,9 @@ fn prepare_and_do() -> Result<ExitCode> {
     unsafe { unshare_unsafe(flags) }.map_err(|e| match ordinary {
         true => anyhow!(denied(e.into())),
         false => anyhow!(
-            "root may not make namespaces here ({e}), which the bake runs Debian's package scripts in; a container needs the right to mount for it, as with `docker run --privileged`"
+            "root cannot create namespaces here ({e}), but the bake needs them to run Debian's \
+             package scripts; a container needs mount privileges, as with `docker run \
+             --privileged`"
         ),
     })?;
     mount_change(

@@ -16,11 +16,11 @@ pub fn ask(consequence: &str, word: &str, yes: bool) -> Result<()> {
     }
     if !io::stdin().is_terminal() {
         return Err(CommandError::from(Usage(
-            "this asks for confirmation, and there is no terminal to ask at".into(),
+            "confirmation is required, but there is no terminal".into(),
         ))
-        .hint("read what it says above, and give `--yes` if that is what you want"));
+        .hint("review the message above, then pass `--yes` to confirm"));
     }
-    eprint!("Type `{word}` to go on: ");
+    eprint!("Type `{word}` to continue: ");
     io::stderr().flush()?;
     let mut typed = String::new();
     io::stdin().lock().read_line(&mut typed)?;

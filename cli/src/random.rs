@@ -11,7 +11,7 @@ const LETTERS: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxy
 /// The kernel gives none.
 pub fn fill(bytes: &mut [u8]) -> anyhow::Result<()> {
     let filled = SystemRandom::new().fill(bytes);
-    filled.map_err(|_| anyhow!("the kernel gives no random bytes"))
+    filled.map_err(|_| anyhow!("cannot read random bytes from the kernel"))
 }
 
 /// So many letters and digits of ASCII.

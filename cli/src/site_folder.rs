@@ -153,7 +153,8 @@ pub fn variables(global: &Global) -> Result<Variables> {
 /// A path of the command line counts from the current folder.
 fn absolute(path: Option<&Path>) -> Result<Option<PathBuf>> {
     let whole = path.map(|path| {
-        std::path::absolute(path).with_context(|| format!("finding the folder {}", path.display()))
+        std::path::absolute(path)
+            .with_context(|| format!("finding the directory {}", path.display()))
     });
     Ok(whole.transpose()?)
 }
@@ -165,10 +166,10 @@ fn absolute(path: Option<&Path>) -> Result<Option<PathBuf>> {
 pub fn locate(global: &Global) -> Result<PathBuf> {
     if let Some(named) = &global.root_dir {
         let root = fs::canonicalize(named)
-            .with_context(|| format!("opening the site folder {}", named.display()))?;
+            .with_context(|| format!("opening the site directory {}", named.display()))?;
         return Ok(root);
     }
-    let here = std::env::current_dir().context("finding the current folder")?;
+    let here = std::env::current_dir().context("finding the current directory")?;
     let is_site = |dir: &&Path| dir.join(INVENTORY).is_dir() || store::is_there(dir);
     if let Some(found) = here.ancestors().find(is_site) {
         return Ok(found.to_owned());
@@ -177,11 +178,11 @@ pub fn locate(global: &Global) -> Result<PathBuf> {
         return Ok(here);
     }
     let none = format!(
-        "there is no site in {}: no folder `{INVENTORY}` here or above",
+        "there is no site in {}: no `{INVENTORY}` directory here or above",
         here.display()
     );
     Err(CommandError::from(anyhow::anyhow!(none))
-        .hint("`hive init DIR` writes a small site; `-r DIR` names another folder"))
+        .hint("create a site with `hive init DIR`, or select one with `-r DIR`"))
 }
 
 /// Reads the files that make the site model, with paths as errors shall show them.

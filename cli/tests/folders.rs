@@ -74,7 +74,7 @@ fn images_are_compared_and_a_difference_is_an_exit_code() {
     std::fs::write(site.path("c"), "sane").unwrap();
     assert_eq!(
         site.hive(&["bake", "--verify", "a", "b"]),
-        "exit 0\n--- out\na and b are the same, byte for byte\n--- err\n"
+        "exit 0\n--- out\na and b are identical\n--- err\n"
     );
     let text = site.hive(&["bake", "--verify", "a", "c"]);
     assert!(
@@ -88,11 +88,11 @@ fn an_empty_cache_is_listed_and_cleared() {
     let site = Site::empty();
     assert_eq!(
         site.hive(&["cache", "ls"]),
-        "exit 0\n--- out\n--- err\n[SITE]/cache holds 0 things, 0 B\n"
+        "exit 0\n--- out\n--- err\n[SITE]/cache holds 0 entries, 0 B\n"
     );
     std::fs::write(site.path("cache/debs/00ff"), "deb").unwrap();
     let text = site.hive(&["cache", "gc", "--older-than", "1"]);
-    assert!(text.contains("lost 0 things"), "{text}");
+    assert!(text.contains("pruned by 0 entries"), "{text}");
     let text = site.hive(&["cache", "gc", "--older-than", "0"]);
-    assert!(text.contains("lost 1 things"), "{text}");
+    assert!(text.contains("pruned by 1 entries"), "{text}");
 }

@@ -55,7 +55,7 @@ fn a_phase_says_when_it_starts_and_ends_and_moves_the_stage_on() {
         "{text}"
     );
     assert!(
-        text.contains("are there already: nothing to make.\n=== PHASE build-infra END at 2"),
+        text.contains("already exist: nothing to create.\n=== PHASE build-infra END at 2"),
         "{text}"
     );
     assert!(text.trim_end().ends_with(" +0000 ==="), "{text}");
@@ -103,7 +103,7 @@ fn a_phase_that_fails_does_not_move_the_stage_on() {
         "{text}"
     );
     assert!(
-        text.contains("no way to log in is known for p-hive0.hive.example"),
+        text.contains("no ssh configuration for p-hive0.hive.example"),
         "{text}"
     );
     assert_eq!(start_phase(&site), "build-infra");
@@ -123,9 +123,7 @@ fn all_stops_at_the_first_failure_and_says_how_to_go_on() {
         "{text}"
     );
     assert!(
-        text.contains(
-            "hint: when that is put right, `hive -s private all -S build-images` goes on from here"
-        ),
+        text.contains("hint: after fixing this, resume with `hive -s private all -S build-images`"),
         "{text}"
     );
     assert!(!text.contains("PHASE initialize-services"), "{text}");
@@ -139,7 +137,12 @@ fn all_goes_on_where_the_stage_is() {
     site.hive(&["set", "start_phase", "initialize-services"]);
     let text = site.hive(&["all"]);
     assert!(text.starts_with("exit 0\n"), "{text}");
-    assert!(text.contains("Stage private goes on with initialize-services; `hive all -S build-infra` begins at the beginning."), "{text}");
+    assert!(
+        text.contains(
+            "Stage private resumes at initialize-services; `hive all -S build-infra` starts over."
+        ),
+        "{text}"
+    );
     assert!(
         text.contains("PHASE initialize-services END") && !text.contains("PHASE build-infra"),
         "{text}"
@@ -187,7 +190,7 @@ fn machines_here_are_made_from_a_baked_image() {
     let site = Site::sample();
     let text = site.hive(&["build-infra", "-C"]);
     assert!(
-        text.contains("not running, and to be started: p-hive0, p-hive1, p-hive2"),
+        text.contains("would start: p-hive0, p-hive1, p-hive2"),
         "{text}"
     );
     let text = site.hive(&["build-infra"]);

@@ -50,7 +50,7 @@ fn without_a_name_it_is_the_last_host_and_says_so() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(
         said,
-        "To p-hive1.hive.example, the last of 2 hosts; -t HOST names another.\n"
+        "Connecting to p-hive1.hive.example, the last of 2 hosts; use -t HOST for another.\n"
     );
 }
 

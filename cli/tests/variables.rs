@@ -170,7 +170,8 @@ fn a_damaged_value_is_told_with_its_remedy_which_works() {
     kept(&site, "stage: {global: test}\n");
     let text = site.hive(&["list-hosts"]);
     assert!(
-        text.starts_with("exit 1\n") && text.contains("hint: `hive set stage VALUE` puts it right"),
+        text.starts_with("exit 1\n")
+            && text.contains("hint: correct it with `hive set stage VALUE`"),
         "{text}"
     );
     assert!(site.hive(&["unset", "stage"]).starts_with("exit 0\n"));
@@ -184,7 +185,12 @@ fn entries_of_others_stay_with_their_comments_and_are_warned_of() {
     kept(&site, text);
     let said = site.hive(&["list-hosts"]);
     assert!(said.starts_with("exit 0\n"), "{said}");
-    assert!(said.contains("warning: `stge` in .hive/persistents.yml is no variable of hive (did you mean `stage`?)"), "{said}");
+    assert!(
+        said.contains(
+            "warning: unknown variable `stge` in .hive/persistents.yml (did you mean `stage`?)"
+        ),
+        "{said}"
+    );
     assert!(
         said.contains("warning: `root_dir` in .hive/persistents.yml has no effect"),
         "{said}"

@@ -56,12 +56,12 @@ fn no_site_at_all() {
     let site = Site::empty();
     assert_eq!(
         site.hive(&["bake"]),
-        "exit 1\n--- out\n--- err\nerror: there is no site in [SITE]: no folder `inventory` here or above\n  \
-         hint: `hive init DIR` writes a small site; `-r DIR` names another folder\n"
+        "exit 1\n--- out\n--- err\nerror: there is no site in [SITE]: no `inventory` directory \
+         here or above\n  hint: create a site with `hive init DIR`, or select one with `-r DIR`\n"
     );
     assert!(
         site.hive(&["-r", "gone", "bake"])
-            .contains("opening the site folder gone\n  cause: No such file")
+            .contains("opening the site directory gone\n  cause: No such file")
     );
 }
 
@@ -102,7 +102,7 @@ fn hosts_that_do_not_exist_or_never_ran() {
     let text = site.hive(&["run", "p-hive0"]);
     assert!(
         text.contains(
-            "stage private has no baked image\n  hint: make it with `hive -s private bake`"
+            "stage private has no baked image\n  hint: build it with `hive -s private bake`"
         ),
         "{text}"
     );

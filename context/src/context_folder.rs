@@ -45,7 +45,7 @@ impl ContextFolder {
         let dir = &self.dir;
         make_folder(dir)
             .and_then(|()| fs::set_permissions(dir, fs::Permissions::from_mode(0o700)))
-            .with_context(|| format!("making the private folder {}", dir.display()))?;
+            .with_context(|| format!("creating the private directory {}", dir.display()))?;
         Ok(self)
     }
 
@@ -54,7 +54,7 @@ impl ContextFolder {
     /// # Errors
     /// The folder is not there, or its file system has no locks.
     pub fn lock(&self) -> Result<File> {
-        let doing = || format!("locking the private folder {}", self.dir.display());
+        let doing = || format!("locking the private directory {}", self.dir.display());
         let dir = File::open(&self.dir).with_context(doing)?;
         rustix::fs::flock(&dir, rustix::fs::FlockOperation::LockExclusive).with_context(doing)?;
         Ok(dir)

@@ -88,7 +88,10 @@ impl<E: Into<anyhow::Error>> From<E> for CommandError {
         };
         let mut hints = Vec::new();
         if error.chain().any(is_disk_full) {
-            hints.push("the disk is full: `df -h` shows which, `hive cache gc` clears what was not used for long".to_owned());
+            hints.push(
+                "the disk is full: check `df -h`; `hive cache gc` removes old cache entries"
+                    .to_owned(),
+            );
         }
         if kind == Kind::Bug {
             hints.push(format!(
@@ -192,7 +195,8 @@ mod tests {
         let error = CommandError::from(broken.unwrap_err()).hint("or\nelse");
         assert_eq!(
             error.text(),
-            "error: writing the image\n  cause: no storage space\n  hint: the disk is full: `df -h` shows which, `hive cache gc` clears what was not used for long\n  hint: or\n        else\n"
+            "error: writing the image\n  cause: no storage space\n  hint: the disk is full: \
+             check `df -h`; `hive cache gc` removes old cache entries\n  hint: or\n        else\n"
         );
         assert_eq!(error.kind.code(), 1);
     }

@@ -91,7 +91,7 @@ impl Actual {
             }
         }
         for (name, found) in [("host", host), ("bridge", bridge)] {
-            match found.map_err(Error::doing(format!("looking at network {name:?}"))) {
+            match found.map_err(Error::doing(format!("inspecting network {name:?}"))) {
                 Ok(network) => {
                     let id = network.id.unwrap_or_default();
                     actual.network_names.insert(id, name.into());

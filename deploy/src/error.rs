@@ -26,7 +26,7 @@ pub fn told(cause: &bollard::errors::Error) -> String {
         }
         Cause::DockerStreamError { error } => error.clone(),
         Cause::JsonDataError { message, .. } => {
-            format!("the answer of the engine is not understood ({message})")
+            format!("unexpected response from Docker ({message})")
         }
         Cause::RequestTimeoutError => "no answer in time".into(),
         other => other.to_string(),

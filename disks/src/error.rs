@@ -48,7 +48,7 @@ pub enum Error {
     )]
     Changed(String),
     /// A step ended well and changed nothing.
-    #[error("{0} ended well, but did not do what it is for; restart the host to try it again")]
+    #[error("{0} succeeded but had no effect; restart the host to try again")]
     NoEffect(String),
 }
 

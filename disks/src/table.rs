@@ -34,7 +34,7 @@ pub fn disks(wanted: &MirroredDisk, scan: &Scan) -> String {
             format!("  {}\n", cells.join("  ").trim_end())
         })
         .collect();
-    text.push_str("To choose one, write its path into the stage of inventory/hive.yml, and make the host's seed anew (`hive seed`):\n");
+    text.push_str("To choose one, add its path to the stage in inventory/hive.yml and rewrite the host's seed (`hive seed`):\n");
     text.push_str(&format!(
         "  machines: {{HOST: {{mirrored_disk: {}}}}}",
         example(wanted, scan)

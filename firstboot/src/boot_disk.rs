@@ -99,7 +99,7 @@ pub fn wait(
                         "several disks carry the root partition {root} and nothing says which one to start from; the disks are\n{}",
                         slot::describe(&disks)
                     ),
-                    "remove all but one of them (a stick made from the same image counts), then start again",
+                    "remove all but one of them (including USB drives with the same image), then reboot",
                 ));
             }
             Choice::None => format!("no disk carries the root partition {root} yet"),

@@ -24,7 +24,9 @@ pub fn hold_back(files: &mut Vec<EtcFile>, in_swarm: bool, identity: &mut Identi
         )
     }));
     identity.notices.push(
-        "Docker is held back: this machine is in a swarm and has no identity now; its data is untouched, and it goes on once it starts with its seed".into(),
+        "Docker is held back: this machine is in a swarm but has no identity; its data is \
+         untouched, and Docker starts once it boots with its seed"
+            .into(),
     );
 }
 

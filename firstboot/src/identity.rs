@@ -91,7 +91,8 @@ pub fn find_seed(
         }
         Outcome::Missing => Identity {
             notices: vec![format!(
-                "no seed was found: this machine starts as {UNSEEDED} without an identity; plug in a stick with the label HIVE-SEED and start it again"
+                "no seed was found: this machine starts as {UNSEEDED} without an identity; plug \
+                 in a USB drive labelled HIVE-SEED and reboot"
             )],
             ..Identity::default()
         },
@@ -188,20 +189,23 @@ pub fn keep_seed(
     }
     match seed_copy::keep(disk, table, chosen) {
         Ok(Kept::Written) => console.warn(&format!(
-            "the seed of {} from {} was copied to the seed partition of {name}; the next start needs no stick and no choice",
+            "the seed of {} from {} was copied to the seed partition of {name}; the next boot \
+             needs no USB drive or menu choice",
             chosen.seed.host, chosen.place
         )),
         // The next start has to find it on the stick again.
         Ok(Kept::Occupied | Kept::NoPlace) if chosen.class == Class::OtherDisk => {
             identity.notices.push(format!(
-                "the seed from {} was not copied to {name}, which has another one or no room for it; leave the stick plugged in, or write the seed there with `hive seed`",
+                "the seed from {} was not copied to {name}, which has another seed or no free \
+                 space; leave the USB drive plugged in, or write the seed there with `hive seed`",
                 chosen.place
             ));
         }
         Ok(Kept::Occupied | Kept::NoPlace) => {}
         // Nothing is lost: the next start asks again.
         Err(why) => identity.notices.push(format!(
-            "the seed from {} could not be copied to the seed partition of {name} ({why}); leave the stick plugged in, or write the seed there with `hive seed`",
+            "the seed from {} could not be copied to the seed partition of {name} ({why}); leave \
+             the USB drive plugged in, or write the seed there with `hive seed`",
             chosen.place
         )),
     }

@@ -15,7 +15,7 @@ pub fn stop(console: &Console, failure: &Failure, seconds: u64) -> ! {
     console.fail(&format!("this machine does not start: {}", failure.story()));
     console.fail(&format!("next step: {}", failure.next()));
     if seconds == 0 {
-        console.fail("waiting for a person (hive.panic=0)");
+        console.fail("waiting for the operator (hive.panic=0)");
         loop {
             sleep(Duration::from_secs(3600));
         }

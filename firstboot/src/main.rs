@@ -60,11 +60,12 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     if let Some(host) = slot::passed_over(&boot_disk.disks, boot_disk.index) {
         return Err(Failure::new(
             format!(
-                "the machine started from a fresh image on the stick {}, while {} holds a host's state",
+                "the machine booted a fresh image on the USB drive {}, while {} holds a host's state",
                 boot_disk.info().name,
                 host.name
             ),
-            "remove the stick, or choose the disk in the firmware's settings, and start again; if that host is not needed any more, take its disk out or empty it",
+            "remove the USB drive or select the disk in the firmware settings, then reboot; if \
+             that host is no longer needed, remove or wipe its disk",
         ));
     }
     let mut notices: Vec<String> = boot_disk.notice.iter().cloned().collect();
@@ -74,10 +75,8 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     let site = etc_layer::site_layer();
     let mut identity =
         identity::find_seed(cmdline, boot_disk, &image, &site, &mut drivers, console);
-    let mut files = etc_layer::render(identity.seed(), &site).explain(
-        "the seed cannot be applied",
-        "write the seed anew, and start the machine again",
-    )?;
+    let mut files = etc_layer::render(identity.seed(), &site)
+        .explain("the seed cannot be applied", "rewrite the seed and reboot")?;
 
     let (disk, table, first_boot) = grow_disk(&disk_name, root_guid, &root, &mut notices, console)?;
     let slot = activate_root(&disk_name, &table, root_guid, &root)?;
@@ -149,7 +148,8 @@ fn grow_disk(
     let need = verity::total_bytes(root.blocks);
     let table = grow::prepare(&disk, &found, guid, need, state::random_guid).explain(
         format!("cannot grow the image into {name}"),
-        "a disk that is too small has to give way to a larger one, one whose partitions were changed has to be flashed again; otherwise see whether the kernel reports errors of it",
+        "replace the disk if it is too small, or flash it again if its partitions were changed; \
+         otherwise check the kernel log for disk errors",
     )?;
     kernel_partitions::publish(name, &table).explain(
         format!("the kernel does not take the new partitions of {name}"),

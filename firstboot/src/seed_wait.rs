@@ -103,7 +103,7 @@ pub fn wait(
                     around,
                     "no seed was found yet",
                     Some(left),
-                    &format!("this machine starts as {UNSEEDED} unless a stick with the label HIVE-SEED is plugged in"),
+                    &format!("this machine starts as {UNSEEDED} unless a USB drive labelled HIVE-SEED is plugged in"),
                 );
                 around.pause(PAUSE);
                 typed = None;

@@ -39,7 +39,7 @@ pub enum Unplaced {
         interface: String,
     },
     /// The host has the address for itself.
-    #[error("{ip} is this host's own address on {interface}; take another one")]
+    #[error("{ip} is this host's own address on {interface}; choose another one")]
     HostAddress {
         /// The address.
         ip: IpAddr,
@@ -47,7 +47,7 @@ pub enum Unplaced {
         interface: String,
     },
     /// The first or last address of the network.
-    #[error("{ip} is the {what} address of {network}; take another one")]
+    #[error("{ip} is the {what} address of {network}; choose another one")]
     Reserved {
         /// The address.
         ip: IpAddr,
@@ -199,7 +199,7 @@ mod tests {
         assert!(place("192.0.2.0/31@lan").is_ok());
         assert_eq!(
             place("10.1.0.255").unwrap_err().to_string(),
-            "10.1.0.255 is the broadcast address of 10.1.0.0/24; take another one"
+            "10.1.0.255 is the broadcast address of 10.1.0.0/24; choose another one"
         );
     }
 

@@ -32,7 +32,7 @@ pub enum LabelError {
     #[error("there is no address; write IP, or IP/PREFIX@INTERFACE")]
     Empty,
     /// The part before `/` and `@` is no address.
-    #[error("`{0}` is no IP address; write IP, or IP/PREFIX@INTERFACE")]
+    #[error("`{0}` is not an IP address; write IP, or IP/PREFIX@INTERFACE")]
     Address(String),
     /// An address that no host can have for itself.
     #[error("{0} can't be a virtual address: it is {1}")]
@@ -43,7 +43,7 @@ pub enum LabelError {
     )]
     Half(String),
     /// The prefix is no number, or longer than the address.
-    #[error("`{0}` is no length of a prefix; {1} takes 1 to {2}")]
+    #[error("`{0}` is not a prefix length; {1} takes 1 to {2}")]
     Prefix(String, IpAddr, u8),
     /// Linux has no interface of such a name.
     #[error("`{0}` can't be the name of an interface")]
@@ -106,7 +106,7 @@ fn unusable(ip: IpAddr) -> Option<&'static str> {
             IpAddr::V4(v4) if v4.is_broadcast() => Some("the broadcast address"),
             IpAddr::V4(v4) if v4.octets()[0] == 0 => Some("in the network of no host"),
             IpAddr::V4(v4) if v4.octets()[0] >= 240 => Some("reserved"),
-            IpAddr::V6(v6) if v6.to_ipv4_mapped().is_some() => Some("an IPv4 address in disguise"),
+            IpAddr::V6(v6) if v6.to_ipv4_mapped().is_some() => Some("an IPv4-mapped address"),
             // Every interface has that network, so it says nothing about where it belongs.
             IpAddr::V6(v6) if v6.is_unicast_link_local() => Some("a link-local address"),
             _ => None,

@@ -67,13 +67,13 @@ pub enum PortError {
     #[error("`{0}` has an empty entry; write ports as in `80,53/udp`")]
     Empty(String),
     /// No number from 1 to 65535.
-    #[error("`{0}` is no port; ports are numbers from 1 to 65535, as in `80,53/udp`")]
+    #[error("`{0}` is not a port; ports are numbers from 1 to 65535, as in `80,53/udp`")]
     Number(String),
     /// Another protocol than tcp, udp and sctp.
     #[error("`{0}` has an unknown protocol; write tcp, udp or sctp, as in `80,53/udp`")]
     Protocol(String),
     /// The same port and protocol twice.
-    #[error("{0} is there twice")]
+    #[error("{0} is listed twice")]
     Twice(Port),
 }
 
@@ -158,6 +158,6 @@ mod tests {
             assert_eq!(parse(text), Err(PortError::Protocol(text.into())));
         }
         let twice = parse("80,81,80/tcp").unwrap_err();
-        assert_eq!(twice.to_string(), "80/tcp is there twice");
+        assert_eq!(twice.to_string(), "80/tcp is listed twice");
     }
 }

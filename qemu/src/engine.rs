@@ -57,7 +57,7 @@ impl Engine {
         let said_from = length(&log);
         let serial_from = length(&dir.join(SERIAL_LOG));
         let child = spawn(program, dir, QEMU_LOG, lifetime)?;
-        let process = Identity::of(child.id()).map_err(Error::io("looking at", "/proc"))?;
+        let process = Identity::of(child.id()).map_err(Error::io("inspecting", "/proc"))?;
         let engine = Self {
             name: name.to_owned(),
             dir: dir.to_owned(),
@@ -80,7 +80,7 @@ impl Engine {
             match socket::connect(dir, QMP_SOCKET) {
                 Ok(stream) => break stream,
                 Err(_) if !engine.process.alive() => {
-                    return Err(failed("it ended without a word".to_owned()));
+                    return Err(failed("it exited without output".to_owned()));
                 }
                 Err(e) if from.elapsed() > ANSWER => {
                     return Err(failed(format!("its monitor can't be reached: {e}")));
@@ -93,7 +93,7 @@ impl Engine {
             // It opens its monitor before it looks at its devices, and may fail at those.
             Err(Error::QmpLost { .. }) => {
                 drop(engine.process.wait(ANSWER));
-                return Err(failed("it ended without a word".to_owned()));
+                return Err(failed("it exited without output".to_owned()));
             }
             Err(other) => return Err(other),
         }

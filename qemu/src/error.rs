@@ -103,7 +103,7 @@ pub enum Error {
         found: String,
     },
     /// A machine runs in this folder already.
-    #[error("virtual machine `{name}` runs already (process {pid}, folder {}); attach to it or stop it first", dir.display())]
+    #[error("virtual machine `{name}` is already running (process {pid}, directory {}); attach to it or stop it first", dir.display())]
     AlreadyRunning {
         /// The machine.
         name: String,
@@ -170,7 +170,7 @@ pub enum Error {
         source: io::Error,
     },
     /// Something waited for did not come.
-    #[error("waited {:.1} s for {what}, in vain{}{}", waited.as_secs_f64(), because(cause), logs_in(logs))]
+    #[error("timed out after {:.1} s waiting for {what}{}{}", waited.as_secs_f64(), because(cause), logs_in(logs))]
     TimedOut {
         /// What was waited for.
         what: String,

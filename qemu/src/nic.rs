@@ -33,7 +33,7 @@ impl FromStr for Mac {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is no hardware address; one looks like 52:54:00:12:34:56");
+        let wrong = || format!("`{text}` is not a MAC address such as 52:54:00:12:34:56");
         let mut bytes = [0; 6];
         let mut parts = text.split(':');
         for byte in &mut bytes {

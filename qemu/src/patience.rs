@@ -144,7 +144,7 @@ mod tests {
         let error = wait_with_logs("the moon", Duration::ZERO, logs, nothing).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "waited 0.0 s for the moon, in vain; logs are in /logs"
+            "timed out after 0.0 s waiting for the moon; logs are in /logs"
         );
     }
 

@@ -54,7 +54,7 @@ impl Stamp {
             let meta = fs::metadata(&disk.path)?;
             Ok((meta.len(), meta.modified()?))
         };
-        let (length, modified) = look().map_err(Error::io("looking at", &disk.path))?;
+        let (length, modified) = look().map_err(Error::io("inspecting", &disk.path))?;
         Ok(Self {
             path: disk.path.clone(),
             length,

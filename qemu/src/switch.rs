@@ -167,7 +167,7 @@ impl Switch {
         let what = format!("port `{name}` of the switch");
         wait_with_logs(&what, ANSWER, Some(&self.engine.dir), || {
             let listens = socket::listens(self.engine.process.pid, &port.socket());
-            let listens = listens.map_err(Error::io("looking at", "/proc/net/unix"))?;
+            let listens = listens.map_err(Error::io("inspecting", "/proc/net/unix"))?;
             Ok::<_, Error>(listens.then_some(()))
         })?;
         Ok(port)
@@ -207,7 +207,7 @@ impl Switch {
     pub fn tap(&self, name: &str) -> Result<Tap> {
         let port = self.port(name)?;
         port.check()?;
-        let me = Identity::of(std::process::id()).map_err(Error::io("looking at", "/proc"))?;
+        let me = Identity::of(std::process::id()).map_err(Error::io("inspecting", "/proc"))?;
         let path = port.switch.join(port.socket());
         let stream = socket::connect(&port.switch, &port.socket());
         let stream = stream.map_err(Error::io("connecting to", path))?;

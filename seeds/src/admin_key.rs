@@ -31,11 +31,11 @@ impl AdminKey {
         let Some(file) = existing(context, "") else {
             if let Some(public) = existing(context, "pub") {
                 let error = anyhow!(
-                    "the private half of the admin key is not here, only {}",
+                    "the private admin key is missing; only {} exists",
                     public.display()
                 );
                 return Err(CommandError::from(error).hint(
-                    "copy the private half from where it is; with the public one alone a stage can be baked, and no host be entered",
+                    "copy the private key here; the public key is enough to bake, but not to log in",
                 ));
             }
             return Ok(None);
@@ -46,7 +46,7 @@ impl AdminKey {
         }
         let public = fs::read_to_string(&public_file).with_context(|| {
             format!(
-                "reading the public half of the admin key; write it again with `ssh-keygen -y -f {} > {}`",
+                "reading the public admin key; regenerate it with `ssh-keygen -y -f {} > {}`",
                 file.display(),
                 public_file.display()
             )
@@ -154,6 +154,6 @@ mod tests {
         let error = AdminKey::find_or_make(&context, "other")
             .unwrap_err()
             .text();
-        assert!(error.contains("private half"), "{error}");
+        assert!(error.contains("private admin key is missing"), "{error}");
     }
 }

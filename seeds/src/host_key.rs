@@ -59,7 +59,7 @@ pub fn save_public(file: &Path) -> Result<()> {
 /// The system has no randomness.
 pub fn generate(comment: &str) -> Result<KeyPair> {
     let mut key =
-        PrivateKey::random(&mut OsRng, Algorithm::Ed25519).context("making an ssh key")?;
+        PrivateKey::random(&mut OsRng, Algorithm::Ed25519).context("generating an ssh key")?;
     key.set_comment(comment);
     let private = key
         .to_openssh(LineEnding::LF)
@@ -83,7 +83,7 @@ pub fn of_host(context: &ContextFolder, short_name: &str, full_name: &str) -> Re
             fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
         let key = PrivateKey::from_openssh(&private).with_context(|| {
             format!(
-                "reading the host key {}; remove the file to have a new one made",
+                "reading the host key {}; remove the file to generate a new one",
                 file.display()
             )
         })?;

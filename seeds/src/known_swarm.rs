@@ -55,7 +55,7 @@ pub fn save(context: &ContextFolder, known: &KnownSwarm) -> Result<()> {
                 old.cluster
             );
             return Err(CommandError::from(error).hint(format!(
-                "if all hosts were made anew on purpose, remove {}",
+                "if you reinstalled all hosts on purpose, remove {}",
                 file(context).display()
             )));
         }

@@ -23,7 +23,7 @@ pub fn ssh(config: &Path) -> Program {
 pub async fn decide(config: &Path, host: &str, words: &[&str]) -> anyhow::Result<String> {
     told(on_host(config, host, 20, &["sudo", "-n", "hived"]).args(words))
         .await
-        .with_context(|| format!("telling {host} to {}", words.join(" ")))
+        .with_context(|| format!("requesting {host} to {}", words.join(" ")))
 }
 
 /// Asks a host how it is. A host that does not answer is an error after `timeout` seconds or so.
@@ -33,7 +33,7 @@ pub async fn decide(config: &Path, host: &str, words: &[&str]) -> anyhow::Result
 pub fn status(config: &Path, host: &str, timeout: u64) -> anyhow::Result<NodeStatus> {
     let text = on_host(config, host, timeout, &STATUS)
         .text()
-        .with_context(|| format!("asking {host} how it is"))?;
+        .with_context(|| format!("querying the status of {host}"))?;
     read_status(host, &text)
 }
 
@@ -95,7 +95,7 @@ pub async fn told(program: Program) -> anyhow::Result<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     match said.trim().lines().next_back() {
         Some(line) => bail!("{line}"),
-        None => bail!("`{program}` ended with {}", output.status),
+        None => bail!("`{program}` failed with {}", output.status),
     }
 }
 
@@ -104,8 +104,8 @@ pub async fn told(program: Program) -> anyhow::Result<String> {
 /// # Errors
 /// It does not read, or is of another release.
 pub fn read_status(host: &str, text: &str) -> anyhow::Result<NodeStatus> {
-    let status: NodeStatus = serde_json::from_str(text)
-        .with_context(|| format!("reading what {host} says of itself"))?;
+    let status: NodeStatus =
+        serde_json::from_str(text).with_context(|| format!("parsing the status of {host}"))?;
     if status.version != NODE_VERSION {
         bail!(
             "{host} reports in version {}, this `hive` reads version {NODE_VERSION}; use the release that baked its image",

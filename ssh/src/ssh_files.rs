@@ -55,7 +55,7 @@ pub fn save(context: &ContextFolder, user: &str, identity: &Path, logins: &[Logi
             }
         }
         output::warn(&format!(
-            "{} was not written by this program: it and {KNOWN} are kept with `.before` behind their names",
+            "{} was not written by hive: it and {KNOWN} were saved with the suffix `.before`",
             config_file(context).display()
         ));
     }
@@ -79,7 +79,7 @@ pub fn save_for_later(
     write_both(context, BESIDE, user, identity, logins)?;
     let config = config_file(context);
     output::say(&format!(
-        "{0} is not of this program and stays; {0}{BESIDE} says how hosts with these seeds are reached: put it in its place when they run",
+        "keeping {0}, which hive did not write; replace it with {0}{BESIDE} once the hosts run with these seeds",
         config.display()
     ));
     Ok(())

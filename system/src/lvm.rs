@@ -31,10 +31,10 @@ pub enum LvmError {
     #[error(transparent)]
     Program(#[from] crate::Failure),
     /// Its answer.
-    #[error("what LVM says with `--reportformat json` does not read")]
+    #[error("cannot parse the output of LVM's `--reportformat json`")]
     Json(#[from] serde_json::Error),
     /// A figure in it.
-    #[error("`lvs` says {what} {text:?}, which is no figure")]
+    #[error("`lvs` reports {what} {text:?}, which is not a number")]
     Figure {
         /// Of what.
         what: &'static str,

@@ -79,12 +79,12 @@ function column(host, tasks, before, selected) {
           pairs(host.labels),
           pairs(Object.fromEntries(Object.entries(host.engine_labels).map(([name, value]) => [`engine ${name}`, value]))),
           host.platform && [element("dt", {}, "platform"), element("dd", {}, host.platform)],
-          host.message && [element("dt", {}, "the swarm says"), element("dd", {}, host.message)],
+          host.message && [element("dt", {}, "swarm status"), element("dd", {}, host.message)],
           [element("dt", {}, "id"), element("dd", { class: "mono" }, host.id)],
         ),
       ),
     ),
-    cards(tasks, before, selected ? "No task of the selection." : "No task."),
+    cards(tasks, before, selected ? "No matching tasks." : "No task."),
   );
 }
 
@@ -104,7 +104,7 @@ export function hosts(snapshot, selection, filtered) {
       element(
         "article",
         { class: "host is-warn", "data-key": "homeless", "aria-label": "Tasks without a host" },
-        element("header", {}, element("h2", {}, "No host yet"), element("p", { class: "facts" }, "Tasks that wait for a host that can take them")),
+        element("header", {}, element("h2", {}, "No host yet"), element("p", { class: "facts" }, "Tasks waiting for an eligible host")),
         cards(homeless, before, ""),
       ),
     );

@@ -13,7 +13,7 @@ function network(told) {
     told.ingress && "carries the published ports",
     told.encrypted && "encrypted",
     told.attachable && "attachable",
-    told.internal && "no way outside",
+    told.internal && "no external access",
   ].filter(Boolean);
   return element(
     "tr",
@@ -62,7 +62,7 @@ export function networks(snapshot, selection) {
   const tree = element(
     "div",
     {},
-    table("Networks", ["Network", "Driver", "Addresses", "Traits", "Stack", "Services"], shown.map(network), "No network of the selection."),
+    table("Networks", ["Network", "Driver", "Addresses", "Traits", "Stack", "Services"], shown.map(network), "No matching networks."),
     table("Published ports", ["Port", "Service", "State", "Target", "Open on"], open.map((one) => publication(one, snapshot.problems, hosts(one))), "No port is open to the outside."),
   );
   return { tree, shown: shown.length, all: snapshot.networks.length, thing: "network" };

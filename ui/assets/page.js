@@ -79,7 +79,7 @@ function summary({ hosts, services, swarm, tasks }) {
     { class: "figures" },
     figure("Hosts", `${ready}/${hosts.length}`, ready < hosts.length ? `ready, ${hosts.length - ready} not` : "ready", ready < hosts.length ? "is-bad" : undefined),
     figure("Managers", `${swarm.managers_reachable}/${swarm.managers}`, swarm.may_fail ? `reachable, ${swarm.may_fail} may fail` : "reachable, none may fail", !swarm.may_fail && hosts.length > 1 ? "is-warn" : undefined),
-    figure("Services", `${services.length - short}/${services.length}`, short ? `as wanted, ${short} short` : "as wanted", short ? "is-bad" : undefined),
+    figure("Services", `${services.length - short}/${services.length}`, short ? `healthy, ${short} degraded` : "healthy", short ? "is-bad" : undefined),
     figure("Tasks", String(running), ["running", ...notes].join(", "), failing ? "is-bad" : undefined),
   );
 }
@@ -88,7 +88,7 @@ function summary({ hosts, services, swarm, tasks }) {
 function nothing(snapshot, here, view) {
   if (view.shown > 0 || here.view === "hosts") return undefined;
   if (!isEmpty(here.selection)) {
-    return element("p", { class: "empty" }, element("strong", {}, `No ${view.thing} of the selection`), element("a", { href: address(here.view, {}) }, "Show all"));
+    return element("p", { class: "empty" }, element("strong", {}, `No matching ${view.thing}`), element("a", { href: address(here.view, {}) }, "Show all"));
   }
   if (here.view === "services") {
     return element("p", { class: "empty" }, element("strong", {}, "No services yet"), sentence("The swarm is ready for them: `hive deploy-services` deploys those of the site."));

@@ -19,11 +19,11 @@ function sheet(title, rows) {
 
 const UPDATES = {
   updating: "under way",
-  paused: "stopped in the middle",
+  paused: "paused",
   completed: "complete",
   rollback_started: "going back",
-  rollback_paused: "going back has stopped",
-  rollback_completed: "went back to the earlier definition",
+  rollback_paused: "rollback paused",
+  rollback_completed: "rolled back",
 };
 
 function mount({ kind, source, target, read_only, driver }) {
@@ -39,7 +39,7 @@ function definition(service) {
     ["Mode", mode(service)],
     ["Constraints", service.constraints],
     ["Spread over", service.spread],
-    ["Most per host", service.most_per_host],
+    ["Maximum per host", service.most_per_host],
     ["Limits", share(service.limits)],
     ["Reserved", share(service.reservations)],
     ["Restart", restart],
@@ -107,7 +107,7 @@ function history(tasks) {
           element("thead", {}, element("tr", {}, heads.map((head) => element("th", { scope: "col" }, head)))),
           element("tbody", {}, tasks.map(row)),
         )
-      : element("p", { class: "none" }, "The swarm has no task of it."),
+      : element("p", { class: "none" }, "This service has no tasks."),
   );
 }
 
@@ -115,7 +115,7 @@ export function service(snapshot, name, back) {
   const found = snapshot.services.find((one) => one.name === name);
   const way = element("a", { class: "back", href: back }, "← All services");
   if (!found) {
-    return element("div", {}, element("div", { class: "title-row" }, way), element("p", { class: "empty" }, element("strong", {}, `No service ${name}`), "It was removed, or never there."));
+    return element("div", {}, element("div", { class: "title-row" }, way), element("p", { class: "empty" }, element("strong", {}, `No service ${name}`), "It was removed or never existed."));
   }
   const own = snapshot.problems.filter((one) => one.about.kind === "service" && one.about.name === name);
   return element(

@@ -162,7 +162,7 @@ fn a_service_that_is_restarted_again_and_again_is_told_though_it_runs_now() {
     assert_eq!(problem.severity, Severity::Warning);
     assert_eq!(
         problem.title,
-        "mail is restarted again and again: 3 failures in 15 minutes"
+        "mail keeps restarting: 3 failures in 15 minutes"
     );
     assert!(
         problem.reasons[0].contains("health check failed"),
@@ -228,7 +228,7 @@ fn a_lost_host_is_told_since_when_and_its_tasks_do_not_count_as_running() {
         .map(|problem| problem.title.as_str())
         .collect();
     assert!(
-        titles.contains(&"No further manager may fail"),
+        titles.contains(&"One more manager failure will lose quorum"),
         "{titles:?}"
     );
 }
@@ -244,7 +244,7 @@ fn a_lost_majority_comes_first() {
         .iter()
         .find(|problem| problem.about == About::Swarm)
         .unwrap();
-    assert_eq!(problem.title, "The managers have lost their majority");
+    assert_eq!(problem.title, "The swarm has lost quorum");
     assert!(problem.reasons[0].starts_with("1 of 3 managers reachable, 2 needed"));
     assert_eq!(snapshot.problems[0].about, About::Swarm);
     assert!(
@@ -285,7 +285,10 @@ fn a_task_that_ended_and_stays_ended_explains_why_nothing_runs() {
     let snapshot = swarm.snapshot();
     let problem = only(&snapshot, "once");
     assert_eq!(problem.severity, Severity::Notice);
-    assert!(problem.reasons[0].contains("ended well"), "{problem:?}");
+    assert!(
+        problem.reasons[0].contains("exited successfully"),
+        "{problem:?}"
+    );
 }
 
 #[test]
@@ -327,7 +330,7 @@ fn an_update_that_stopped_or_went_back_is_told() {
         json!({"State": "rollback_completed", "Message": "rollback completed"});
     let snapshot = swarm.snapshot();
     let problem = only(&snapshot, "web");
-    assert_eq!(problem.title, "web went back to its earlier definition");
+    assert_eq!(problem.title, "web was rolled back");
     assert_eq!(problem.said, ["rollback completed"]);
 }
 
@@ -382,7 +385,7 @@ fn known_words_have_an_explanation_of_their_own() {
         ("task: non-zero exit (127)", "ended with exit code 127"),
         (
             "invalid mount config for type \"bind\": bind source path does not exist: /srv/data",
-            "no folder /srv/data to mount",
+            "no directory /srv/data to mount",
         ),
         (
             "driver failed programming external connectivity: Bind for 0.0.0.0:80 failed: port is already allocated",

@@ -31,7 +31,7 @@ pub enum NameError {
     )]
     Characters(String),
     /// LVM or DRBD means something by it.
-    #[error("the volume name {name:?} can't be used, since {keeper} keeps {what:?} for itself")]
+    #[error("the volume name {name:?} can't be used, since {keeper} reserves {what:?}")]
     Reserved {
         /// The name.
         name: String,
@@ -118,7 +118,7 @@ mod tests {
         for name in ["-a", "a_", "a/b", "a b", "ä", "."] {
             assert!(words(name).contains("starts and ends"), "{name}");
         }
-        assert!(words("all").contains("DRBD keeps"));
+        assert!(words("all").contains("DRBD reserves"));
         assert!(words("x_tdata").contains("\"_tdata\""));
         assert!(words("snapshots").contains("\"snapshot\""));
     }

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(150);
 pub enum AskError {
     /// The daemon can't be reached.
     #[error(
-        "asking the daemon at {socket}: {source}; is it running? (`systemctl status hived`; only root may ask)"
+        "connecting to the daemon at {socket}: {source}; check `systemctl status hived` (root access is required)"
     )]
     Silent {
         /// Its socket.

@@ -53,7 +53,7 @@ async fn answer(request: HttpRequest<Incoming>, served: Served) -> Response<Full
             },
             None => response(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "the daemon has not looked yet",
+                "the daemon has not finished its first health check",
             ),
         },
         (&Method::POST, ORDER_PATH) => order(request, served).await,
@@ -94,13 +94,21 @@ async fn order(request: HttpRequest<Incoming>, served: Served) -> Response<Full<
             answer,
         };
         if served.decisions.send(decision).await.is_err() {
-            return response(StatusCode::SERVICE_UNAVAILABLE, "the daemon is ending");
+            return response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the daemon is shutting down",
+            );
         }
         match answered.await {
             Ok(Ok(text)) => return response(StatusCode::OK, text),
             Ok(Err(refusal)) if refusal.passing && Instant::now() < until => sleep(PAUSE).await,
             Ok(Err(refusal)) => return response(StatusCode::CONFLICT, refusal.why),
-            Err(_) => return response(StatusCode::SERVICE_UNAVAILABLE, "the daemon is ending"),
+            Err(_) => {
+                return response(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "the daemon is shutting down",
+                );
+            }
         }
     }
 }

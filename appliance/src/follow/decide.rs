@@ -357,13 +357,19 @@ impl Follower {
                     ip: *ip,
                     place: held.place.clone(),
                     container: *address,
-                    ports: claim.wish.ports.iter().flat_map(|p| p.ports().to_vec()).collect(),
+                    ports: claim
+                        .wish
+                        .ports
+                        .iter()
+                        .flat_map(|p| p.ports().to_vec())
+                        .collect(),
                     snat: claim.wish.snat,
                 }),
                 None => complaints.push((
                     claim.service.name.clone(),
                     format!(
-                        "{ip}: its container has no {} address on docker_gwbridge that ports could lead to; give the service a network of the swarm",
+                        "{ip}: its container has no {} address on docker_gwbridge to forward \
+                         ports to; attach the service to a swarm network",
                         if ip.is_ipv6() { "IPv6" } else { "IPv4" }
                     ),
                 )),
@@ -450,10 +456,10 @@ fn fenced_words(at: Moment, seen: &Observation, view: &SwarmView, me: &str) -> S
     let within = PROOF_AGE.as_secs();
     let cause = if !seen.engine.as_ref().is_some_and(|e| fresh(e.asked)) {
         format!(
-            "Docker has not told its containers for {within} s; `systemctl status docker` tells more"
+            "Docker has not listed its containers for {within} s; see `systemctl status docker`"
         )
     } else if !seen.swarm.as_ref().is_some_and(|s| fresh(s.asked)) {
-        format!("the swarm has not answered for {within} s; `hived status` tells more")
+        format!("the swarm has not responded for {within} s; see `hived status`")
     } else {
         let managers = view.nodes.iter().filter(|node| node.manager);
         let silent: Vec<&str> = managers
@@ -467,13 +473,11 @@ fn fenced_words(at: Moment, seen: &Observation, view: &SwarmView, me: &str) -> S
             .map(|node| node.host.as_str())
             .collect();
         format!(
-            "no majority of the managers answers; silent: {}",
+            "no majority of the managers responds; unreachable: {}",
             silent.join(", ")
         )
     };
-    format!(
-        "this host has no proof that it belongs to the swarm's majority and holds no virtual IP: {cause}"
-    )
+    format!("this host cannot confirm swarm quorum and holds no virtual IP: {cause}")
 }
 
 #[cfg(test)]

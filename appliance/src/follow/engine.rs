@@ -114,7 +114,7 @@ impl Engine {
             Ok(Err(e)) => return Err(e.to_string()),
             Err(_) => {
                 let seconds = PATIENCE.as_secs();
-                return Err(format!("Docker gives no sign of life within {seconds} s"));
+                return Err(format!("Docker did not respond within {seconds} s"));
             }
         }
         let docker = self.connect()?;

@@ -244,7 +244,10 @@ async fn through(
             return Ok((asked, view));
         }
     }
-    Err("no manager tells what the swarm wants; `hived status` tells which hives are heard".into())
+    Err(
+        "no manager provides the swarm state; `hived status` shows which nodes are reachable"
+            .into(),
+    )
 }
 
 /// Words with one hive, which prove that it is there.

@@ -57,13 +57,13 @@ pub fn marks(
         let mut complain = |text: String| out.complaints.push((service.name.clone(), text));
         if groups.contains(name) {
             complain(format!(
-                "HIVE_MARK: {name} is a group of the inventory, whose label every host of it has; take another name"
+                "HIVE_MARK: {name} is a group of the inventory and already a node label; choose another name"
             ));
             continue;
         }
         if wanted.contains_key(name) {
             complain(format!(
-                "HIVE_MARK: the mark {name} belongs to an older service; take another name"
+                "HIVE_MARK: the mark {name} belongs to an older service; choose another name"
             ));
             continue;
         }
@@ -95,7 +95,8 @@ pub fn marks(
             out.complaints.push((
                 service.name.clone(),
                 format!(
-                    "HIVE_MARK: {} has a label {name} that hive did not make and does not move; remove it with `docker node update --label-rm {name} {}`",
+                    "HIVE_MARK: {} has a label {name} that hive does not manage; remove it with \
+                     `docker node update --label-rm {name} {}`",
                     foreign.host, foreign.host
                 ),
             ));

@@ -52,7 +52,7 @@ pub fn claims<'a>(
                 complaints.push((
                     service.name.clone(),
                     format!(
-                        "{ip} belongs to the service {}, which is older; take another address",
+                        "{ip} belongs to the service {}, which is older; choose another address",
                         first.service.name
                     ),
                 ));

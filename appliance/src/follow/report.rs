@@ -114,7 +114,7 @@ pub fn news(before: &FollowReport, now: &FollowReport) -> Vec<String> {
         // Only when nothing else is wrong with it: most complaints are followed by a newer one.
         if !now.complaints.iter().any(|c| c.service == *service) {
             lines.push(format!(
-                "<6>{service}: mended: {text} EVENT=mended SERVICE={service}"
+                "<6>{service}: resolved: {text} EVENT=mended SERVICE={service}"
             ));
         }
     }

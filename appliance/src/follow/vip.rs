@@ -381,7 +381,7 @@ impl Vip {
             }
             (Phase::Probing(place), Outcome::Probed(Ok(Some(mac)))) => {
                 let why = format!(
-                    "another machine on {} has it (hardware address {mac}); it is tried again",
+                    "another machine on {} has it (MAC address {mac}); retrying",
                     place.interface
                 );
                 self.rest(at, &TAKEN, why);
@@ -452,7 +452,8 @@ impl Vip {
             let pause = pause(&GIVEN_UP, self.tries);
             self.tries += 1;
             self.trouble = Some(format!(
-                "the router {name} did not answer to it {tries} times{cause}, so it was given up; it is tried again in {} s",
+                "the router {name} did not answer {tries} pings{cause}, so the address was \
+                 released; retrying in {} s",
                 pause.as_secs()
             ));
             self.rest = Some(at.now + pause);
@@ -462,7 +463,7 @@ impl Vip {
         } else {
             // Without their number, which the report has: each text that is another one is news.
             self.trouble = Some(format!(
-                "the router {name} does not answer to it{cause}; it is announced again"
+                "the router {name} does not answer pings{cause}; announcing the address again"
             ));
         }
     }

@@ -69,7 +69,7 @@ pub fn wishes(labels: &BTreeMap<String, String>) -> Wishes {
             places.entry(place).or_default().insert(name, value.trim());
         } else {
             out.complaints.push(format!(
-                "hive knows no label {label}; numbers go from 0 to 5, and IPv6 ends in {V6}"
+                "unknown label {label}; numbers go from 0 to 5, and IPv6 labels end in {V6}"
             ));
         }
     }
@@ -82,7 +82,7 @@ pub fn wishes(labels: &BTreeMap<String, String>) -> Wishes {
                     .iter()
                     .any(|w| w.address.ip == wish.address.ip) =>
             {
-                let text = format!("{}: {} is there twice", named(VIP), wish.address.ip);
+                let text = format!("{}: {} is listed twice", named(VIP), wish.address.ip);
                 out.complaints.push(text);
             }
             Ok(wish) => out.addresses.push(wish),
@@ -115,7 +115,7 @@ fn wish(
 ) -> Result<Wish, String> {
     let Some(text) = labels.get(VIP) else {
         let lone = labels.keys().next().copied().unwrap_or_default();
-        return Err(format!("{} has no {} beside it", named(lone), named(VIP)));
+        return Err(format!("{} requires {}", named(lone), named(VIP)));
     };
     let address: VirtualAddress = text.parse().map_err(|e| format!("{}: {e}", named(VIP)))?;
     family(address.ip, v6).map_err(|e| format!("{}: {e}", named(VIP)))?;
@@ -123,7 +123,7 @@ fn wish(
         None => None,
         Some(text) => {
             let parsed = text.parse::<IpAddr>();
-            let words = || format!("{}: `{text}` is no IP address", named(ROUTER));
+            let words = || format!("{}: `{text}` is not an IP address", named(ROUTER));
             let ip = parsed.map_err(|_| words())?;
             family(ip, v6).map_err(|e| format!("{}: {e}", named(ROUTER)))?;
             if ip == address.ip {
@@ -160,7 +160,7 @@ fn wish(
 fn family(ip: IpAddr, v6: bool) -> Result<(), String> {
     match (ip.is_ipv6(), v6) {
         (false, true) => Err(format!(
-            "{ip} is no IPv6 address; its label has no {V6} at its end"
+            "{ip} is not an IPv6 address; use a label without the suffix {V6}"
         )),
         (true, false) => Err(format!("{ip} is an IPv6 address; its label ends in {V6}")),
         _ => Ok(()),
@@ -172,12 +172,12 @@ fn mark(value: &str) -> Result<String, String> {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if name.is_empty() || !name.chars().all(fits) {
         return Err(format!(
-            "`{name}` can't be the name of a node label; take letters, digits, `-`, `_` and `.`"
+            "`{name}` is not a valid node label; use letters, digits, `-`, `_` and `.`"
         ));
     }
     if name.starts_with(MARK_COMPANION) {
         return Err(format!(
-            "names that begin with {} are hive's own",
+            "names that begin with {} are reserved",
             MARK_COMPANION
         ));
     }
@@ -238,9 +238,9 @@ mod tests {
             ("HIVE_VIP", "2001:db8::1", "_V6"),
             ("HIVE_VIP_V6", "10.0.0.1", "_V6"),
             ("HIVE_VIP7", "10.0.0.1", "HIVE_VIP7"),
-            ("HIVE_ROUTER", "10.0.0.1", "no HIVE_VIP beside it"),
+            ("HIVE_ROUTER", "10.0.0.1", "requires HIVE_VIP"),
             ("HIVE_MARK", "a b", "a b"),
-            ("HIVE_MARK", "hive.mark.x", "hive's own"),
+            ("HIVE_MARK", "hive.mark.x", "reserved"),
         ] {
             let wishes = read(&[(label, value), ("HIVE_VIP3", "10.0.0.3")]);
             let [complaint] = &wishes.complaints[..] else {

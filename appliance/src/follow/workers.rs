@@ -168,7 +168,11 @@ async fn make_rules(leads: &[Lead]) -> Result<(), String> {
     let wanted = leads.iter().map(forward).collect::<Result<Vec<_>, _>>()?;
     let outcome = ports::reconcile(&wanted).await.map_err(words)?;
     if !outcome.complete() && !wanted.is_empty() {
-        return Err("Docker's chain DOCKER-USER is not there, so ports of virtual IPs do not reach containers; it is tried again, and `systemctl status docker` tells more".into());
+        return Err(
+            "Docker's DOCKER-USER chain is missing, so virtual IP ports are not \
+         forwarded; retrying, see `systemctl status docker`"
+                .into(),
+        );
     }
     Ok(())
 }

@@ -142,7 +142,7 @@ impl Host {
             },
             other => other,
         };
-        eprintln!("hived: a person decides: {order:?}");
+        eprintln!("hived: operator request: {order:?}");
         let text = consequence(&order);
         match life.member.order(life.now(), order) {
             Err(refused) => {
@@ -171,7 +171,7 @@ impl Host {
                         .map_err(io::Error::other)
                         .and_then(|written| written)
                         .map_err(|e| {
-                            format!("{e}; until it can be written, this host promises and changes nothing")
+                            format!("{e}; until it can be written, this host neither votes nor changes the swarm")
                         })?;
                 }
                 Effect::Send { to, message } => self.peers.send(&to, message),
@@ -266,8 +266,7 @@ impl Life {
                     ingress.fault = None;
                 }
                 Err(words) => {
-                    let fault =
-                        format!("the swarm could not be set up as the site wants it: {words}");
+                    let fault = format!("the site's swarm settings could not be applied: {words}");
                     if ingress.fault.as_ref() != Some(&fault) {
                         eprintln!("hived: {fault}");
                     }
@@ -291,11 +290,14 @@ impl Life {
 fn consequence(order: &Order) -> String {
     match order {
         Order::FoundWithout { hives, .. } => format!(
-            "decided and written down: the swarm is founded without {} as soon as all other hives agree; `hived status` shows how it goes",
+            "request recorded: the swarm will be bootstrapped without {} once all other nodes \
+             agree; `hived status` shows progress",
             hives.join(", ")
         ),
-        Order::Recover => "decided and written down: this host becomes the site's swarm, and hives that are heard give up what they had and join it; `hived status` shows how it goes".into(),
-        Order::Rejoin => "decided and written down: this host joins the site's swarm again; `hived status` shows how it goes".into(),
+        Order::Recover => "request recorded: the swarm will be restored from this host, and \
+         reachable nodes will discard their swarm state and join it; `hived status` shows \
+         progress".into(),
+        Order::Rejoin => "request recorded: this host will rejoin the site's swarm; `hived status` shows progress".into(),
     }
 }
 

@@ -70,7 +70,7 @@ pub fn first_view(seed: &Result<Option<Seed>, String>) -> View {
             notices: vec![why],
             ..View::default()
         },
-        Ok(Place::Hive(_)) => View::waiting("Docker was not asked yet which swarm it is in".into()),
+        Ok(Place::Hive(_)) => View::waiting("Docker's swarm state is not known yet".into()),
         Err(fault) => View::waiting(fault.clone()),
     }
 }

@@ -17,7 +17,8 @@ use crate::durable;
 pub enum RecordError {
     /// It is there and can't be read.
     #[error(
-        "the membership record {path} can't be read: {source}; until it can, this host founds and joins nothing"
+        "the membership record {path} can't be read: {source}; until it can, this host will not \
+         bootstrap or join a swarm"
     )]
     Unreadable {
         /// Its path.
@@ -27,7 +28,9 @@ pub enum RecordError {
     },
     /// It is damaged.
     #[error(
-        "the membership record {path} is damaged ({source}), so this host can't know what it promised and founds and joins nothing; write the host's seed anew with `hive seed`, which then names the site's swarm, delete the file and start the host again"
+        "the membership record {path} is damaged ({source}), so this host will not bootstrap or \
+         join a swarm; rewrite its seed with `hive seed`, which adds the swarm ID, then delete \
+         the file and reboot"
     )]
     Damaged {
         /// Its path.
@@ -37,7 +40,9 @@ pub enum RecordError {
     },
     /// Another release wrote it.
     #[error(
-        "the membership record {path} has version {found}, this hived reads version {RECORD_VERSION}, so it founds and joins nothing; start the release that wrote it"
+        "the membership record {path} has version {found}, this hived reads version \
+         {RECORD_VERSION}, so it will not bootstrap or join a swarm; boot the release that wrote \
+         it"
     )]
     Version {
         /// Its path.

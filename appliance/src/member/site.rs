@@ -41,15 +41,13 @@ pub struct Hive {
 pub fn place(seed: Option<&Seed>) -> Place {
     let Some(seed) = seed else {
         return Place::Outside {
-            why:
-                "this machine has no seed, so it is no host of any site; `hived status` tells more"
-                    .into(),
+            why: "this machine has no seed, so it belongs to no site; see `hived status`".into(),
         };
     };
     let name = &seed.host;
     let Some(me) = seed.me().filter(|me| me.member.is_some()) else {
         return Place::Outside {
-            why: format!("{name} is no hive by its seed: it stays outside the swarm"),
+            why: format!("{name} is not a swarm node according to its seed"),
         };
     };
     let Some(identity) = &seed.identity else {

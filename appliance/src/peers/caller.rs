@@ -61,7 +61,7 @@ impl Caller {
                         Some(trouble) => {
                             eprintln!("hived: {} at {}: {trouble}", line.name, line.address);
                         }
-                        None => eprintln!("hived: {} takes messages", line.name),
+                        None => eprintln!("hived: {} is reachable", line.name),
                     }
                 }
                 *before = trouble;
@@ -117,7 +117,7 @@ impl Shared {
 pub(super) enum CallError {
     #[error("does not answer: {0}")]
     Unreachable(io::Error),
-    #[error("can't be called, for this host does not have its address {0} yet: {1}")]
+    #[error("cannot be contacted because this host does not have its address {0} yet: {1}")]
     Homeless(IpAddr, io::Error),
     #[error("the machine at its address {0}")]
     Tls(#[from] TlsError),

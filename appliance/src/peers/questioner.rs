@@ -54,7 +54,7 @@ impl Questioner {
         path: &'static str,
         question: Bytes,
     ) -> Result<Bytes, String> {
-        let line = self.0.get(hive).ok_or("is no hive of the seed")?;
+        let line = self.0.get(hive).ok_or("is not a swarm node in the seed")?;
         let mut line = line.lock().await;
         line.ask(path, question).await.map_err(|e| e.to_string())
     }

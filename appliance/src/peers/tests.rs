@@ -175,12 +175,7 @@ async fn a_certificate_for_a_host_that_is_not_in_the_seed_is_refused_and_told() 
     );
     let wider = [hive(1), hive(2), hive(9)];
     let (nine, _) = start(9, &wider, &authority.identity("h9.example"), port, clock);
-    in_trouble(
-        &nine,
-        "h1.example",
-        "does not count this host among its hives",
-    )
-    .await;
+    in_trouble(&nine, "h1.example", "does not list this host as a peer").await;
     assert!(to_one.try_recv().is_none());
     let notices = one.notices();
     assert!(notices[0].contains("h9.example"), "{notices:?}");

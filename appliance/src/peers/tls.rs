@@ -23,7 +23,7 @@ pub enum TlsError {
     #[error(transparent)]
     Stranger(#[from] Stranger),
     /// The connection broke, or something else than TLS is spoken.
-    #[error("has no secure connection to offer: {0}")]
+    #[error("failed the TLS handshake: {0}")]
     Broken(io::Error),
 }
 
@@ -49,13 +49,13 @@ impl Tls {
         let provider = Arc::new(ring::default_provider());
         let chain = CertificateDer::pem_slice_iter(identity.certificate.as_bytes())
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|e| format!("the seed's certificate does not read: {e}"))?;
+            .map_err(|e| format!("the seed's certificate is invalid: {e}"))?;
         let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes())
-            .map_err(|e| format!("the key of the seed's certificate does not read: {e}"))?;
+            .map_err(|e| format!("the seed's private key is invalid: {e}"))?;
         let authority = CertificateDer::from_pem_slice(identity.authority.as_bytes())
-            .map_err(|e| format!("the authority's certificate in the seed does not read: {e}"))?;
+            .map_err(|e| format!("the seed's CA certificate is invalid: {e}"))?;
         let own = CertifiedKey::from_der(chain, key, &provider)
-            .map_err(|e| format!("the seed's certificate and key do not fit: {e}"))?;
+            .map_err(|e| format!("the seed's certificate and key do not match: {e}"))?;
         let trust = Trust::new(me, hives, &authority, clock)?;
         if let Some(first) = own.cert.first() {
             trust.saw(first);
@@ -137,7 +137,7 @@ pub fn refusal(error: &io::Error) -> Option<Stranger> {
         )),
         AlertDescription::AccessDenied | AlertDescription::CertificateUnknown => {
             Some(Stranger::Unusable(
-                "it does not count this host among its hives; hosts of one stage need seeds with the same list of hosts".into(),
+                "it does not list this host as a peer; all seeds of a stage need the same list of hosts".into(),
             ))
         }
         _ => None,

@@ -29,7 +29,7 @@ use crate::calendar;
 pub enum Stranger {
     /// Its certificate was signed by somebody else.
     #[error(
-        "belongs to another site: its certificate is signed by {issuer:?}, not by this site's authority"
+        "belongs to another site: its certificate is signed by {issuer:?}, not by this site's CA"
     )]
     Foreign {
         /// Common name of the signer.
@@ -37,12 +37,13 @@ pub enum Stranger {
     },
     /// It does not take our certificate, and so did not show its own.
     #[error(
-        "belongs to another site, or has a seed of an older authority: it does not accept this site's authority"
+        "belongs to another site, or has a seed from an older CA: it does not accept this site's CA"
     )]
     Refuses,
     /// Of the site, and not in the seed.
     #[error(
-        "has a certificate of this site for {name:?}, which is no hive of this host's seed; hosts of one stage need seeds with the same list of hosts: write them again with `hive seed`"
+        "has a certificate of this site for {name:?}, which is not a peer in this host's seed; \
+         all seeds of a stage need the same list of hosts: rewrite them with `hive seed`"
     )]
     Unlisted {
         /// The names in its certificate.
@@ -110,7 +111,7 @@ impl Trust {
         clock: fn() -> u64,
     ) -> Result<Self, String> {
         let anchor = webpki::anchor_from_trusted_cert(authority)
-            .map_err(|e| format!("the authority's certificate does not read: {e}"))?
+            .map_err(|e| format!("the CA certificate is invalid: {e}"))?
             .to_owned();
         let trust = Self {
             me: me.to_owned(),

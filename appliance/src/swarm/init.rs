@@ -28,7 +28,7 @@ impl Engine {
         docker: &Docker,
         force_new_cluster: bool,
     ) -> Result<(), EngineError> {
-        let doing = "making a swarm";
+        let doing = "initializing the swarm";
         let request = self.init_request(force_new_cluster);
         self.bounded(doing, LONG, docker.init_swarm(request))
             .await?;
@@ -49,7 +49,7 @@ impl Engine {
     /// Gives a swarm that has no other node yet the certificates that it was to be founded with: Docker founds first and
     /// writes the settings then, and a slow disk or a power cut may end it in between.
     pub(super) async fn ensure_certificates(&self, docker: &Docker) -> Result<(), EngineError> {
-        let doing = "lengthening the swarm's certificates";
+        let doing = "extending the swarm's certificate lifetime";
         let listing = docker.list_nodes(None::<ListNodesOptions>);
         let nodes = self.bounded(doing, AGREED, listing).await?;
         let swarm = self.bounded(doing, AGREED, docker.inspect_swarm()).await?;

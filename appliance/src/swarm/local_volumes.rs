@@ -23,7 +23,7 @@ impl Engine {
     pub async fn docker_volume(&self, name: &str) -> Result<DockerVolume, String> {
         let asked = async {
             let docker = self.connect()?;
-            self.bounded("asking for a volume", PATIENCE, docker.inspect_volume(name))
+            self.bounded("inspecting a volume", PATIENCE, docker.inspect_volume(name))
                 .await
         };
         match asked.await {
@@ -46,7 +46,7 @@ impl Engine {
         };
         let made = async {
             let docker = self.connect()?;
-            self.bounded("making a volume", PATIENCE, docker.create_volume(request))
+            self.bounded("creating a volume", PATIENCE, docker.create_volume(request))
                 .await
         };
         made.await.map(drop).map_err(|e: EngineError| e.to_string())

@@ -61,7 +61,7 @@ pub struct Engine {
 #[derive(Debug, thiserror::Error)]
 enum EngineError {
     /// No such socket, or it broke.
-    #[error("Docker does not answer on {socket}: {cause}; `systemctl status docker` tells more")]
+    #[error("Docker is not responding on {socket}: {cause}; see `systemctl status docker`")]
     Silent { socket: String, cause: String },
     /// It took too long.
     #[error("Docker did not finish {doing} within {} s", .within.as_secs())]
@@ -78,7 +78,9 @@ enum EngineError {
     },
     /// The manager's clock is ahead, or was when it founded the swarm.
     #[error(
-        "the swarm's certificates hold from {date} on, and a time server says that it is earlier. This host joins by itself then; sooner after `docker swarm ca --rotate` on a manager whose clock is right"
+        "the swarm's certificates are not valid until {date}, which is in the future according \
+         to NTP. This host will join then, or sooner after `docker swarm ca --rotate` on a \
+         manager whose clock is correct"
     )]
     Early { date: String },
     /// Its answer lacks something.

@@ -139,7 +139,7 @@ async fn inspect(
 ) -> Result<Option<NetworkInspect>, EngineError> {
     let asking = docker.inspect_network(name, None::<InspectNetworkOptions>);
     match engine
-        .bounded("telling of a network", PATIENCE, asking)
+        .bounded("inspecting a network", PATIENCE, asking)
         .await
     {
         Ok(network) => Ok(Some(network)),

@@ -106,7 +106,7 @@ impl Engine {
             return Ok(swarm);
         }
         let info = self
-            .bounded("telling how it is", INFO, docker.info())
+            .bounded("reading the engine status", INFO, docker.info())
             .await?;
         let swarm = info.swarm.unwrap_or_default();
         if let Some(sign) = sign {
@@ -130,7 +130,7 @@ impl Engine {
             }
             told.changes
         };
-        let doing = "telling of the swarm";
+        let doing = "inspecting the swarm";
         let swarm = self.bounded(doing, AGREED, docker.inspect_swarm()).await?;
         let token = swarm.join_tokens.and_then(|tokens| tokens.worker);
         let token = token.ok_or_else(|| EngineError::Answer {
@@ -153,7 +153,9 @@ impl Engine {
             }
             told.changes
         };
-        let info = self.bounded("telling how it is", INFO, docker.info()).await;
+        let info = self
+            .bounded("reading the engine status", INFO, docker.info())
+            .await;
         let address = info.ok()?.swarm?.node_addr.filter(|a| !a.is_empty());
         let mut told = self.told();
         if told.changes == changes {
@@ -170,7 +172,7 @@ impl Engine {
         {
             return Ok(state);
         }
-        let info = self.bounded("telling how it is", INFO, docker.info());
+        let info = self.bounded("reading the engine status", INFO, docker.info());
         let swarm = info.await?.swarm.unwrap_or_default();
         if takes_part(&swarm) {
             return Ok(LocalNodeState::ACTIVE);

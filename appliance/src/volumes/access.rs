@@ -100,7 +100,7 @@ impl Access {
         }
         match self.node() {
             Some((_, true)) => Ok(&self.raft),
-            _ => Err("is no manager of the swarm".into()),
+            _ => Err("is not a swarm manager".into()),
         }
     }
 
@@ -207,7 +207,7 @@ impl Access {
                 Ok(Way::Through(managers.map(|p| p.host.clone()).collect()))
             }
             Some(SwarmRole::Lost) => Err(
-                "the swarm has lost the majority of its managers, so nothing can be known or changed of volumes; `hived status` tells more".into(),
+                "the swarm has lost quorum, so volume records cannot be read or changed; see `hived status`".into(),
             ),
             Some(_) | None => Err("this host is not in the site's swarm yet".into()),
         }
@@ -236,8 +236,8 @@ impl Access {
             }
         }
         Err(match faults.is_empty() {
-            true => "no manager is heard; `hived status` tells which hives are".into(),
-            false => format!("no manager helps: {}", faults.join("; ")),
+            true => "no manager is reachable; see `hived status`".into(),
+            false => format!("the request failed on every manager: {}", faults.join("; ")),
         })
     }
 
@@ -256,5 +256,5 @@ pub fn short(full: &str) -> &str {
 
 /// Without what was told: there may be a secret in it.
 fn unfit() -> String {
-    "a manager's hived answers something else than was asked; is it of another release?".into()
+    "unexpected response from a manager's hived; it may run another release".into()
 }

@@ -41,7 +41,7 @@ impl Host {
         let name = record.identity.name.as_str();
         if self.has_old_copy(record).await? {
             return Err(format!(
-                "the copy of volume {name} on {} is from before the host was taken out, and is made anew first",
+                "the replica of volume {name} on {} predates the host's removal and must be recreated first",
                 self.me()
             ));
         }
@@ -151,7 +151,7 @@ impl Host {
         let work = format!("checking the file system on {device}");
         let check = move || {
             file_system::check(kind, Path::new(&device)).map_err(|e| {
-                format!("{e}\nthe file system needs a person: `e2fsck {device}` on this host")
+                format!("{e}\nthe file system needs manual repair: `e2fsck {device}` on this host")
             })
         };
         self.bench.work(work, CHECK, check).await

@@ -188,7 +188,7 @@ mod tests {
             Told::Refused(why) => why,
             other => panic!("{other:?}"),
         };
-        assert!(refused(ask(0, Ask::Read).await).contains("no manager"));
+        assert!(refused(ask(0, Ask::Read).await).contains("not a swarm manager"));
         assert!(refused(ask(1, Ask::Read).await).contains("epoch 0"));
         let asked = || Asked::of(&sample::pair("db", 2));
         assert_eq!(ask(0, Ask::Agrees(asked())).await, Told::Agrees(false));

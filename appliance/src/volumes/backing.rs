@@ -139,7 +139,9 @@ fn pool_report(group: &str, pool: &LogicalVolume) -> Result<PoolReport, String> 
     let (Some(used), Some(notes_used)) = (pool.used, pool.notes_used) else {
         let path = format!("{group}/{}", pool.name);
         return Err(format!(
-            "the thin pool {path} is not active, so no copy on this host is up; `lvchange --activate y {path}` tells why. If its check fails, give the host a blank disk in its place, which others fill: what a repaired pool has lost, DRBD takes for written"
+            "the thin pool {path} is not active, so no replica on this host is up; `lvchange \
+             --activate y {path}` shows why. If its check fails, replace the disk with a blank \
+             one to resync from the peers: DRBD cannot detect blocks lost in a pool repair"
         ));
     };
     Ok(PoolReport {

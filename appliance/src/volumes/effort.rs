@@ -108,7 +108,7 @@ mod tests {
         }
         assert_eq!(waits, [2, 4, 8, 16, 32, 60, 60, 60]);
         let words = effort.vain().unwrap();
-        assert_eq!(words, "making the logical volume: lvcreate: no");
+        assert_eq!(words, "creating the logical volume: lvcreate: no");
     }
 
     #[test]

@@ -124,7 +124,8 @@ impl Host {
             })?;
             if self.write(&record, &state).await.map_err(not_yet)? == Written::Done {
                 eprintln!(
-                    "<5>hived: volume {volume}: the peer is out of sight and its copy is outdated from now on. EVENT=fenced VOLUME={volume}"
+                    "<5>hived: volume {volume}: the peer is unreachable and its replica is now \
+                     outdated. EVENT=fenced VOLUME={volume}"
                 );
                 return Ok(());
             }

@@ -118,7 +118,8 @@ fn is_to_be_cleared(bytes: u64, end: u64, cleared: u64, grown: u64) -> Result<bo
     match cleared > grown {
         false => Ok(true),
         true => Err(format!(
-            "the file system was told to grow to {cleared} bytes and was not seen to; it grows further once its service has moved to another host, or was stopped and started"
+            "growing the file system to {cleared} bytes was not confirmed; growth resumes after \
+             its service moves or restarts"
         )),
     }
 }

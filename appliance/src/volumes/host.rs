@@ -86,7 +86,7 @@ impl Host {
         let membership = paths.record.clone();
         let access = Access::new(me, &hive.hives, raft, questioner, view, membership);
         let before = kept::read(&paths.volumes_kept).unwrap_or_else(|why| {
-            eprintln!("hived: {why}; they are written anew when the swarm answers");
+            eprintln!("hived: {why}; they will be rewritten when the swarm responds");
             Reading::default()
         });
         let addresses = access.addresses();
@@ -172,7 +172,7 @@ impl Host {
     pub(super) async fn read_since(&self, oldest: Instant) -> Result<Arc<Reading>, String> {
         let read = self.reading.since(oldest, async || {
             let reading = timeout(PATIENCE, self.access.read()).await;
-            reading.unwrap_or_else(|_| Err(late("tell of volumes")))
+            reading.unwrap_or_else(|_| Err(late("list volumes")))
         });
         let reading = read.await?;
         *locked(&self.latest) = Arc::clone(&reading);
@@ -195,7 +195,7 @@ impl Host {
     /// As [`Self::record`]. It is not known then whether Raft has it.
     pub async fn write(&self, record: &Record, state: &State) -> Result<Written, String> {
         let written = timeout(PATIENCE, self.access.write(record, state)).await;
-        written.unwrap_or_else(|_| Err(late("take a change")))
+        written.unwrap_or_else(|_| Err(late("accept a change")))
     }
 
     /// Removes a record.

@@ -232,7 +232,7 @@ impl Host {
         let latest = self.latest();
         let secret = latest.secrets.get(config).ok_or_else(|| {
             format!(
-                "the swarm has no config {config} with the secret of volume {}; `hive build-volumes` makes it",
+                "the swarm has no config {config} with the secret of volume {}; `hive build-volumes` creates it",
                 record.identity.name
             )
         })?;
@@ -318,7 +318,7 @@ pub(super) fn module_fault() -> Option<String> {
 }
 
 fn missing() -> String {
-    "DRBD's kernel module is not loaded, so this host has no mirrored volumes; `modprobe drbd` tells why"
+    "DRBD's kernel module is not loaded, so this host has no mirrored volumes; `modprobe drbd` shows why"
         .into()
 }
 

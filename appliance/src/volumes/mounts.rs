@@ -94,7 +94,7 @@ pub fn unmount(at: &Path) -> Result<(), String> {
     match rustix::mount::unmount(at, UnmountFlags::NOFOLLOW) {
         Ok(()) | Err(Errno::INVAL | Errno::NOENT) => Ok(()),
         Err(Errno::BUSY) => Err(format!(
-            "{} is still in use; `fuser --mount {}` tells by whom",
+            "{} is still in use; see `fuser --mount {}`",
             at.display(),
             at.display()
         )),

@@ -119,7 +119,7 @@ pub fn news(name: &str, before: Option<&VolumeReport>, now: &VolumeReport) -> Ve
     let was = before.map(|report| (report.settled, report.turn));
     if now.settled && now.part != "none" && was != Some((true, now.turn)) {
         lines.push(format!(
-            "<6>hived: volume {name} is as it should be (turn {}) EVENT=settled VOLUME={name}",
+            "<6>hived: volume {name} is reconciled (revision {}) EVENT=settled VOLUME={name}",
             now.turn
         ));
     }

@@ -33,7 +33,9 @@ pub(super) async fn if_overtaken(
     let name = &record.identity.name;
     let holder = record.state.lease.holder.as_deref();
     eprintln!(
-        "<0>hived: volume {name} was in use here, this host was cut off, and {} has taken over: what was not acknowledged here is void. Its I/O is frozen and what waits for it can't be ended, so this machine starts anew now. EVENT=overtaken VOLUME={name}",
+        "<0>hived: volume {name} was in use here during a network partition, and {} has taken \
+         over: unacknowledged writes are discarded. Rebooting, because processes blocked on its \
+         suspended I/O cannot be killed. EVENT=overtaken VOLUME={name}",
         holder.unwrap_or("another host")
     );
     let journal = Program::new("journalctl").arg("--sync");
@@ -55,6 +57,6 @@ pub(super) async fn if_overtaken(
         eprintln!("hived: {SYSRQ}: {e}");
     }
     if let Err(e) = rustix::system::reboot(RebootCommand::Restart) {
-        eprintln!("<0>hived: this machine could not be started anew ({e}); do it by hand");
+        eprintln!("<0>hived: reboot failed ({e}); reboot this machine manually");
     }
 }

@@ -166,7 +166,7 @@ impl Host {
 
 fn node_id(record: &Record, host: &str) -> Result<u8, String> {
     let part = record.state.part(host);
-    let missing = || format!("{host} has no part in volume {}", record.identity.name);
+    let missing = || format!("{host} is not a member of volume {}", record.identity.name);
     part.map(|part| part.node_id).ok_or_else(missing)
 }
 

@@ -218,7 +218,7 @@ pub fn write(
         let path = request.out.join(&name);
         fs::rename(work.path().join(&name), &path)
             .with_context(|| format!("keeping {}", path.display()))?;
-        let meta = fs::metadata(&path).with_context(|| format!("looking at {}", path.display()))?;
+        let meta = fs::metadata(&path).with_context(|| format!("inspecting {}", path.display()))?;
         changed.push(modified(&meta));
         files.push(ImageFile {
             format,

@@ -15,7 +15,9 @@ pub(super) fn is_asked_for(drbd: &DrbdSettings, version: &str, root: &Path) -> R
     }
     let kernel = read(root, "kernel-release")?;
     bail!(
-        "the image would load DRBD {version}, which is the kernel's own, although `drbd.module` asks for another: the packages bring no module for the image's kernel, {kernel}, in a folder that wins over it (`updates`). Take a package that was built for this kernel (`image.kernel` says which of Debian's it is), or write `module: kernel`"
+        "the image would load the in-tree DRBD {version}, although `drbd.module` selects \
+         another: no package installs a module for kernel {kernel} in `updates`. Use a package \
+         built for this kernel (see `image.kernel`), or set `module: kernel`"
     );
 }
 
@@ -30,7 +32,8 @@ pub(super) fn judge(drbd: &DrbdSettings, version: &str, progress: &dyn Progress)
             ));
         }
         drbd::Verdict::Bad(why) => bail!(
-            "DRBD {version} is refused: {why}. Take 9.2.19 or later of the 9.2 series; to bake it all the same set `accept_bad_version: true` under `drbd:`"
+            "DRBD {version} is refused: {why}. Use 9.2.19 or later of the 9.2 series; to bake it \
+             anyway, set `accept_bad_version: true` under `drbd:`"
         ),
     }
     Ok(())

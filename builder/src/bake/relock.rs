@@ -58,7 +58,8 @@ pub fn lock_for(request: &BakeRequest, cache: &Cache, progress: &dyn Progress) -
             return Ok(lock);
         }
         bail!(
-            "hive.lock does not fit the inventory ({} asks for other packages), and --{} forbids changing it; run `hive lock` and commit the result",
+            "hive.lock does not match the inventory ({} needs other packages), and --{} forbids \
+             changing it; run `hive lock` and commit the result",
             stale.join(", "),
             if request.locked { "locked" } else { "offline" }
         );

@@ -85,7 +85,7 @@ impl Steps {
             );
         let keys = request.keys.as_ref();
         let layer = site_layer::render(&request.name, &request.stage, &request.settings, keys)
-            .context("turning the site's settings into files of the hosts")?;
+            .context("generating host configuration from the site's settings")?;
         let mut image = Inputs::default()
             .text("hive itself", CODE)
             .text("root", root.key())
@@ -160,7 +160,7 @@ fn addons(site: &Path, folder: Option<&str>) -> Result<Vec<(String, Vec<u8>)>> {
     let dir = site.join(folder);
     let reading = || {
         format!(
-            "reading the addon folder {} named in the inventory",
+            "reading the addon directory {} named in the inventory",
             dir.display()
         )
     };
@@ -177,7 +177,7 @@ fn addons(site: &Path, folder: Option<&str>) -> Result<Vec<(String, Vec<u8>)>> {
             found.push((name.to_string_lossy().into_owned(), content));
         } else if is_script(&path).with_context(reading)? {
             let path = path.display();
-            bail!("the addon {path} is a script that may not run; `chmod +x {path}`");
+            bail!("the addon script {path} is not executable; `chmod +x {path}`");
         }
     }
     found.sort();

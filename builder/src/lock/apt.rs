@@ -79,7 +79,7 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
     .iter()
     .any(|w| said.contains(w))
     {
-        "the signature of an archive does not hold: nothing was taken from it. Is the mirror the right one, and the key file up to date?"
+        "archive signature verification failed; check the mirror URL and that the key file is up to date"
     } else if [
         "Could not resolve",
         "Could not connect",
@@ -92,10 +92,10 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
     {
         "an archive can't be reached: check its address (`mirror:`, and `security_mirror:` and `archives:` below `image:`, in inventory/hive.yml) and this machine's network; with a lock and a full cache `hive bake --locked` needs neither"
     } else {
-        "apt's own words above say what is wrong"
+        "see apt's output for the cause"
     };
     anyhow::Error::new(failure).context(format!(
-        "asking the archives ({}) for their packages; {next}",
+        "fetching package indexes ({}); {next}",
         names(archives)
     ))
 }
@@ -125,7 +125,8 @@ pub(super) fn resolve_error(failure: Failure, archives: &[Archive]) -> anyhow::E
             missing.join(", ")
         );
     }
-    anyhow::Error::new(failure).context("resolving the package list; apt's own words say which packages can't be installed together")
+    anyhow::Error::new(failure)
+        .context("resolving the package list; apt's output shows which packages conflict")
 }
 
 fn names(archives: &[Archive]) -> String {

@@ -254,7 +254,7 @@ fn joined(versions: &BTreeSet<String>) -> String {
 
 fn broken(path: &Path) -> String {
     format!(
-        "{} does not read as a lock; take it back from version control, or remove it and run `hive lock`",
+        "{} is not a valid lock file; restore it from version control, or remove it and run `hive lock`",
         path.display()
     )
 }
@@ -364,9 +364,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(LOCK_FILE), "version = 1\n<<<<<<< HEAD\n").unwrap();
         let error = format!("{:#}", Lock::load(dir.path()).unwrap_err());
-        assert!(
-            error.contains("take it back from version control"),
-            "{error}"
-        );
+        assert!(error.contains("restore it from version control"), "{error}");
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn map(pid: u32) -> Result<()> {
                 Failure::Missing { .. } => anyhow!(
                     "{tool} is missing, without which only root can bake; install it with `sudo apt-get install uidmap`, or bake as root"
                 ),
-                other => anyhow::Error::new(other).context("mapping user ids for the work inside namespaces"),
+                other => anyhow::Error::new(other).context("mapping user ids for the build sandbox"),
             })?;
     }
     Ok(())

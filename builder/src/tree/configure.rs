@@ -108,9 +108,7 @@ fn preinsts(chroot: &Chroot, packages: &[Unpacked], first: &[&str]) -> Result<()
         };
         chroot
             .run(&format!("/{ADMIN_DIR}/info/{name}.preinst"), given)
-            .with_context(|| {
-                format!("running the script of {name} that comes before its installation")
-            })?;
+            .with_context(|| format!("running the preinst script of {name}"))?;
     }
     Ok(())
 }
@@ -137,7 +135,7 @@ fn without_interpreter(error: Error, script: &[u8]) -> Error {
     let interpreter = first.and_then(|line| line.strip_prefix(b"#!"));
     match (error.downcast_ref(), interpreter) {
         (Some(Failure::Missing { .. }), Some(interpreter)) => anyhow!(
-            "its first line wants {}, which the image does not have; add the package that has it to `image.packages`, or write it for another one",
+            "its interpreter {} is not in the image; add its package to `image.packages`, or use another interpreter",
             String::from_utf8_lossy(interpreter).trim()
         ),
         _ => error,
@@ -158,7 +156,10 @@ mod tests {
     fn a_script_without_its_interpreter_names_it() {
         let missing = || Program::new("/no-such-addon").output().unwrap_err().into();
         let told = without_interpreter(missing(), b"#!/usr/bin/python3 -u\nprint()\n").to_string();
-        assert!(told.contains("wants /usr/bin/python3 -u,"), "{told}");
+        assert!(
+            told.contains("interpreter /usr/bin/python3 -u is"),
+            "{told}"
+        );
         let told = without_interpreter(missing(), b"\x7fELF").to_string();
         assert!(
             told.starts_with("/no-such-addon is not installed"),

@@ -188,7 +188,7 @@ fn copy_tree(from: &Path, to: &Path) -> Result<()> {
         let (path, place) = (entry.path(), to.join(entry.file_name()));
         let kind = entry
             .file_type()
-            .with_context(|| format!("looking at {}", path.display()))?;
+            .with_context(|| format!("inspecting {}", path.display()))?;
         if kind.is_dir() {
             copy_tree(&path, &place)?;
         } else if kind.is_file() {

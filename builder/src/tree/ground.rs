@@ -38,7 +38,7 @@ impl Place {
             Ok("memory") => Ok(Self::Memory),
             Ok("disk") => Ok(Self::Disk),
             Ok(other) => {
-                bail!("{CHOICE} is {other:?}; it takes `memory` or `disk`, or is left away")
+                bail!("{CHOICE} is {other:?}; expected `memory` or `disk`")
             }
             Err(_) => {
                 let read = |path: &str| fs::read_to_string(path).unwrap_or_default();

@@ -109,12 +109,12 @@ impl Running {
         running.iter().find(wanted).copied().ok_or_else(|| {
             let there: Vec<String> = running.iter().map(|task| self.task_name(task)).collect();
             let what = match there.as_slice() {
-                [] => format!("no task of `{}` runs now", target.service),
-                [one] => format!("`{word}` does not run now; {one} does"),
-                some => format!("`{word}` does not run now; {} do", some.join(", ")),
+                [] => format!("no task of `{}` is running", target.service),
+                [one] => format!("`{word}` is not running; {one} is"),
+                some => format!("`{word}` is not running; {} are", some.join(", ")),
             };
             CommandError::from(anyhow::anyhow!(what)).hint(format!(
-                "`hive ps {}` tells what its tasks do, and why",
+                "`hive ps {}` shows task states and errors",
                 target.service
             ))
         })
@@ -268,12 +268,12 @@ pub mod tests {
         assert_eq!(found("agent.p-hive1").unwrap(), "t5");
         let ready = found("web.2").unwrap_err().text();
         assert!(
-            ready.contains("`web.2` does not run now; web.1 does"),
+            ready.contains("`web.2` is not running; web.1 is"),
             "{ready}"
         );
         let none = found("with.dot").unwrap_err().text();
         assert!(
-            none.contains("no task of `with.dot` runs now") && none.contains("hive ps with.dot")
+            none.contains("no task of `with.dot` is running") && none.contains("hive ps with.dot")
         );
     }
 

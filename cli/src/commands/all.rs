@@ -39,7 +39,7 @@ impl All {
                 let phase = kept.value.as_str().unwrap_or(PHASES[0]).to_owned();
                 if kept.source != Source::Default {
                     output::say(&format!(
-                        "Stage {} goes on with {phase}; `hive all -S {}` begins at the beginning.",
+                        "Stage {} resumes at {phase}; `hive all -S {}` starts over.",
                         folder.variables.stage(),
                         PHASES[0]
                     ));

@@ -185,11 +185,7 @@ fn compare(a: &Path, b: &Path, json: bool) -> Result<ExitCode> {
         output::json("difference", &difference)?;
     } else {
         output::data(&match &difference {
-            None => format!(
-                "{} and {} are the same, byte for byte\n",
-                a.display(),
-                b.display()
-            ),
+            None => format!("{} and {} are identical\n", a.display(), b.display()),
             Some(difference) => format!("{difference}\n"),
         })?;
     }

@@ -57,7 +57,7 @@ impl Cache {
             Action::Ls { json } => (cache.entries()?, json, "holds"),
             Action::Gc { older_than, json } => {
                 let unused = Duration::from_secs(older_than.saturating_mul(DAY));
-                (cache.gc(unused)?, json, "lost")
+                (cache.gc(unused)?, json, "pruned by")
             }
         };
         let bytes = entries.iter().map(|e| e.bytes).sum();
@@ -80,7 +80,7 @@ impl Cache {
         }
         let count = entries.len();
         output::say(&format!(
-            "{} {verb} {count} things, {}",
+            "{} {verb} {count} entries, {}",
             cache.root().display(),
             output::size(bytes)
         ));

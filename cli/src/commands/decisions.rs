@@ -72,10 +72,10 @@ impl Found {
         };
         let list = without.join(", ");
         let consequence = format!(
-            "The swarm of stage {} of {} will be founded without {list}.\n\
-             If {list} carries a swarm of this site, there will be two, and whatever services and \
-             data the other one has is not in this one. Do this only if {list} was never in the \
-             swarm, or its disk is gone for good.",
+            "The swarm of stage {} of {} will be bootstrapped without {list}.\nIf {list} already \
+             belongs to a swarm of this site, there will be two swarms, and the new one will \
+             lack the other's services and data. Continue only if {list} never joined the swarm \
+             or its disk is permanently lost.",
             stage.name, stage.site
         );
         confirmation::ask(&consequence, &without[0], self.yes)?;
@@ -101,11 +101,11 @@ impl Recover {
         let context = folder.context();
         let host = hive(stage, &self.host)?;
         let consequence = format!(
-            "What {} knows of the swarm of stage {} of {} becomes the site's swarm, with {} as its \
-             only manager.\nAll other hosts leave the swarm that they are in as soon as they hear \
-             of it, those that are off when they come back, and join this one. What only they knew \
-             (services, networks, secrets changed after {} lost touch) is lost. If {} knows \
-             nothing, the new swarm is empty and every service must be deployed again.",
+            "The swarm state on {} becomes the swarm of stage {} of {}, with {} as its only \
+             manager.\nAll other hosts leave their current swarm and join this one as soon as \
+             they are reachable. Changes to services, networks and secrets made after {} lost \
+             contact are discarded. If {} has no swarm state, the new swarm is empty and every \
+             service must be deployed again.",
             host.name, stage.name, stage.site, host.name, host.name, host.name
         );
         confirmation::ask(&consequence, host.short_name(), self.yes)?;
@@ -124,7 +124,7 @@ impl Rejoin {
         let context = folder.context();
         let host = hive(stage, &self.host)?;
         let consequence = format!(
-            "{} joins the swarm of stage {} of {} again, and may be given containers.",
+            "{} will rejoin the swarm of stage {} of {} and can be assigned tasks.",
             host.name, stage.name, stage.site
         );
         confirmation::ask(&consequence, host.short_name(), self.yes)?;
@@ -139,7 +139,7 @@ fn hive<'a>(stage: &'a Stage, word: &str) -> Result<&'a Host> {
         let hives = stage.hosts().iter().filter(|host| host.is_hive());
         let names: Vec<&str> = hives.map(Host::short_name).collect();
         Usage(format!(
-            "stage {} has no hive `{word}`; it has {}",
+            "stage {} has no swarm node `{word}`; it has {}",
             stage.name,
             names.join(", ")
         ))
@@ -158,16 +158,13 @@ fn first_that_answers(
         hive && host.status.is_some() && !without.contains(&host.host)
     });
     living.map(|host| host.host).ok_or_else(|| {
-        CommandError::from(anyhow::anyhow!(
-            "no hive answers that could found the swarm"
-        ))
-        .hint("`hive status` tells why")
+        CommandError::from(anyhow::anyhow!("no reachable host can bootstrap the swarm"))
+            .hint("`hive status` shows why")
     })
 }
 
 fn tell(context: &ContextFolder, host: &str, words: &[&str]) -> Result<ExitCode> {
-    let unknown =
-        "whether the host has heard it is not known: see `hive status` before you repeat it";
+    let unknown = "the host may have received the request; check `hive status` before retrying";
     let config = ssh_files::config_file(context);
     let work = async {
         let answer = remote::decide(&config, host, words).await;

@@ -149,7 +149,7 @@ async fn in_swarm(
     let cluster = Cluster::connect(&context.private, context.stage).await?;
     let mut connected = match options.destroy {
         true => Connected::to_swarm(&cluster).await,
-        false => Connected::to_all(&cluster, "images and volumes there are left as they are").await,
+        false => Connected::to_all(&cluster, "skipping its images and volumes").await,
     };
     report.connected_ms = start.elapsed().as_millis();
 
@@ -215,7 +215,7 @@ async fn in_swarm(
     let awaited = waiting::awaited(&plan, &actual);
     if how.waiting.detach {
         if !awaited.is_empty() {
-            output::say("not waited for: `hive ps` shows how the tasks go");
+            output::say("not waiting; `hive ps` shows progress");
         }
         return Ok(());
     }
@@ -234,7 +234,7 @@ async fn confirm(context: &Context<'_>, how: &How, plan: &Plan) -> Result<()> {
     let count = plan.counts().get("remove").copied().unwrap_or_default();
     let stage = context.stage.name.to_string();
     let what = format!(
-        "{count} objects of stage {stage} will be removed, as listed above; volumes and networks stay."
+        "{count} objects of stage {stage} will be removed, as listed above; volumes and networks are kept."
     );
     let yes = how.yes;
     let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));

@@ -74,7 +74,7 @@ impl DoctorVolumes {
         let found = look(&asker, context, stage, true).await;
         match self.json {
             true => output::json("findings", &found.findings)?,
-            false if found.is_empty() => output::data("nothing is wrong with mirrored volumes\n")?,
+            false if found.is_empty() => output::data("no problems found with mirrored volumes\n")?,
             false => output::data(&text(&found.findings))?,
         }
         let safe = |finding: &&Finding| finding.safe;
@@ -82,7 +82,7 @@ impl DoctorVolumes {
         if !self.fix || count == 0 {
             return Ok(ExitCode::from(u8::from(!found.is_empty())));
         }
-        let what = format!("The steps of {count} findings that are marked `safe` will be done.");
+        let what = format!("The `safe` steps of {count} findings will be run.");
         let (word, yes) = (stage.name.to_string(), self.yes);
         let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &word, yes));
         asked.await??;
@@ -94,16 +94,13 @@ impl DoctorVolumes {
         };
         let (mend, skip): (Vec<_>, Vec<_>) = found.findings.iter().filter(safe).partition(still);
         for finding in &skip {
-            output::say(&format!(
-                "  left alone, since it is not seen any more: {}",
-                finding.what
-            ));
+            output::say(&format!("  skipped, already resolved: {}", finding.what));
         }
         for step in mend.iter().flat_map(|finding| &finding.steps) {
             output::say(&format!("  {}", step.command()));
             run(&asker, step).await?;
         }
-        output::say("Run `hive doctor volumes` again in a moment: it shows what is left.");
+        output::say("Run `hive doctor volumes` again shortly to check for remaining problems.");
         let blind = found.is_blind || again.is_blind;
         Ok(ExitCode::from(u8::from(
             found.findings.len() > count || blind,
@@ -133,7 +130,7 @@ async fn look(asker: &Asker, context: &ContextFolder, stage: &Stage, tell: bool)
     let (reports, records) = tokio::join!(asker.ask(), records);
     let silent = reports.iter().filter_map(|(host, report)| {
         let why = report.as_ref().err()?;
-        Some(format!("{host} says nothing of volumes: {why}"))
+        Some(format!("no volume status from {host}: {why}"))
     });
     let mut blind: Vec<String> = silent.collect();
     let records = match records {
@@ -144,7 +141,7 @@ async fn look(asker: &Asker, context: &ContextFolder, stage: &Stage, tell: bool)
         Err(error) => {
             let why = error.last_cause();
             blind.push(format!(
-                "the swarm's records can't be read, so whose copy counts is not known: {why}"
+                "cannot read the swarm's volume records, so the authoritative replica is unknown: {why}"
             ));
             None
         }
@@ -172,6 +169,6 @@ async fn run(asker: &Asker, step: &Step) -> Result<()> {
         .with_context(|| format!("on {host}: {}", step.words.join(" ")));
     done.map(drop).map_err(|error| {
         CommandError::from(error)
-            .hint("the steps before it were done; `hive doctor volumes` tells how things are now")
+            .hint("the earlier steps completed; `hive doctor volumes` shows the current state")
     })
 }

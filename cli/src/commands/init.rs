@@ -41,10 +41,9 @@ impl Init {
             .map(|f| dir.join(f.path))
             .find(|path| path.exists())
         {
-            let error =
-                anyhow::anyhow!("{} is there already; nothing was written", there.display());
+            let error = anyhow::anyhow!("{} already exists; nothing was written", there.display());
             return Err(CommandError::from(error).hint(
-                "name an empty folder (`hive init DIR`), or go on with this site: `hive bake`",
+                "choose an empty directory (`hive init DIR`), or continue with this site: `hive bake`",
             ));
         }
         for file in sample::FILES {
@@ -79,7 +78,7 @@ fn next_steps(dir: &Path) -> String {
         format!("  cd {}\n", dir.display())
     };
     format!(
-        "Wrote\n{files}Next:\n{enter}  hive bake             make the image of stage `private`\n  \
-         hive run p-hive0      boot a host of it here, in QEMU\n  hive ssh -t p-hive0   log in"
+        "Wrote\n{files}Next:\n{enter}  hive bake             build the image of stage \
+         `private`\n  hive run p-hive0      boot one host in QEMU\n  hive ssh -t p-hive0   log in"
     )
 }

@@ -62,15 +62,15 @@ impl Lock {
             .flatten()
             .find(|name| before.packages.iter().all(|p| p.name != **name));
         if let Some(name) = unknown {
-            return Err(CommandError::from(anyhow!(
-                "hive.lock has no package {name}, so there is nothing to move"
-            ))
-            .hint("packages to add go under `packages:` in inventory/hive.yml"));
+            return Err(
+                CommandError::from(anyhow!("hive.lock has no package {name} to update"))
+                    .hint("packages to add go under `packages:` in inventory/hive.yml"),
+            );
         }
         for stage in &stages {
             let request = bake::request(&folder, stage, Vec::new())?;
             let step = format!("lock {}", stage.name);
-            reporter.begin(&step, "asking the archives");
+            reporter.begin(&step, "fetching package indexes");
             let resolved = relock::relock(&request, &cache, self.update.as_deref(), &reporter);
             reporter.finish(&step, if resolved.is_ok() { "" } else { "failed" });
             resolved?;

@@ -150,7 +150,7 @@ fn warn_of_driver(service: &bollard::models::Service) {
     let driver = template.and_then(|t| t.log_driver.as_ref()?.name.as_deref());
     if driver == Some("none") {
         let name = service_name(service);
-        output::warn(&format!("{name} keeps no log: its log driver is `none`"));
+        output::warn(&format!("{name} has no logs: its log driver is `none`"));
     }
 }
 
@@ -167,7 +167,7 @@ fn since(text: &str) -> Result<i32> {
         .and_then(|seconds| i32::try_from(seconds).ok())
         .ok_or_else(|| {
             Usage(format!(
-                "`{text}` is no time; write 10m, 2h, 1d, or 2026-01-31T12:00:00Z"
+                "invalid time `{text}`; use 10m, 2h, 1d or 2026-01-31T12:00:00Z"
             ))
             .into()
         })

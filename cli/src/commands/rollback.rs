@@ -47,7 +47,8 @@ impl Rollback {
     fn look_first(&self) -> String {
         let name = &self.service;
         format!(
-            "the swarm goes on by itself if it was told. Look with `hive ps {name}` before you repeat this: a second rollback leads to the newer definition again"
+            "the rollback may be in progress. Check `hive ps {name}` before retrying: a second \
+             rollback restores the newer definition"
         )
     }
 
@@ -81,7 +82,7 @@ impl Rollback {
             false => told(error),
         })?;
         output::say(&format!(
-            "  service {name} goes back to its definition before"
+            "  service {name} is rolling back to its previous definition"
         ));
         if self.waiting.detach {
             return Ok(());
@@ -108,10 +109,10 @@ fn leads_nowhere(service: &Value) -> bool {
 
 fn nowhere(name: &str) -> CommandError {
     let told = format!(
-        "docker remembers one definition of {name} before the last update, and that is the same as now: its tasks were only started anew since"
+        "the previous definition of {name} is the same as the current one: the last update only restarted its tasks"
     );
     CommandError::from(anyhow::anyhow!(told)).hint(format!(
-        "nothing was changed. Put the files back as they were, then `hive deploy-services -l {name}`"
+        "nothing was changed. Revert the inventory, then run `hive deploy-services -l {name}`"
     ))
 }
 

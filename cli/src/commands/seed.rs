@@ -131,7 +131,8 @@ impl Seed {
             .collect();
         if medium && written.len() > 1 && !unknown.is_empty() {
             output::warn(&format!(
-                "the inventory does not say how to recognise the machine of {}: it is chosen at its boot menu; `machines` of the stage can say its mac, serial or uuid",
+                "the inventory does not identify the machine of {}: choose the host in the boot \
+                 menu, or set its mac, serial or uuid under `machines` in the stage",
                 unknown.join(", ")
             ));
         }

@@ -116,7 +116,7 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
                 missing.join("\n")
             );
             return Err(CommandError::from(error)
-                .hint("the hosts go on by themselves; `hive status --watch` shows how"));
+                .hint("the hosts keep trying; follow them with `hive status --watch`"));
         }
         told = missing;
         following.wait(PAUSE);

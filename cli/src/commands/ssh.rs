@@ -60,7 +60,7 @@ impl Ssh {
                     .cloned()
                     .ok_or_else(|| never_started(stage.name.name()))?;
                 output::say(&format!(
-                    "To {last}, the last of {} hosts; -t HOST names another.",
+                    "Connecting to {last}, the last of {} hosts; use -t HOST for another.",
                     known.len()
                 ));
                 last
@@ -89,7 +89,7 @@ impl Ssh {
             };
             let here = stage.provider == Provider::Qemu;
             if here && machine.made().is_some() && !machine.is_running() {
-                let off = anyhow::anyhow!("{name} is switched off");
+                let off = anyhow::anyhow!("{name} is powered off");
                 return Err(CommandError::from(off)
                     .hint(format!("start it with `hive run {}`", host.short_name())));
             }

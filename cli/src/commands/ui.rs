@@ -53,7 +53,7 @@ impl Ui {
         let url = server.url();
         output::data(&format!("{url}\n"))?;
         output::say(
-            "The address is for you alone: whoever knows it sees the swarm. Ctrl-C ends it.",
+            "Keep this URL private: it grants read access to the swarm. Press Ctrl-C to stop.",
         );
         // Goes with this command.
         let _page = if self.open { Some(open(&url)?) } else { None };
@@ -67,7 +67,7 @@ impl Ui {
 /// browser gets a private file that leads on.
 fn open(url: &str) -> Result<tempfile::TempDir> {
     let folder = tempfile::Builder::new().prefix("hive-ui-").tempdir();
-    let folder = folder.context("making a private folder for the page's address")?;
+    let folder = folder.context("creating a private directory for the dashboard URL")?;
     let file = folder.path().join("page.html");
     let html = format!(
         "<!doctype html><meta charset=\"utf-8\"><meta name=\"referrer\" content=\"no-referrer\">\
@@ -83,7 +83,7 @@ fn open(url: &str) -> Result<tempfile::TempDir> {
     let browser = Program::new("xdg-open").package("xdg-utils").arg(&file);
     if let Err(error) = start(&browser) {
         output::warn(&format!(
-            "the page was not opened: {error}; open the address yourself"
+            "cannot start a browser: {error}; open the URL manually"
         ));
     }
     Ok(folder)
@@ -105,7 +105,7 @@ fn start(program: &Program) -> Result<(), Failure> {
             && !status.success()
         {
             output::warn(&format!(
-                "`{words}` ended with {status}; if no browser shows the page, open the address yourself"
+                "`{words}` failed with {status}; open the URL manually"
             ));
         }
     });

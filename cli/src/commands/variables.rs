@@ -91,7 +91,7 @@ impl Set {
         Store::update(&root, |store| store.set(definition.name, &scope, &value))?;
         if !definition.used {
             output::warn(&format!(
-                "`{}` is kept, and has no effect: it was a setting of Ansible",
+                "`{}` is stored but has no effect: it is an Ansible setting of hive-builder",
                 definition.name
             ));
         }
@@ -102,7 +102,7 @@ impl Set {
             whose(&scope)
         ));
         if definition.name == "stage" && global.stage.is_some() {
-            output::say("This command's own -s had no part in it.");
+            output::say("The -s option of this command was ignored.");
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -122,10 +122,8 @@ impl Get {
                 definition.name,
                 variables.stage()
             );
-            return Err(CommandError::from(error).hint(format!(
-                "give it one with `hive set {} VALUE`",
-                definition.name
-            )));
+            return Err(CommandError::from(error)
+                .hint(format!("set it with `hive set {} VALUE`", definition.name)));
         };
         if self.json {
             output::json(
@@ -264,7 +262,7 @@ fn place(definition: &Definition, source: &Source, root: &Path) -> String {
             .to_string()
     };
     match source {
-        Source::CommandLine if definition.name == "root_dir" => "the site folder".to_owned(),
+        Source::CommandLine if definition.name == "root_dir" => "the site directory".to_owned(),
         Source::CommandLine => "the command line".to_owned(),
         Source::Stage(path) => format!("{}, for this stage", inside(path)),
         Source::Global(path) => format!("{}, for all stages", inside(path)),
@@ -274,7 +272,7 @@ fn place(definition: &Definition, source: &Source, root: &Path) -> String {
 
 fn find(name: &str) -> Result<&'static Definition> {
     definition::find(name).map_err(|unknown| {
-        CommandError::from(Usage(unknown.to_string())).hint("`hive list --all` shows all there are")
+        CommandError::from(Usage(unknown.to_string())).hint("`hive list --all` lists all variables")
     })
 }
 
@@ -307,21 +305,19 @@ fn stage(global: &Global) -> Result<StageName> {
 }
 
 fn parse(definition: &Definition, text: &str) -> Result<Value> {
-    let value = definition.kind.parse(text).map_err(|wrong| {
-        Usage(format!(
-            "`{}` can't have this value: {wrong}",
-            definition.name
-        ))
-    })?;
+    let value = definition
+        .kind
+        .parse(text)
+        .map_err(|wrong| Usage(format!("invalid value for `{}`: {wrong}", definition.name)))?;
     let Kind::Directory = definition.kind else {
         return Ok(value);
     };
     let whole = std::path::absolute(text.trim_end_matches('/'))
-        .with_context(|| format!("finding the folder {text}"))?;
+        .with_context(|| format!("finding the directory {text}"))?;
     // What is made later on need not be there yet; definitions must.
     if definition.name == "inventory_path" && !whole.exists() {
         return Err(Usage(format!(
-            "`{}` can't have this value: {} is not there",
+            "invalid value for `{}`: {} does not exist",
             definition.name,
             whole.display()
         ))

@@ -57,12 +57,12 @@ impl Verify {
             let asker = Asker::of(&context, stage)?;
             let reports = asker.ask().await;
             let (host, others) = comparing::who(&record, &reports).map_err(|why| {
-                CommandError::from(anyhow!(why).context("the copies can't be compared now")).hint(
-                    "`hive volumes` shows the volume, `hive doctor volumes` tells what mends it",
+                CommandError::from(anyhow!(why).context("the replicas cannot be compared now")).hint(
+                    "`hive volumes` shows the state, and `hive doctor volumes` the repair steps",
                 )
             })?;
             output::say(&format!(
-                "{host} compares its copy of {} with {}",
+                "{host} is comparing its replica of {} with {}",
                 self.name,
                 others.join(", ")
             ));
@@ -73,7 +73,7 @@ impl Verify {
         session::run_with(work, || {
             let host = started.borrow().clone()?;
             Some(format!(
-                "interrupted; the comparison goes on on {host}, and `hive volumes` shows what differs when it has ended"
+                "interrupted; verification continues on {host}, and `hive volumes` shows the result"
             ))
         })
     }
@@ -95,8 +95,9 @@ impl Verify {
             return Ok(ExitCode::SUCCESS);
         }
         output::say(&format!(
-            "What differs is marked, and stays different until one copy is filled from the other. `hive doctor volumes` tells which copy of {} its \
-             service sees, and the commands; run this again afterwards.",
+            "Differing blocks stay out of sync until one replica is resynced from the other. \
+             `hive doctor volumes` shows which replica of {} is in use and the repair commands; \
+             verify again afterwards.",
             outcome.volume
         ));
         Ok(ExitCode::from(1))

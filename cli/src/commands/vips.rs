@@ -30,8 +30,8 @@ impl Vips {
         let stage = folder.stage(global)?;
         let hosts = site_status::ask(&folder.context(), stage)?;
         for host in hosts.iter().filter(|host| host.status.is_none()) {
-            let why = host.error.as_deref().unwrap_or("no reason known");
-            output::warn(&format!("{} does not answer: {why}", host.host));
+            let why = host.error.as_deref().unwrap_or("unknown error");
+            output::warn(&format!("{} is unreachable: {why}", host.host));
         }
         let vips = site_status::vips(&hosts);
         match self.json {
@@ -39,7 +39,7 @@ impl Vips {
             false => {
                 let text = site_status::vips_text(&vips);
                 output::data(match text.is_empty() {
-                    true => "no service asks for a virtual IP or a mark\n",
+                    true => "no service has a HIVE_VIP or HIVE_MARK label\n",
                     false => &text,
                 })?;
             }

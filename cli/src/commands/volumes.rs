@@ -73,7 +73,7 @@ async fn show(context: &ContextFolder, stage: &Stage, json: bool) -> Result<Exit
         .ok();
     let all = volumes::volumes(&reports, records.as_ref());
     for (host, why) in &all.silent {
-        output::warn(&format!("{host} says nothing of volumes: {why}"));
+        output::warn(&format!("no volume status from {host}: {why}"));
     }
     match json {
         true => output::json("volumes", &all)?,

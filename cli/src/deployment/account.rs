@@ -60,23 +60,25 @@ impl Account {
         match &*self.0.borrow() {
             State::Looking => "interrupted; nothing was changed".into(),
             State::Pulling => {
-                "interrupted while images were pulled; the swarm was not changed, and images that are there are not pulled twice".into()
+                "interrupted while pulling images; the swarm was not changed, and completed pulls are kept".into()
             }
             State::CarryingOut { done, all, now } => {
                 let now = match now {
-                    Some(now) => format!("; whether \"{now}\" was done is not known"),
+                    Some(now) => format!("; the result of \"{now}\" is unknown"),
                     None => String::new(),
                 };
                 format!(
-                    "interrupted: {done} of {all} steps were done{now}. Nothing is half made, and running the command again completes it"
+                    "interrupted: {done} of {all} steps were done{now}. Run the command again to finish"
                 )
             }
             State::Settling(parts) => format!(
-                "interrupted while waiting: the swarm knows what is wanted, and the hosts go on by themselves. Not seen done yet: {}. Running the command again waits for them, `hive volumes` shows them",
+                "interrupted while waiting; the hosts continue to apply the changes. Still \
+                 pending: {}. Run the command again to wait, or check `hive volumes`",
                 parts.join(", ")
             ),
             State::Waiting(names) => format!(
-                "interrupted while waiting: everything is written, and the swarm goes on by itself. Not seen running yet: {}. Running the command again waits for them, `hive ps` shows them",
+                "interrupted while waiting; all changes were submitted and the rollout \
+                 continues. Still pending: {}. Run the command again to wait, or check `hive ps`",
                 names.join(", ")
             ),
         }
@@ -105,8 +107,8 @@ mod tests {
             "{words}"
         );
         account.is(State::Waiting(vec!["web".into()]));
-        assert!(account.words().contains("Not seen running yet: web."));
+        assert!(account.words().contains("Still pending: web."));
         account.is(State::Settling(vec!["data on h1".into()]));
-        assert!(account.words().contains("Not seen done yet: data on h1."));
+        assert!(account.words().contains("Still pending: data on h1."));
     }
 }

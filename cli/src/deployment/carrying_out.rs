@@ -60,7 +60,7 @@ pub fn refuse_blocked(plan: &Plan) -> Result<()> {
     match blocked.is_empty() {
         true => Ok(()),
         false => Err(anyhow!(blocked.join("\n"))
-            .context("something is in the way, and nothing was changed")
+            .context("the plan has conflicts; nothing was changed")
             .into()),
     }
 }
@@ -72,11 +72,11 @@ fn tell(ended: &Ended) {
         None => String::new(),
     };
     let outcome = match (&ended.outcome, &step.action) {
-        (Outcome::FoundDone, _) => "as wanted already, somebody else was faster".to_owned(),
+        (Outcome::FoundDone, _) => "already applied by another client".to_owned(),
         (Outcome::Kept { why }, _) => format!("stays: {why}"),
         (Outcome::Done { .. }, Action::Create { .. }) => "created".to_owned(),
         (Outcome::Done { .. }, Action::Remove { .. }) => "removed".to_owned(),
-        (Outcome::Done { .. }, Action::Recreate { .. }) => "made anew".to_owned(),
+        (Outcome::Done { .. }, Action::Recreate { .. }) => "recreated".to_owned(),
         (Outcome::Done { .. }, _) => "updated".to_owned(),
     };
     output::say(&format!("  {} {}{place} {outcome}", step.kind, step.name));
@@ -97,7 +97,5 @@ fn explain(stopped: Stopped, all: usize) -> CommandError {
         Cause::Docker(error) => told(error),
         cause => CommandError::from(anyhow!(cause.to_string())),
     };
-    error.hint(format!(
-        "{far}; nothing is half made, and running the command again completes it"
-    ))
+    error.hint(format!("{far}; run the command again to finish"))
 }

@@ -36,7 +36,7 @@ impl<'c> Connected<'c> {
     pub async fn to_all(cluster: &'c Cluster, left_out: &str) -> Self {
         let everyone = cluster.everyone().await;
         for (host, why) in &everyone.absent {
-            output::warn(&format!("{host} is not in reach ({why}); {left_out}"));
+            output::warn(&format!("{host} is unreachable ({why}); {left_out}"));
         }
         Self {
             engines: everyone.engines(),
@@ -72,7 +72,7 @@ pub fn told(error: hive_deploy::Error) -> CommandError {
     let error = CommandError::from(anyhow::anyhow!(error.to_string()));
     match passing {
         true => error.hint(
-            "the connection or the swarm's leader was lost; `hive status` tells how the hosts are, and running the command again goes on from here",
+            "lost the connection or the swarm leader; check `hive status`, then run the command again to resume",
         ),
         false => error,
     }

@@ -88,7 +88,7 @@ impl Needs {
         let error =
             anyhow!(missing.join("\n")).context("volumes are missing; nothing was deployed");
         Err(CommandError::from(error).hint(
-            "`hive build-volumes` makes them, or tells what does; `-l` deploys the services that don't need them",
+            "run `hive build-volumes`, or use `-l` to deploy only the services that do not need them",
         ))
     }
 }
@@ -121,7 +121,7 @@ pub fn absent(name: &str, services: &Services, actual: &Actual) -> Option<String
         .collect();
     (!hosts.is_empty()).then(|| {
         format!(
-            "volume {name} ({file}:{line}) is a share of the cloud's file service, this version of hive does not make it yet, and it is not on {}",
+            "volume {name} ({file}:{line}) is a cloud file share, which hive cannot create, and is missing on {}",
             hosts.join(", ")
         )
     })

@@ -49,14 +49,14 @@ pub fn text_as_is(plan: &Plan) -> String {
     for step in elsewhere {
         let _ = writeln!(
             text,
-            "  {} {} is not made by this command",
+            "  {} {} is not created by this command",
             step.kind, step.name
         );
     }
     for left in &plan.leftovers {
         let _ = writeln!(
             text,
-            "  {} {} is not in the inventory any more, and stays",
+            "  {} {} is no longer in the inventory and is kept",
             left.kind, left.name
         );
     }
@@ -71,14 +71,14 @@ fn write_step(text: &mut String, step: &Step, action: &Action) {
     let (sign, changes, remark) = match action {
         Action::Create { changes } => ("+", changes.as_slice(), String::new()),
         Action::Update { changes, force } => {
-            let anew = |why| format!(": tasks start anew, {why}");
+            let anew = |why| format!(": tasks restart, {why}");
             (
                 "~",
                 changes.as_slice(),
                 force.as_ref().map(anew).unwrap_or_default(),
             )
         }
-        Action::Recreate { changes } => ("±", changes.as_slice(), ": removed and made anew".into()),
+        Action::Recreate { changes } => ("±", changes.as_slice(), ": removed and recreated".into()),
         Action::Remove { why } => ("-", &[][..], format!(": {why}")),
         Action::Blocked {
             changes,
@@ -87,7 +87,7 @@ fn write_step(text: &mut String, step: &Step, action: &Action) {
         } => (
             "!",
             changes.as_slice(),
-            format!(": {why}\n    way out: {way_out}"),
+            format!(": {why}\n    fix: {way_out}"),
         ),
         Action::Unchanged | Action::Elsewhere => return,
     };

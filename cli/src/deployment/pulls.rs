@@ -83,7 +83,7 @@ pub async fn survey(
     let images = images.map_err(told)?;
     for (service, host) in &images.held_back {
         output::warn(&format!(
-            "{service} keeps the image that it has, though there is a newer one: {host}, which runs it, could not pull that"
+            "{service} keeps its current image: {host}, which runs it, could not pull the newer one"
         ));
     }
     Ok(images)
@@ -113,7 +113,7 @@ async fn from_registry(
     let rest = images::pull(&there, &others, credentials, report);
     let looks = gone.iter().flat_map(|&(host, docker)| {
         others.iter().map(move |image| async move {
-            let why = "the registry is not in reach".to_owned();
+            let why = "the registry is unreachable".to_owned();
             let state = match docker.inspect_image(image).await {
                 Ok(_) => PullState::Kept { why },
                 Err(_) => PullState::Failed { why },
@@ -152,8 +152,8 @@ fn summary(pulls: &[Pull]) -> String {
     let kept = images(|state| matches!(state, PullState::Kept { .. }));
     match (pulled, kept) {
         (_, 0) => String::new(),
-        (0, kept) => format!("{kept} not pulled, those on the hosts are used"),
-        (pulled, kept) => format!("{pulled} pulled; {kept} not, those on the hosts are used"),
+        (0, kept) => format!("{kept} not pulled, using local images"),
+        (pulled, kept) => format!("{pulled} pulled; {kept} not pulled, using local images"),
     }
 }
 
@@ -199,9 +199,12 @@ fn judge(pulls: &[Pull]) -> Result<()> {
         return Ok(());
     }
     let error = anyhow::anyhow!(nowhere.join("\n"));
-    let error = error.context("images that no host has and none can pull; nothing was deployed");
+    let error = error
+        .context("images are missing on every host and cannot be pulled; nothing was deployed");
     Err(CommandError::from(error).hint(
-        "check their names and that the registry is in reach; logins are in the variable hive_ext_repositories. On a site without registry, load them: `hive ssh -t HOST -- docker load < FILE`",
+        "check the image names and that the registry is reachable; credentials go in the \
+         variable hive_ext_repositories. Without a registry, load the images: `hive ssh -t HOST \
+         -- docker load < FILE`",
     ))
 }
 
@@ -233,6 +236,6 @@ mod tests {
         ];
         let told = judge(&none).unwrap_err().text();
         assert!(told.contains("cause: b: dial tcp"), "{told}");
-        assert_eq!(summary(&some), "1 not pulled, those on the hosts are used");
+        assert_eq!(summary(&some), "1 not pulled, using local images");
     }
 }

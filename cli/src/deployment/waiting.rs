@@ -136,14 +136,14 @@ fn words(state: &ServiceState) -> String {
     };
     match &state.phase {
         Phase::Starting => format!("{count} starting{}", waiting()),
-        Phase::Watching => format!("{count} running, watched for a moment"),
+        Phase::Watching => format!("{count} running, monitoring"),
         Phase::Updating => format!("{count} updating{}", waiting()),
         Phase::RollingBack => format!("{count} rolling back{}", waiting()),
         Phase::Converged => format!("{count} running"),
         Phase::RolledBack(why) => format!("{count} rolled back: {why}"),
         Phase::Paused(why) => format!("{count} paused: {why}"),
         Phase::Failed(why) => format!("{count} failed: {why}"),
-        Phase::Late => format!("{count} not running in time{}", waiting()),
+        Phase::Late => format!("{count} timed out{}", waiting()),
     }
 }
 
@@ -161,13 +161,13 @@ pub fn judge(states: &[ServiceState]) -> Result<()> {
     };
     let lines: Vec<String> = failed.iter().map(|state| words(state)).collect();
     let what = format!(
-        "{} of {} services did not come to run",
+        "{} of {} services failed to start",
         failed.len(),
         states.len()
     );
     let name = &first.name;
     let error = CommandError::from(anyhow!(lines.join("\n")).context(what));
     Err(error.hint(format!(
-        "`hive ps {name}` and `hive logs {name}` tell more; `hive rollback {name}` goes back to the definition before"
+        "see `hive ps {name}` and `hive logs {name}`; `hive rollback {name}` restores the previous definition"
     )))
 }

@@ -56,7 +56,7 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
             if bytes.is_empty() || bytes.len() >= largest {
                 let size = bytes.len();
                 let error = anyhow!(
-                    "{what} has {size} bytes, and the swarm takes 1 to {}",
+                    "{what} has {size} bytes; the swarm accepts 1 to {}",
                     largest - 1
                 );
                 return Err(CommandError::from(error));

@@ -37,7 +37,7 @@ fn scalar<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Str
     match Value::deserialize(deserializer)? {
         Value::String(text) => Ok(text),
         Value::Number(number) => Ok(number.to_string()),
-        _ => Err(D::Error::custom("login_user and password are texts")),
+        _ => Err(D::Error::custom("login_user and password must be strings")),
     }
 }
 
@@ -90,7 +90,8 @@ pub fn of(
     for (registry, credentials) in &all {
         if !can_be_carried(credentials) {
             output::warn(&format!(
-                "the login at {registry} does not reach docker whole because of certain characters in its password; choose another password if pulls from there are refused"
+                "the password for {registry} contains characters that may not reach Docker \
+                 intact; change it if pulls are denied"
             ));
         }
     }

@@ -50,7 +50,7 @@ pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<HiveWide> {
     }
     if variables.truth("hive_no_format")? == Some(true) {
         output::warn(
-            "the variable no_format has no effect: a volume is formatted once, when it is new, whatever becomes of its hosts",
+            "the variable no_format has no effect: a volume is formatted only when it is created",
         );
     }
     if variables.truth("hive_tls_logging")? == Some(true) {
@@ -133,7 +133,7 @@ impl<'e> Variables<'e> {
 }
 
 fn wrong(name: &str, value: &Value, wanted: &str) -> CommandError {
-    let error = anyhow::anyhow!("the variable `{name}` has {value}, and takes {wanted}");
+    let error = anyhow::anyhow!("the variable `{name}` is {value}; expected {wanted}");
     CommandError::from(error).hint("correct it in group_vars/, host_vars/ or with `hive set`")
 }
 
@@ -159,7 +159,7 @@ fn tag_mapping(path: &Path) -> Result<BTreeMap<String, String>> {
     let read = serde_json::from_str(&text);
     Ok(read.with_context(|| {
         let path = path.display();
-        format!("reading {path}, which holds one object: references, and what is taken instead")
+        format!("reading {path}, which must be one object mapping image references to replacements")
     })?)
 }
 
@@ -238,7 +238,7 @@ mod tests {
         fs::write(&path, "[]").unwrap();
         let text = tag_mapping(&path).unwrap_err().text();
         assert!(
-            text.contains("tag-mapping.json, which holds one object"),
+            text.contains("tag-mapping.json, which must be one object"),
             "{text}"
         );
     }

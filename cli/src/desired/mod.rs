@@ -72,7 +72,7 @@ pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     let credentials = credentials::of(context, &evaluation, &registry)?;
     let contents = contents::of(context, &reading, purpose)?;
     let mut desired = from_site::desired(&reading.services, &contents)
-        .map_err(|error| Bug(format!("what was read can't be mapped: {error}")))?;
+        .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     let is_mirrored = |name: &str| {
         let volume = reading.services.volumes.get(name);
         volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }))
@@ -97,7 +97,7 @@ fn reading(context: &Context<'_>, purpose: Purpose) -> Result<(Reading, Evaluati
     let site = &context.folder.site;
     let read = |evaluation: Evaluation| {
         let hive = hive_wide::of(context, &evaluation)?;
-        let none = || Bug(format!("stage {} has gone", context.stage.name));
+        let none = || Bug(format!("stage {} no longer exists", context.stage.name));
         let reading = site.services(&evaluation, &hive).ok_or_else(none)??;
         Ok::<_, CommandError>((reading, evaluation, hive.registry))
     };

@@ -79,8 +79,8 @@ impl Vault {
                 let opened = opened.with_context(|| format!("opening {}", path.display()));
                 Ok(opened.map_err(|error| {
                     CommandError::from(error).hint(
-                        "take the file, and secrets.key in the stage's private folder, from version control or whoever made them; \
-                         if the secret is lost, delete the file, and another one is made",
+                        "restore the file, and secrets.key in the stage's private directory; if \
+                         the secret is lost, delete the file to generate a new one",
                     )
                 })?)
             }
@@ -141,20 +141,20 @@ impl Vault {
             .open_in_place(nonce, aad, &mut bytes)
             .map(|text| text.to_vec());
         opened.map_err(|_| {
-            anyhow!("it was made with another key or under another name, or is damaged")
+            anyhow!("it was encrypted with another key or under another name, or is damaged")
         })
     }
 }
 
 fn lost(key: &Path, kept: &Path) -> CommandError {
     let error = anyhow!(
-        "the key of the generated secrets is missing: {}; without it {} and what lies beside it can't be read",
+        "the key of the generated secrets is missing: {}; {} and the other secrets cannot be decrypted",
         key.display(),
         kept.display()
     );
     CommandError::from(error).hint(
-        "take the key from whoever made the secrets, or from a backup; if it is lost for good, delete these files, and new secrets are made: \
-         what was protected by the old ones has to be told the new ones",
+        "restore the key from a backup; if it is permanently lost, delete these files to \
+         generate new secrets, then update everything that used the old ones",
     )
 }
 
@@ -166,7 +166,11 @@ fn read_key(path: &Path) -> Result<Option<[u8; 32]>> {
     let bytes = STANDARD.decode(text.trim()).unwrap_or_default();
     match <[u8; 32]>::try_from(bytes) {
         Ok(key) => Ok(Some(key)),
-        Err(_) => Err(anyhow!("{} is no key: it holds 32 bytes in base64", path.display()).into()),
+        Err(_) => Err(anyhow!(
+            "{} is not a valid key: expected 32 bytes in base64",
+            path.display()
+        )
+        .into()),
     }
 }
 
@@ -256,6 +260,6 @@ mod tests {
             told.contains("the key of the generated secrets is missing"),
             "{told}"
         );
-        assert!(told.contains("hint: take the key"), "{told}");
+        assert!(told.contains("hint: restore the key"), "{told}");
     }
 }

@@ -36,14 +36,13 @@ pub fn wait(
     reporter: &Reporter,
 ) -> anyhow::Result<NodeStatus> {
     let name = vm.name().to_owned();
-    reporter.begin(&name, "");
-    reporter.note(&name, "starting");
+    reporter.begin(&name, "booting");
     let result = poll(vm, context, host, wanted, &|text| {
         reporter.note(&name, text)
     });
     let end = match &result {
         Ok(status) if status.ready => "ready",
-        Ok(_) => "up; other hosts do not run",
+        Ok(_) => "up; other hosts are not running",
         Err(_) => "not ready",
     };
     reporter.finish(&name, end);
@@ -66,7 +65,8 @@ fn poll(
     note: &dyn Fn(&str),
 ) -> anyhow::Result<NodeStatus> {
     let since = Instant::now();
-    let mut missing = "no answer to ssh yet".to_owned();
+    let mut missing = "waiting for ssh".to_owned();
+    let mut shown = String::new();
     let mut following = Following::new(context, [host]);
     loop {
         following.wait(PAUSE);
@@ -77,7 +77,7 @@ fn poll(
                 return Ok(status.clone());
             }
             Some(Ok(status)) if status.waiting_for.is_empty() => {
-                "it has not looked at itself yet".to_owned()
+                "waiting for the first health check".to_owned()
             }
             Some(Ok(status)) => status.waiting_for.join("; "),
             // It answers, and what it says will not get better.
@@ -85,13 +85,15 @@ fn poll(
             // That passes while a machine boots.
             Some(Err(_)) | None => missing.clone(),
         };
-        if news != missing {
-            note(&news);
-            missing = news;
+        missing = news;
+        // Every boot passes through states that read like errors. Show them only when it is late.
+        if missing != shown && since.elapsed() > wanted.timeout / 2 {
+            note(&missing);
+            shown.clone_from(&missing);
         }
         if !vm.is_alive() {
             bail!(
-                "{host} ended while it started; its console is in {}, and ends with\n{}",
+                "{host} exited during boot; its console log {} ends with\n{}",
                 vm.serial_log().display(),
                 vm.serial_tail()
             );
@@ -101,11 +103,13 @@ fn poll(
             vm.release();
             if full {
                 bail!(
-                    "{host} is halted because this computer's disk is full; make room, and `hive run` lets it go on"
+                    "{host} is paused because the local disk is full; free some space, then \
+                     resume it with `hive run`"
                 );
             }
             bail!(
-                "{host} is not ready after {:.0} s: what was last missing: {missing}. It runs on; `hive status` asks it again. Its console is in {}, and ends with\n{}",
+                "{host} is not ready after {:.0} s: {missing}. It is still running; check it \
+                 with `hive status`. Its console log {} ends with\n{}",
                 since.elapsed().as_secs_f64(),
                 vm.serial_log().display(),
                 vm.serial_tail()

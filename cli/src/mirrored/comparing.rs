@@ -43,14 +43,14 @@ pub fn who(record: &Record, reports: &Reports) -> Result<(String, Vec<String>), 
     let copies: Vec<&str> = record.state.copies().collect();
     if copies.len() < 2 {
         return Err(format!(
-            "volume {name} has one copy, so there is nothing to compare it with"
+            "volume {name} has only one replica, so there is nothing to compare"
         ));
     }
     let mut fit = Vec::new();
     for host in &copies {
         let report = match reports.get(*host) {
             Some(Ok(report)) => report,
-            Some(Err(why)) => return Err(format!("{host} says nothing of volume {name}: {why}")),
+            Some(Err(why)) => return Err(format!("no status of volume {name} from {host}: {why}")),
             None => return Err(format!("{host} is not in the inventory any more")),
         };
         let volume = report.volumes.get(name);
@@ -59,7 +59,7 @@ pub fn who(record: &Record, reports: &Reports) -> Result<(String, Vec<String>), 
         };
         if resource.disk != "UpToDate" {
             return Err(format!(
-                "the copy of volume {name} on {host} is {}, so it would differ anyway",
+                "the replica of volume {name} on {host} is {}, so it would differ anyway",
                 resource.disk
             ));
         }
@@ -73,10 +73,10 @@ pub fn who(record: &Record, reports: &Reports) -> Result<(String, Vec<String>), 
                 Some("Connected") => {}
                 Some(word) => {
                     return Err(format!(
-                        "{host} and {other} are busy with something else ({word}); wait until it has ended"
+                        "{host} and {other} are busy ({word}); wait until they finish"
                     ));
                 }
-                None => return Err(format!("{host} does not know {other}")),
+                None => return Err(format!("{host} has no peer {other}")),
             }
         }
         fit.push((*host, resource.primary));
@@ -115,7 +115,7 @@ pub async fn compare(
     loop {
         tokio::time::sleep(pause).await;
         let since = Instant::now();
-        let doing = || format!("looking at volume {name} on {host}");
+        let doing = || format!("checking volume {name} on {host}");
         let text = match record.identity.module {
             Module::Drbd84 => run(&["cat", "/proc/drbd"]).await,
             Module::Drbd9 => run(&["sudo", "-n", "drbdsetup", "status", "--json"]).await,
@@ -153,14 +153,14 @@ fn outcome(
     let mut differing = BTreeMap::new();
     for other in others {
         let Some(peer) = resource.peers.get(other) else {
-            bail!("it does not know {other} any more");
+            bail!("{other} is no longer its peer");
         };
         if peer.connection == Connection::Verifying {
             return Ok(None);
         }
         if !peer.connection.is_up() {
             bail!(
-                "the connection to {other} was lost before all was compared; run this again when it is back"
+                "the connection to {other} was lost during verification; run this again when it is back"
             );
         }
         differing.insert(other.clone(), peer.out_of_sync);

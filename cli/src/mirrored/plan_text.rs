@@ -32,7 +32,7 @@ pub fn leftovers_text(names: &[String]) -> String {
     for name in names {
         let _ = writeln!(
             text,
-            "  volume {name} is not in the inventory any more, and stays; `hive build-volumes -D -l {name}` removes it"
+            "  volume {name} is no longer in the inventory and is kept; `hive build-volumes -D -l {name}` removes it"
         );
     }
     text

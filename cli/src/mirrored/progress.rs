@@ -89,7 +89,7 @@ impl Goal {
         match (&volume.waiting_for, volume.settled) {
             (_, true) if !self.removal => At::Done,
             (Some(what), _) => At::Works(what.clone()),
-            (None, _) => At::Works("at work".into()),
+            (None, _) => At::Works("in progress".into()),
         }
     }
 
@@ -107,8 +107,8 @@ pub fn words(volume: &str, host: &str, at: &At) -> String {
     match at {
         At::Done => format!("{volume} on {host} ready"),
         At::Works(what) => format!("{volume} on {host}: {what}"),
-        At::Trouble(what) => format!("{volume} on {host} needs you: {what}"),
-        At::Silent(why) => format!("{volume} on {host}: no word of it ({why})"),
+        At::Trouble(what) => format!("{volume} on {host} needs manual action: {what}"),
+        At::Silent(why) => format!("{volume} on {host}: no status ({why})"),
     }
 }
 
@@ -141,8 +141,8 @@ mod tests {
         assert_eq!(at(&told, &goal()), late);
         told.turn = 9;
         told.settled = false;
-        told.waiting_for = Some("making the file system".into());
-        let works = At::Works("making the file system".into());
+        told.waiting_for = Some("creating the file system".into());
+        let works = At::Works("creating the file system".into());
         assert_eq!(at(&told, &goal()), works);
         told.trouble = Some("full".into());
         assert_eq!(at(&told, &goal()), At::Trouble("full".into()));
@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(all[1].1, At::Done, "it is not in the inventory any more");
         assert_eq!(
             words("data", "h0", &all[0].1),
-            "data on h0: no word of it (refused)"
+            "data on h0: no status (refused)"
         );
     }
 }

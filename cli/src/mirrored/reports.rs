@@ -114,7 +114,7 @@ pub fn of_statuses(hosts: &[HostStatus], stage: &Stage) -> Reports {
         let report = match status.map(|found| (&found.status, &found.error)) {
             Some((Some(status), _)) => told(status.volumes.clone()),
             Some((None, Some(why))) => Err(why.clone()),
-            _ => Err("no answer".into()),
+            _ => Err("unreachable".into()),
         };
         reports.insert(host.short_name().to_owned(), report);
     }
@@ -128,6 +128,6 @@ fn told(report: Option<VolumesReport>) -> Result<VolumesReport, String> {
             "it reports volumes in version {}, this `hive` reads version {VOLUMES_VERSION}; use the release that baked its image",
             report.version
         )),
-        None => Err("it reports nothing of volumes yet".into()),
+        None => Err("it has not reported volume status yet".into()),
     }
 }

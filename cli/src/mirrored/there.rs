@@ -26,9 +26,8 @@ pub async fn records<M: Managers>(swarm: &mut Swarm<M>) -> Result<Records> {
     match records.unreadable.is_empty() {
         true => Ok(records),
         false => Err(CommandError::from(
-            anyhow!(records.unreadable.join("\n")).context(
-                "the swarm has records of volumes that can't be used, and nothing was changed",
-            ),
+            anyhow!(records.unreadable.join("\n"))
+                .context("the swarm has invalid volume records; nothing was changed"),
         )),
     }
 }

@@ -185,25 +185,24 @@ fn late(goals: &[Goal], left: &Left, after: Duration) -> CommandError {
     let going = goals.iter().filter(waits);
     lines.extend(going.map(|goal| {
         format!(
-            "{}: no host has anything of it, and its record is still there",
+            "{}: removed from all hosts, but its record still exists",
             goal.name
         )
     }));
     let what = format!(
-        "mirrored volumes are not done after {} s; the swarm knows what is wanted, and the hosts go on by themselves",
+        "mirrored volumes are not ready after {} s; the hosts continue to apply the changes",
         after.as_secs()
     );
     let mut error = CommandError::from(anyhow!(lines.join("\n")).context(what));
     let has = |kind: fn(&At) -> bool| left.values().any(kind);
     if has(|at| matches!(at, At::Silent(_))) {
-        error = error.hint(
-            "a host that is out of reach does its part as soon as it is back: `hive status` tells how the hosts are",
-        );
+        error = error
+            .hint("an unreachable host applies the changes when it returns; see `hive status`");
     }
     if has(|at| matches!(at, At::Trouble(_))) {
-        error = error.hint("`hive doctor volumes` tells what mends it");
+        error = error.hint("`hive doctor volumes` shows the repair steps");
     }
-    error.hint("run this again to wait for them; `hive volumes` shows how far they are")
+    error.hint("run this again to keep waiting; `hive volumes` shows progress")
 }
 
 #[cfg(test)]
@@ -228,18 +227,15 @@ mod tests {
         let goals = [goal(false)];
         let open = left(&goals, &reports);
         let told = late(&goals, &open, Duration::from_secs(3)).text();
-        assert!(told.contains("not done after 3 s"), "{told}");
-        assert!(
-            told.contains("data on h0: no word of it (refused)"),
-            "{told}"
-        );
-        assert!(told.contains("hint: a host that is out of reach"), "{told}");
+        assert!(told.contains("not ready after 3 s"), "{told}");
+        assert!(told.contains("data on h0: no status (refused)"), "{told}");
+        assert!(told.contains("hint: an unreachable host"), "{told}");
         assert_eq!(parts(&open), ["data on h0", "data on h1"]);
     }
 
     #[test]
     fn a_record_that_stays_is_told() {
         let told = late(&[goal(true)], &Left::new(), Duration::from_secs(9)).text();
-        assert!(told.contains("its record is still there"), "{told}");
+        assert!(told.contains("its record still exists"), "{told}");
     }
 }

@@ -35,7 +35,7 @@ pub async fn write<M: Managers>(
         let written = match &line.action {
             Action::Create(new) => {
                 let (identity, state) = &**new;
-                let doing = format!("making the record of volume {name}");
+                let doing = format!("creating the record of volume {name}");
                 account.begins(doing.clone());
                 let create = |docker: Docker| async move {
                     hive_records::create(&docker, identity, state).await
@@ -55,7 +55,7 @@ pub async fn write<M: Managers>(
         match written.map_err(told)? {
             Written::Done => {
                 account.ended();
-                output::say(&format!("  volume {name}: the swarm knows"));
+                output::say(&format!("  volume {name}: recorded in the swarm"));
             }
             Written::Overtaken => overtaken.push(name.to_owned()),
         }
@@ -72,7 +72,7 @@ async fn secret<M: Managers>(swarm: &mut Swarm<M>) -> Result<()> {
     }
     let text = random::letters(SECRET_LENGTH)?;
     let text = &*String::from_utf8_lossy(&text);
-    let doing = "making the secret of mirrored volumes";
+    let doing = "creating the secret of mirrored volumes";
     let make = |docker: Docker| async move { hive_records::make_secret(&docker, text).await };
     // One that somebody else made meanwhile is as good.
     swarm.ask(doing, make).await.map_err(told)?;

@@ -27,13 +27,13 @@ fn qemu(context: &Context<'_>) -> Result<()> {
     let stage = context.stage;
     if context.options.destroy {
         let what = format!(
-            "machines of stage {} are not taken away by build-infra -D",
+            "build-infra -D does not delete the machines of stage {}",
             stage.name
         );
         return Err(not_here(
             what,
             format!(
-                "`hive -s {0} run --stop` switches them off, `hive -s {0} run --fresh` makes their disks anew",
+                "`hive -s {0} run --stop` powers them off; `hive -s {0} run --fresh` recreates their disks",
                 stage.name
             ),
         ));
@@ -52,15 +52,15 @@ fn qemu(context: &Context<'_>) -> Result<()> {
     }
     if context.options.check {
         let text = match off.as_slice() {
-            [] => "all hosts run: nothing is to be made".to_owned(),
-            names => format!("not running, and to be started: {}", names.join(", ")),
+            [] => "all hosts are running: nothing to create".to_owned(),
+            names => format!("would start: {}", names.join(", ")),
         };
         output::say(&text);
         return Ok(());
     }
     if off.is_empty() && !context.options.halt {
         output::say(&format!(
-            "All {} hosts of stage {} run: nothing to make.",
+            "All {} hosts of stage {} are running: nothing to create.",
             hosts.len(),
             stage.name
         ));
@@ -79,11 +79,9 @@ fn qemu(context: &Context<'_>) -> Result<()> {
     let run = Run::from_arg_matches(&matches).map_err(anyhow::Error::new)?;
     match run.run(context.global)? {
         ExitCode::SUCCESS => Ok(()),
-        _ => Err(anyhow::anyhow!(
-            "not all hosts of stage {} did as they were told",
-            stage.name
-        )
-        .into()),
+        _ => Err(
+            anyhow::anyhow!("the operation failed on some hosts of stage {}", stage.name).into(),
+        ),
     }
 }
 
@@ -113,10 +111,10 @@ fn prepared(context: &Context<'_>) -> Result<()> {
     let stage = context.stage;
     if context.options.destroy || context.options.halt {
         let what = format!(
-            "the machines of stage {} are your own: build-infra neither stops nor takes away any",
+            "hive does not manage the machines of stage {}: build-infra cannot stop or delete them",
             stage.name
         );
-        return Err(not_here(what, "switch them off where they are"));
+        return Err(not_here(what, "power them off manually"));
     }
     let known = ssh_files::hosts(&context.private)?;
     let missing = limited(context)?
@@ -125,16 +123,17 @@ fn prepared(context: &Context<'_>) -> Result<()> {
     let missing: Vec<_> = missing.map(|host| host.name.as_str()).collect();
     if missing.is_empty() {
         output::say(&format!(
-            "The machines of stage {} are there already: nothing to make.",
+            "The machines of stage {} already exist: nothing to create.",
             stage.name
         ));
         return Ok(());
     }
-    let what = format!("no way to log in is known for {}", missing.join(", "));
+    let what = format!("no ssh configuration for {}", missing.join(", "));
     Err(not_here(
         what,
         format!(
-            "flash them with what `hive -s {0} bake` and `hive -s {0} seed` make; `hive seed` also writes how they are reached",
+            "install them with `hive -s {0} bake` and `hive -s {0} seed`; `hive seed` also \
+             writes their ssh configuration",
             stage.name
         ),
     ))

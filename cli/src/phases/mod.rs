@@ -158,7 +158,7 @@ fn next(position: usize, destroyed: bool) -> &'static str {
 /// How to go on from a phase.
 pub fn go_on(folder: &SiteFolder, phase: &str) -> String {
     format!(
-        "when that is put right, `hive -s {} all -S {phase}` goes on from here",
+        "after fixing this, resume with `hive -s {} all -S {phase}`",
         folder.variables.stage()
     )
 }

@@ -138,11 +138,11 @@ fn last(word: Option<&Word>) -> Result<&NodeStatus, Silence> {
     match word {
         Some(Word::Told(status, when)) if when.elapsed() <= SILENCE => Ok(status),
         Some(Word::Told(..)) => Err(Silence::passing(format!(
-            "no word for {} s",
+            "no status for {} s",
             SILENCE.as_secs()
         ))),
         Some(Word::Silent(silence)) => Err(silence.clone()),
-        None => Err(Silence::passing("no answer yet".into())),
+        None => Err(Silence::passing("no response yet".into())),
     }
 }
 
@@ -285,12 +285,12 @@ impl<W: Fn() -> Result<Program, Silence>> Listener<W> {
         drop(said.take(TAIL).read_to_string(&mut text));
         if text.contains("unknown arguments") {
             return Silence::staying(format!(
-                "{} can't be followed: its image is older than this `hive`; use the release that baked it",
+                "cannot watch {}: its image is older than this `hive`; use the release that baked it",
                 self.host
             ));
         }
         let why = text.trim().lines().next_back();
-        Silence::passing(why.unwrap_or("the connection has ended").to_owned())
+        Silence::passing(why.unwrap_or("the connection was closed").to_owned())
     }
 
     fn start(&self, program: &Program) -> io::Result<(impl Read, impl Read)> {

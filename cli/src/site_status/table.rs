@@ -15,7 +15,7 @@ pub fn text(hosts: &[HostStatus]) -> String {
     let mut rows = Vec::new();
     for host in hosts {
         let Some(status) = &host.status else {
-            rows.push(vec![host.host.clone(), "no answer".into()]);
+            rows.push(vec![host.host.clone(), "unreachable".into()]);
             notes.push_str(&silence(hosts, host));
             continue;
         };
@@ -37,10 +37,10 @@ pub fn text(hosts: &[HostStatus]) -> String {
 }
 
 fn silence(hosts: &[HostStatus], host: &HostStatus) -> String {
-    let why = host.error.as_deref().unwrap_or("no answer");
+    let why = host.error.as_deref().unwrap_or("unreachable");
     match last_heard(hosts, &host.host) {
         Some(last) => format!(
-            "{}: off or out of reach since {} (last heard by {}): {why}\n",
+            "{}: unreachable since {} (last seen by {}): {why}\n",
             host.host, last.at, last.by
         ),
         None => format!("{}: {why}\n", host.host),
@@ -64,7 +64,7 @@ fn row(name: &str, status: &NodeStatus) -> Vec<String> {
         }
         .to_owned(),
         or(boot.map(|b| &b.slot), "-"),
-        or(status.docker.as_ref(), "no answer"),
+        or(status.docker.as_ref(), "unreachable"),
         or(boot.map(|b| &b.image.image_version), "-"),
     ]
 }
@@ -127,7 +127,7 @@ mod tests {
         let text = text(&hosts);
         assert!(text.contains("manager 3/3"), "{text}");
         assert!(
-            text.contains("since 2026-01-02T03:04:05Z (last heard by a.example)"),
+            text.contains("since 2026-01-02T03:04:05Z (last seen by a.example)"),
             "{text}"
         );
     }

@@ -14,12 +14,15 @@ pub fn missing(stage: &Stage, hosts: &[HostStatus]) -> Vec<String> {
     for host in hosts {
         match &host.status {
             None => out.push(format!(
-                "{} does not answer: {}",
+                "{} is unreachable: {}",
                 host.host,
-                host.error.as_deref().unwrap_or("no reason known")
+                host.error.as_deref().unwrap_or("unknown error")
             )),
             Some(status) if !status.ready && status.waiting_for.is_empty() => {
-                out.push(format!("{} has not looked at itself yet", host.host));
+                out.push(format!(
+                    "{} has not finished its first health check",
+                    host.host
+                ));
             }
             Some(status) if !status.ready => out.push(format!(
                 "{} is not ready: {}",
@@ -67,12 +70,10 @@ fn not_one(stage: &Stage, hosts: &[HostStatus]) -> Option<String> {
         .filter_map(|s| Some((s.managers?, s.managers_reachable?)))
         .collect();
     let unsound = counted.iter().find_map(|(all, reachable)| match () {
-        () if reachable < all => Some(format!("{reachable} of {all} managers are in reach")),
-        () if *all < wanted => Some(format!(
-            "the swarm has {all} of the {wanted} managers that it is to have"
-        )),
+        () if reachable < all => Some(format!("{reachable} of {all} managers are reachable")),
+        () if *all < wanted => Some(format!("the swarm has {all} of {wanted} expected managers")),
         () if all % 2 == 0 => Some(format!(
-            "the swarm has {all} managers, and an odd number is wanted"
+            "the swarm has {all} managers; expected an odd number"
         )),
         () => None,
     });
@@ -80,10 +81,10 @@ fn not_one(stage: &Stage, hosts: &[HostStatus]) -> Option<String> {
     let are = swarms().filter(|s| s.role == SwarmRole::Manager).count();
     match unsound {
         None if counted.is_empty() && wanted > 0 => {
-            Some("no manager has told yet how many managers there are".into())
+            Some("no manager has reported the manager count yet".into())
         }
         None if are < wanted as usize => Some(format!(
-            "{are} of the {wanted} hosts that are to be managers are it"
+            "{are} of the {wanted} designated managers have been promoted"
         )),
         unsound => unsound,
     }
@@ -192,7 +193,7 @@ pub(super) mod tests {
             missing(&stage(), &hosts).join("\n")
         };
         let silence = told(&|hosts| hosts[1] = silent("p-hive1.hive.example"));
-        assert!(silence.contains("p-hive1.hive.example does not answer"));
+        assert!(silence.contains("p-hive1.hive.example is unreachable"));
         let two = told(&|hosts| {
             swarm(&mut hosts[2])
                 .known
@@ -217,7 +218,7 @@ pub(super) mod tests {
                 swarm(host).managers = None;
             }
         });
-        assert!(untold.contains("no manager has told"), "{untold}");
+        assert!(untold.contains("no manager has reported"), "{untold}");
         let worker = told(&|hosts| swarm(&mut hosts[1]).role = SwarmRole::Worker);
         assert!(worker.contains("2 of the 3 hosts"), "{worker}");
         let none = told(&|hosts| hosts[0].status.as_mut().unwrap().swarm = None);

@@ -153,18 +153,18 @@ pub fn text(vips: &Vips) -> String {
 fn row(vip: &Vip) -> Vec<String> {
     let or = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".into());
     let holder = match (vip.holders.as_slice(), vip.state) {
-        ([], AddressState::Claiming) => format!("{} takes it", or(&vip.owner)),
-        ([], AddressState::Waiting) => format!("nobody, {} waits", or(&vip.owner)),
+        ([], AddressState::Claiming) => format!("{} acquiring", or(&vip.owner)),
+        ([], AddressState::Waiting) => format!("nobody, {} waiting", or(&vip.owner)),
         ([], _) => "nobody".into(),
         (holders, _) => holders.join(" AND "),
     };
     let router = vip.router.as_ref().map_or("-".into(), |router| {
         let answered = or(&router.answered);
         match (router.failures, &router.answered) {
-            (0, None) => format!("{} not asked yet", router.address),
+            (0, None) => format!("{} not probed yet", router.address),
             (0, Some(_)) => format!("{} answered {answered}", router.address),
-            (n, None) => format!("{} silent, {n} times", router.address),
-            (n, Some(_)) => format!("{} silent, {n} times since {answered}", router.address),
+            (n, None) => format!("{} missed {n} pings", router.address),
+            (n, Some(_)) => format!("{} missed {n} pings since {answered}", router.address),
         }
     });
     vec![

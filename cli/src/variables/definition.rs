@@ -101,7 +101,7 @@ use Scope::{Global, Stage, Unkept};
 
 /// All variables, in the order of `hive list`.
 pub static TABLE: &[Definition] = &[
-    Definition::new("root_dir", Directory, Unkept, "the site folder").injected("hive_root_dir"),
+    Definition::new("root_dir", Directory, Unkept, "the site directory").injected("hive_root_dir"),
     Definition::new(
         "stage",
         Enum(STAGES),
@@ -110,39 +110,38 @@ pub static TABLE: &[Definition] = &[
     )
     .default("private")
     .injected("hive_stage"),
-    Definition::new(
-        "inventory_path",
-        Directory,
-        Global,
-        "the folder with the definitions",
-    )
-    .default("{root_dir}/inventory"),
+    Definition::new("inventory_path", Directory, Global, "inventory directory")
+        .default("{root_dir}/inventory"),
     Definition::new(
         "context_dir",
         Directory,
         Stage,
-        "the stage's private folder: keys, ssh files, images",
+        "directory for the stage's keys, ssh files and images",
     )
     .default("{root_dir}/.hive/{stage}")
     .injected("hive_context_dir"),
-    Definition::new("temp_dir", Directory, Stage, "the folder for passing files")
-        .default("/var/tmp/hive")
-        .injected("hive_temp_dir"),
-    Definition::new("verbose", Boolean, Stage, "say more about what is done")
-        .injected("hive_verbose"),
+    Definition::new(
+        "temp_dir",
+        Directory,
+        Stage,
+        "directory for temporary files",
+    )
+    .default("/var/tmp/hive")
+    .injected("hive_temp_dir"),
+    Definition::new("verbose", Boolean, Stage, "print more detail").injected("hive_verbose"),
     Definition::new(
         "start_phase",
         Enum(PHASES),
         Stage,
-        "where `hive all` goes on",
+        "phase at which `hive all` resumes",
     )
     .default("build-infra"),
-    Definition::new("phase", Enum(PHASES), Unkept, "the phase that runs").injected("hive_phase"),
-    Definition::new("limit_target", Text, Unkept, "what -l names").injected("hive_limit"),
+    Definition::new("phase", Enum(PHASES), Unkept, "current phase").injected("hive_phase"),
+    Definition::new("limit_target", Text, Unkept, "value of -l").injected("hive_limit"),
     Definition::new("destroy", Boolean, Unkept, "given by -D").injected("hive_destroy"),
     Definition::new("halt", Boolean, Unkept, "given by -H").injected("hive_halt"),
     Definition::new("check_mode", Boolean, Unkept, "given by -C"),
-    Definition::new("tags", Text, Unkept, "what -T names"),
+    Definition::new("tags", Text, Unkept, "value of -T"),
     Definition::new(
         "ssh_host",
         Text,
@@ -160,20 +159,20 @@ pub static TABLE: &[Definition] = &[
         "foward_zabbix_port",
         Integer,
         Stage,
-        "the local port for that",
+        "local port for the Zabbix web interface",
     )
     .default("10052"),
     Definition::new(
         "port_forwarding",
         Text,
         Stage,
-        "a forward of every `hive ssh`, as ssh -L has it",
+        "port forward for every `hive ssh`, in ssh -L syntax",
     ),
     Definition::new(
         "first_hive",
         Integer,
         Stage,
-        "number of the hive that founded the swarm",
+        "index of the host that bootstrapped the swarm",
     )
     .default("0"),
     Definition::new(
@@ -202,7 +201,7 @@ pub static TABLE: &[Definition] = &[
         "published_port_map",
         Dict,
         Stage,
-        "published ports that were chosen",
+        "automatically assigned published ports",
     ),
     Definition::new(
         "http_proxy",

@@ -227,7 +227,7 @@ fn strangers(root: &Path, store: &Store) -> Vec<String> {
                     .map(|n| format!(" (did you mean `{n}`?)"))
                     .unwrap_or_default();
                 lines.push(format!(
-                    "`{name}` in {path} is no variable of hive{meant}; it stays there and has no effect"
+                    "unknown variable `{name}` in {path}{meant}; it is kept but has no effect"
                 ));
             }
             Ok(known) if known.scope == Scope::Unkept => {
@@ -272,10 +272,10 @@ fn numbers(name: &str, value: Option<&Value>) -> Result<BTreeMap<String, u16>> {
 
 fn no_number(name: &str, found: &str) -> CommandError {
     let error = anyhow::anyhow!(
-        "the persisted variable `{name}` has {found}, and takes names with numbers from 0 to 65535"
+        "the persisted variable `{name}` has {found}; expected a mapping of names to numbers from 0 to 65535"
     );
     CommandError::from(error).hint(format!(
-        "look at it with `hive get {name}`, correct it in .hive/persistents.yml"
+        "inspect it with `hive get {name}` and correct it in .hive/persistents.yml"
     ))
 }
 

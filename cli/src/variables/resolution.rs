@@ -134,7 +134,7 @@ fn persisted(store: &Store, definition: &Definition, scope: &str) -> Result<Opti
         .with_context(|| format!("reading `{name}: {scope}` in {}", path.display()))
         .map_err(|error| {
             let stage = if scope == GLOBAL { String::new() } else { format!("-s {scope} ") };
-            CommandError::from(error).hint(format!("`hive {stage}set {name} VALUE` puts it right, `hive {stage}unset {name}` takes it out"))
+            CommandError::from(error).hint(format!("correct it with `hive {stage}set {name} VALUE`, or remove it with `hive {stage}unset {name}`"))
         })?;
     let path = path.to_owned();
     let source = if scope == GLOBAL {

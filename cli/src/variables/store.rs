@@ -98,7 +98,7 @@ impl Store {
         let folder = root.join(".hive");
         let doing = || format!("locking {}", folder.display());
         fs::create_dir_all(&folder)
-            .with_context(|| format!("making the folder {}", folder.display()))?;
+            .with_context(|| format!("creating the directory {}", folder.display()))?;
         let lock = File::open(&folder).with_context(doing)?;
         flock(&lock, FlockOperation::LockExclusive).with_context(doing)?;
         let mut store = Self::load(root)?;

@@ -87,7 +87,7 @@ impl Kind {
 
     fn wrong(self, found: String) -> WrongType {
         let wanted = match self {
-            Self::Boolean => "true or false (yes, no, 1 and 0 will do)".to_owned(),
+            Self::Boolean => "true or false (or yes, no, 1, 0)".to_owned(),
             Self::Enum(words) => format!("one of {}", words.join(", ")),
             Self::Integer => "a whole number".to_owned(),
             Self::Directory => "a folder".to_owned(),
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(text(Kind::Enum(&["a", "b"]), "c"), "`c` is not one of a, b");
         assert_eq!(
             text(Kind::Boolean, "maybe"),
-            "`maybe` is not true or false (yes, no, 1 and 0 will do)"
+            "`maybe` is not true or false (or yes, no, 1, 0)"
         );
         assert!(text(Kind::Dict, "[1]").contains("as JSON has them"));
     }

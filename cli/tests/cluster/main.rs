@@ -54,7 +54,7 @@ fn commands_reach_tasks_on_all_hosts_and_leave_nothing_behind() {
 fn young(swarm: &Swarm) {
     let told = wait("engines", || {
         let told = err(&swarm.hive(&["ps"]));
-        (!told.contains("docker does not answer")).then_some(told)
+        (!told.contains("Docker is not responding")).then_some(told)
     });
     assert!(told.contains("error: the stage has no swarm yet"), "{told}");
     assert!(
@@ -82,8 +82,10 @@ fn ps(swarm: &Swarm) {
     wait("the failure of `broken` to be told", || {
         let text = out(&swarm.hive(&["ps"]));
         let first = text.lines().nth(1)?.starts_with("broken.1");
-        (first && text.contains("broken.1: started again after: task: non-zero exit (3): the program ended by itself"))
-            .then_some(())
+        (first
+            && text
+                .contains("broken.1: restarted after: task: non-zero exit (3): the process exited"))
+        .then_some(())
     });
     let unknown = swarm.hive(&["ps", "wbe"]);
     assert_eq!(unknown.status.code(), Some(2));
@@ -168,7 +170,7 @@ fn exec(swarm: &Swarm) {
     let ninth = swarm.hive(&["exec", "web.9", "--", "true"]);
     assert_eq!(ninth.status.code(), Some(1));
     assert!(
-        err(&ninth).contains("`web.9` does not run now; web.1, web.2, web.3 do"),
+        err(&ninth).contains("`web.9` is not running; web.1, web.2, web.3 are"),
         "{}",
         err(&ninth)
     );
@@ -232,7 +234,7 @@ fn cp(swarm: &Swarm) {
     );
     let nowhere = swarm.hive(&["cp", "followed", "web.3:/no/where"]);
     assert!(
-        err(&nowhere).contains("the container has no folder /no"),
+        err(&nowhere).contains("the container has no directory /no"),
         "{}",
         err(&nowhere)
     );
@@ -297,20 +299,20 @@ fn lost_managers(swarm: &mut Swarm) {
     swarm.machines[1] = None;
     let told = wait("the last manager to see that it is alone", || {
         let told = err(&swarm.hive(&["ps"]));
-        told.contains("lost the majority").then_some(told)
+        told.contains("lost quorum").then_some(told)
     });
     assert!(
         told.contains("bring p-hive0.hive.example and p-hive1.hive.example back"),
         "{told}"
     );
     assert!(
-        told.contains("p-hive2.hive.example: a manager without majority"),
+        told.contains("p-hive2.hive.example: a manager without quorum"),
         "{told}"
     );
     swarm.machines[2] = None;
     let told = err(&swarm.hive(&["ps"]));
     assert!(
-        told.starts_with("error: no host of the stage is in reach\n"),
+        told.starts_with("error: no host of the stage is reachable\n"),
         "{told}"
     );
     assert!(told.contains("Connection refused"), "{told}");

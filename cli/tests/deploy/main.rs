@@ -179,7 +179,7 @@ fn one_service_and_back(operator: &Operator) {
     operator.start_anew("gamma");
     let nowhere = operator.hive(&["rollback", "gamma"]);
     assert!(
-        nowhere.status.code() == Some(1) && err(&nowhere).contains("only started anew since"),
+        nowhere.status.code() == Some(1) && err(&nowhere).contains("only restarted its tasks"),
         "{nowhere:?}"
     );
     // It is awaited, though nothing is to be done.
@@ -196,7 +196,7 @@ fn no_place(operator: &Operator) {
     let told = err(&failed);
     assert_eq!(failed.status.code(), Some(1), "{told}");
     assert!(
-        told.contains("1 of 1 services did not come to run")
+        told.contains("1 of 1 services failed to start")
             && told.contains("no suitable node (scheduling constraints"),
         "{told}"
     );
@@ -212,7 +212,7 @@ fn interrupted(operator: &Operator) {
     let (code, told) = child.end();
     assert_eq!(code, Some(130), "{told}");
     assert!(
-        told.contains("interrupted") && told.contains("unning the command again"),
+        told.contains("interrupted") && told.contains("un the command again"),
         "{told}"
     );
     assert_eq!(operator.swarm.left(), [""; 0], "after Ctrl-C");
@@ -228,7 +228,7 @@ fn two_at_once(operator: &Operator) {
         let output = child.wait_with_output().unwrap();
         let told = err(&output);
         let clear = output.status.success()
-            || (output.status.code() == Some(1) && told.contains("changed by somebody else"));
+            || (output.status.code() == Some(1) && told.contains("changed by another client"));
         assert!(clear, "{:?} {told}", output.status.code());
     }
     operator.passes(&["deploy-services"]);

@@ -5,7 +5,7 @@ use crate::machine::wait;
 use crate::operator::{Operator, err, out};
 
 const PLAIN: &str = "    - {source: data, target: /data, type: volume, driver: local}\n";
-const NEW: &str = "+ volume db: 100 MiB, ext4, device /dev/drbd1, copies on p-hive0, p-hive1\n";
+const NEW: &str = "+ volume db: 100 MiB, ext4, device /dev/drbd1, replicas on p-hive0, p-hive1\n";
 
 /// The line of a mirrored volume.
 fn line(drbd: &str) -> String {
@@ -68,7 +68,7 @@ fn refused(operator: &Operator, good: &str, with: &dyn Fn(&str) -> String) {
     operator.write_services(&with("fstype: ext4, size: 5G"));
     let told = operator.hive(&["build-volumes", "--timeout", "3"]);
     assert_eq!(told.status.code(), Some(1), "{}", err(&told));
-    let large = "the whole pool of p-hive0 has 4 GiB";
+    let large = "the pool of p-hive0 has only 4 GiB";
     assert!(err(&told).contains(large), "{}", err(&told));
     operator.write_services(&with("fstype: ext4, size: 100M"));
     operator.volume_by_hand(1, "db");
@@ -94,10 +94,10 @@ fn planned_and_written(operator: &Operator) {
     assert!(out(&made).contains(NEW), "{}", out(&made));
     for words in [
         "volume db: the swarm knows",
-        "mirrored volumes are not done after",
-        "db on p-hive0: no word of it",
-        "db on p-hive1: no word of it",
-        "hint: a host that is out of reach does its part as soon as it is back",
+        "mirrored volumes are not ready after",
+        "db on p-hive0: no status",
+        "db on p-hive1: no status",
+        "hint: an unreachable host applies the changes when it returns",
     ] {
         assert!(err(&made).contains(words), "{words} in {}", err(&made));
     }
@@ -124,14 +124,17 @@ fn shown(operator: &Operator) {
     let text = out(&shown);
     assert!(text.contains("db      100 MiB  /dev/drbd1 ext4"), "{text}");
     assert!(text.contains("0 of 2"), "{text}");
-    assert!(text.contains("db: no word from p-hive0, p-hive1"), "{text}");
+    assert!(
+        text.contains("db: no status from p-hive0, p-hive1"),
+        "{text}"
+    );
     let told = err(&shown);
-    assert!(told.contains("p-hive2 says nothing of volumes"), "{told}");
+    assert!(told.contains("no volume status from p-hive2"), "{told}");
     let doctor = operator.hive(&["doctor", "volumes"]);
     assert_eq!(doctor.status.code(), Some(1), "{}", err(&doctor));
     let verify = operator.hive(&["volumes", "verify", "db"]);
     assert_eq!(verify.status.code(), Some(1), "{}", err(&verify));
-    let silent = "p-hive0 says nothing of volume db";
+    let silent = "no status of volume db from p-hive0";
     assert!(err(&verify).contains(silent), "{}", err(&verify));
     let unknown = operator.hive(&["volumes", "verify", "nobody"]);
     assert_eq!(unknown.status.code(), Some(2), "{}", err(&unknown));
@@ -163,10 +166,10 @@ fn used_and_removed(operator: &Operator) {
     assert_eq!(operator.configs(), before, "nobody confirmed");
     let removed = operator.hive(&["build-volumes", "-D", "-l", "db", "--yes", "--timeout", "3"]);
     assert_eq!(removed.status.code(), Some(1), "{}", err(&removed));
-    let told = "- volume db: removed, with all that it holds\n";
+    let told = "- volume db: removed with all its data\n";
     assert_eq!(out(&removed), told);
     assert!(
-        err(&removed).contains("db on p-hive0: no word of it"),
+        err(&removed).contains("db on p-hive0: no status"),
         "{}",
         err(&removed)
     );

@@ -131,7 +131,7 @@ fn the_disk_of_a_running_machine_is_left_alone() {
         drop(words);
         holder.wait().unwrap();
         assert!(
-            text.starts_with("exit 1\n") && text.contains("switch that off first"),
+            text.starts_with("exit 1\n") && text.contains("stop the VM first"),
             "{text}"
         );
         assert!(

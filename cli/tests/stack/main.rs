@@ -168,7 +168,7 @@ fn a_stack_is_deployed_changed_listed_and_removed() {
     operator.passes(&more);
     let stays = operator.passes(&["stack", "deploy", FILE]);
     assert!(
-        out(&stays).contains("service shop_more is not in the file any more"),
+        out(&stays).contains("service shop_more is no longer in the file"),
         "{}",
         out(&stays)
     );
@@ -206,7 +206,7 @@ fn refused_without_its_volume(operator: &Operator) {
     fs::write(operator.path("shop/db.yml"), file).unwrap();
     let told = operator.hive(&["stack", "deploy", "shop/db.yml", "db"]);
     assert_eq!(told.status.code(), Some(1), "{}", err(&told));
-    let missing = "the inventory mirrors data, and the swarm has no record of it";
+    let missing = "mirrored volumes in the inventory do not exist yet: data";
     assert!(err(&told).contains(missing), "{}", err(&told));
     assert_eq!(operator.versions(), before);
     operator.write_services(&services);

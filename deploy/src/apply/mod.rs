@@ -90,7 +90,7 @@ pub enum Cause {
     #[error("nothing was done: {}", blocked(.0))]
     Blocked(Vec<Step>),
     /// Somebody else changed the object, and the plan for it is another one now.
-    #[error("{} {:?} was changed by somebody else in the meantime; run this again to see the new plan", .planned.kind, .planned.name)]
+    #[error("{} {:?} was changed by another client; run this again to see the new plan", .planned.kind, .planned.name)]
     Conflict {
         /// What was planned.
         planned: Box<Step>,

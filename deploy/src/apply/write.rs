@@ -74,9 +74,9 @@ fn gerund(action: &Action) -> &'static str {
     match action {
         Action::Create { .. } => "creating",
         Action::Update { .. } => "updating",
-        Action::Recreate { .. } => "making anew",
+        Action::Recreate { .. } => "recreating",
         Action::Remove { .. } => "removing",
-        Action::Unchanged | Action::Blocked { .. } | Action::Elsewhere => "looking at",
+        Action::Unchanged | Action::Blocked { .. } | Action::Elsewhere => "inspecting",
     }
 }
 

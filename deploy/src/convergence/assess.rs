@@ -55,7 +55,7 @@ impl Watch {
             return ended.clone();
         }
         let Some(service) = service else {
-            let phase = Phase::Failed("it was removed by somebody else".into());
+            let phase = Phase::Failed("it was removed by another client".into());
             return self.end(ServiceState {
                 name: self.name.clone(),
                 running: 0,
@@ -192,7 +192,7 @@ impl Watch {
         let slot = task.slot.filter(|slot| *slot > 0);
         let mut error = error_of(task);
         if error.is_empty() && state(task) == State::COMPLETE {
-            error = "its program ended without an error (exit code 0), and docker starts it anew; that of a service has to go on".into();
+            error = "its process exited with exit code 0 and Docker keeps restarting it; a service must keep running".into();
         }
         TaskState {
             task: match slot {

@@ -67,7 +67,7 @@ fn why(outdated: &Outdated) -> String {
         fresh,
     } = outdated;
     format!(
-        "a container on {host} runs image {}, the reference stands for {}",
+        "a container on {host} runs image {}, but the reference resolves to {}",
         short(running),
         short(fresh)
     )
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(reference, "shop:1");
         assert_eq!(
             force.unwrap(),
-            "a container on h2 runs image 0123456789ab, the reference stands for fedcba987654"
+            "a container on h2 runs image 0123456789ab, but the reference resolves to fedcba987654"
         );
     }
 

@@ -36,7 +36,7 @@ pub fn steps(desired: &Desired, actual: &Actual, request: &Request) -> Vec<Step>
                 (false, true, true) => Action::Recreate { changes },
                 (false, true, false) => Action::Blocked {
                     changes,
-                    why: "docker can't change a network, and it was made by somebody else".into(),
+                    why: "docker can't change a network, and hive did not create this one".into(),
                     way_out: format!(
                         "remove it if nobody needs it (docker network rm {}), then run this again",
                         wanted.name

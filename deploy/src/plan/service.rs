@@ -67,9 +67,8 @@ pub fn steps(
             },
             false => Action::Blocked {
                 changes: Vec::new(),
-                why: "it has the name of a service of this site, but was made by somebody else"
-                    .into(),
-                way_out: format!("if it is to go: docker service rm {name}"),
+                why: "a service with this name exists, but this site did not create it".into(),
+                way_out: format!("to replace it: docker service rm {name}"),
             },
         };
         steps.push(Step::new(Kind::Service, name, action).at(&found.id, found.version));
@@ -173,8 +172,8 @@ fn obstacle(
         let there = actual.networks.contains_key(&network)
             || actual.network_names.values().any(|name| *name == network);
         if !there && !comes(Kind::Network, &network) {
-            let why = format!("its network {network:?} is not there");
-            return Some((why, "make it first: hive build-networks".into()));
+            let why = format!("its network {network:?} does not exist");
+            return Some((why, "create it first: hive build-networks".into()));
         }
     }
     for kind in [Kind::Secret, Kind::Config] {
@@ -195,7 +194,7 @@ fn obstacle(
         let (old, new) = (mode(&found.spec), mode(&service.spec));
         let name = &service.name;
         return Some((
-            format!("docker can't make a {new} service of a {old} one"),
+            format!("docker can't convert a {old} service to {new}"),
             format!("remove it (hive deploy-services -D -l {name}), then deploy it"),
         ));
     }

@@ -237,14 +237,14 @@ fn a_service_that_cannot_become_what_is_wanted_blocks() {
     site.services.get_mut("web").unwrap().mode = model::Mode::Global;
     assert_eq!(
         why(&site, &actual),
-        "docker can't make a global service of a replicated one"
+        "docker can't convert a replicated service to global"
     );
     let mut bare = actual.clone();
     bare.networks.clear();
     bare.network_names.clear();
     assert_eq!(
         why(&site, &bare),
-        "its network \"hive_default_network\" is not there"
+        "its network \"hive_default_network\" does not exist"
     );
     let mut taken = actual.clone();
     let mut other = taken.services.remove("web").unwrap();

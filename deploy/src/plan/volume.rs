@@ -43,7 +43,7 @@ fn compare(there: &Volume, new: &BTreeMap<String, String>, host: &str) -> Action
     }
     Action::Blocked {
         changes,
-        why: "docker can't change a volume, and what it holds would be lost".into(),
+        why: "docker can't change a volume, and recreating it would lose its data".into(),
         way_out: format!(
             "if its data on {host} is not needed, remove it there (docker volume rm {}), \
              then run this again",

@@ -31,7 +31,8 @@ fn by_itself(wanted: &MirroredDisk, scan: &Scan) -> Decision {
                 wanted,
                 scan,
                 format!(
-                    "the disk with volume group {} is not there: bring it back, or put a new one in its place. {} is empty, and was in this host beside it, so it is taken only when it is named.",
+                    "the disk with volume group {} is missing: reconnect or replace it. {} is \
+                     empty but was already in this host, so it is used only if you name it.",
                     wanted.volume_group,
                     paths.join(" and ")
                 ),
@@ -49,7 +50,8 @@ fn by_itself(wanted: &MirroredDisk, scan: &Scan) -> Decision {
                 wanted,
                 scan,
                 format!(
-                    "this host is to have a disk{size} for mirrored volumes (volume group {}), and there is none that is empty and of the right size.",
+                    "this host needs a disk{size} for mirrored volumes (volume group {}), but \
+                     has no empty disk of the right size.",
                     wanted.volume_group
                 ),
             )
@@ -74,7 +76,7 @@ fn by_name(wanted: &MirroredDisk, scan: &Scan, named: &Named, path: &str) -> Dec
         wait(
             wanted,
             scan,
-            format!("the disk for mirrored volumes is to be {path}, {why}"),
+            format!("the disk for mirrored volumes is set to {path}, {why}"),
         )
     };
     let disk = match named {
@@ -108,7 +110,7 @@ fn by_name(wanted: &MirroredDisk, scan: &Scan, named: &Named, path: &str) -> Dec
 fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
     let path = &disk.path;
     if disk.boot {
-        return Some("which is the disk that this host starts from: name another one.".into());
+        return Some("which is the boot disk: name another one.".into());
     }
     if disk.read_only {
         return Some("which is read-only.".into());
@@ -126,7 +128,9 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
             }
             match &view.room {
                 Room::None(why) => {
-                    return Some(format!("and {why}: make room on it, or name another disk."));
+                    return Some(format!(
+                        "and {why}: free some space on it, or name another disk."
+                    ));
                 }
                 Room::Free {
                     start,
@@ -144,7 +148,7 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
         }
         Content::Broken(why) => {
             return Some(format!(
-                "but {why}. Mend the table, or, if nothing on the disk is needed, empty it with `{}`.",
+                "but {why}. Repair the table, or, if nothing on the disk is needed, empty it with `{}`.",
                 empty(disk)
             ));
         }

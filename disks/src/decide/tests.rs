@@ -147,7 +147,10 @@ fn a_spare_disk_is_not_taken_for_the_one_that_is_missing() {
         ..spare
     }]);
     let why = waits(decide(&wanted(None, Some(10)), &later));
-    assert!(why.contains("/dev/vdc is empty, and was in"), "{why}");
+    assert!(
+        why.contains("/dev/vdc is empty but was already in"),
+        "{why}"
+    );
     assert!(why.contains("was beside the missing one"), "{why}");
     // What was not there before is the replacement.
     later.disks.push(with_serial("/dev/vdd", "new"));
@@ -165,10 +168,10 @@ fn two_equal_disks_are_doubt_and_the_table_shows_both() {
         why,
         "more than one disk could be the one for mirrored volumes (/dev/vdb, /dev/vdc), and hive does not guess.
   DISK      SIZE      MODEL      SERIAL  HOLDS                  VERDICT
-  /dev/vda  10.0 GiB  QEMU DISK  -       GPT (1: no signature)  the host starts from it
-  /dev/vdb  10.0 GiB  QEMU DISK  -       nothing                could be taken
-  /dev/vdc  10.0 GiB  QEMU DISK  -       nothing                could be taken
-To choose one, write its path into the stage of inventory/hive.yml, and make the host's seed anew (`hive seed`):
+  /dev/vda  10.0 GiB  QEMU DISK  -       GPT (1: no signature)  boot disk
+  /dev/vdb  10.0 GiB  QEMU DISK  -       nothing                eligible
+  /dev/vdc  10.0 GiB  QEMU DISK  -       nothing                eligible
+To choose one, add its path to the stage in inventory/hive.yml and rewrite the host's seed (`hive seed`):
   machines: {HOST: {mirrored_disk: /dev/vdb}}"
     );
 }

@@ -23,7 +23,7 @@ pub enum Verdict {
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Takeable => f.write_str("could be taken"),
+            Self::Takeable => f.write_str("eligible"),
             Self::Spare => f.write_str("was beside the missing one"),
             Self::Ours => f.write_str("hive prepares it"),
             Self::Left(why) => f.write_str(why),
@@ -35,7 +35,7 @@ impl fmt::Display for Verdict {
 pub fn verdict(wanted: &MirroredDisk, disk: &Disk) -> Verdict {
     let left = |why: &str| Verdict::Left(why.to_owned());
     if disk.boot {
-        return left("the host starts from it");
+        return left("boot disk");
     }
     if super::unfinished::is_begun(disk) || super::unfinished::ours(disk).is_some() {
         return Verdict::Ours;

@@ -81,7 +81,7 @@ impl<'a> Choice<'a> {
             }
             (Some(_), Some(_)) => self.fault(
                 FaultKind::Ambiguous,
-                "several seeds may be this machine's, and nothing tells which".into(),
+                "several seeds could apply to this machine".into(),
                 "choose at this console, or give the hosts a hardware match in the inventory, write the seeds again and plug them in".into(),
             ),
             (None, _) => self.contradiction(&speaking, &own),
@@ -178,13 +178,16 @@ impl<'a> Choice<'a> {
         let mismatch = first.mismatch(self.machine);
         if let Some(why) = &mismatch {
             notices.push(format!(
-                "this machine is {} because a person said so, its seed is for another machine: {why}; correct the host's hardware match in the inventory and write the seed again",
+                "this machine is {} by the operator's choice, but its seed is for another \
+                 machine: {why}; correct the host's hardware match in the inventory and write \
+                 the seed again",
                 seed.host
             ));
         }
         if let Some(other) = found.iter().find(|r| r.seed.as_ref() != Ok(seed)) {
             notices.push(format!(
-                "the seeds for {} from {} and from {} differ; the first comes first and counts, remove or replace the one that is outdated",
+                "the seeds for {} from {} and from {} differ; the first takes precedence, so \
+                 remove or replace the outdated one",
                 seed.host, first.place, other.place
             ));
         }
@@ -192,12 +195,12 @@ impl<'a> Choice<'a> {
             let why = stranger.mismatch(self.machine).unwrap_or_default();
             let host = stranger.seed.as_ref().map_or("", |s| s.host.as_str());
             notices.push(format!(
-                "the seed for {host} from {} was left aside, this is not its machine: {why}",
+                "the seed for {host} from {} was ignored, this is not its machine: {why}",
                 stranger.place
             ));
         }
         for broken in self.broken() {
-            notices.push(format!("{}; it was left aside", invalid(broken)));
+            notices.push(format!("{}; it was ignored", invalid(broken)));
         }
         Verdict::Chosen(Box::new(Chosen {
             place: first.place.clone(),

@@ -33,7 +33,7 @@ pub enum KeyFault {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     /// It can't be read, or is no seed.
-    #[error("it does not read as a seed: {0}")]
+    #[error("it cannot be parsed: {0}")]
     Unreadable(String),
     /// Written by another release.
     #[error("it has the format version {0}, this image reads version {SEED_VERSION}")]
@@ -54,7 +54,7 @@ pub enum Broken {
     },
     /// Changed after it was signed, or signed by a key that is not the stage's.
     #[error(
-        "its signature does not hold: it was changed after it was written, or the stage's seed key is another one than when the image was baked"
+        "its signature is invalid: it was modified, or the stage's seed key has changed since the image was baked"
     )]
     Tampered,
     /// Signed, and not to be applied all the same.

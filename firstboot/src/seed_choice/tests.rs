@@ -119,5 +119,8 @@ fn a_seed_for_another_machine_is_refused_and_says_what_it_wants() {
     // A person may know better.
     let chosen = taken(world.decide_for(&sources, Some("b.s")));
     assert!(!chosen.fits);
-    assert!(chosen.notices[0].contains("a person said so"), "{chosen:?}");
+    assert!(
+        chosen.notices[0].contains("by the operator's choice"),
+        "{chosen:?}"
+    );
 }

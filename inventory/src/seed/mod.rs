@@ -169,7 +169,7 @@ pub struct MirroredDisk {
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
     /// Not JSON, or not of this shape.
-    #[error("the seed does not read as a seed document: {0}")]
+    #[error("the seed cannot be parsed: {0}")]
     Shape(#[from] serde_json::Error),
     /// Written by another release.
     #[error(

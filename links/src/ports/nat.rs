@@ -51,7 +51,7 @@ pub(super) async fn reconcile(wanted: &[Forward]) -> Result<Table, Error> {
     };
     let program = Program::new("nft").package("nftables");
     let program = program.args(["-f", "-"]).stdin(text);
-    run::text("writing the rules that lead ports to containers", program).await?;
+    run::text("writing the port forwarding rules", program).await?;
     flows::forget(&outdated(&seen.unwrap_or_default(), &rules)).await?;
     Ok(outcome)
 }
@@ -185,7 +185,7 @@ fn subject(comment: &str) -> Option<Flows> {
 
 /// The table as it is; `None` if there is none.
 async fn read() -> Result<Option<Seen>, Error> {
-    let doing = "reading the rules that lead ports to containers";
+    let doing = "reading the port forwarding rules";
     let nft = || Program::new("nft").package("nftables").arg("-j");
     // Asking for a table that is not there is an error like any other; a list of tables is none.
     let tables = run::text(doing, nft().args(["list", "tables"])).await?;

@@ -51,13 +51,16 @@ impl Member {
     ) -> Result<Record, String> {
         if let Some(known) = self.record.known.as_ref().or(self.deferred.as_ref()) {
             return Err(format!(
-                "the site has a swarm already ({}); nothing is founded any more. If none of its managers lives: `hive recover {}`",
+                "the site already has a swarm ({}), so none can be bootstrapped. If all its \
+                 managers are lost: `hive recover {}`",
                 known.cluster,
                 self.short_me()
             ));
         }
         if self.record.founding.is_some() {
-            return Err("this hive is founding the swarm right now; see `hive status`".to_owned());
+            return Err(
+                "this node is already bootstrapping the swarm; see `hive status`".to_owned(),
+            );
         }
         let mut decision = Decision {
             without: BTreeSet::new(),
@@ -66,7 +69,7 @@ impl Member {
         for name in names {
             if *name == self.config.me {
                 return Err(format!(
-                    "{} is this hive itself; ask another one",
+                    "{} is this node itself; send the request to another one",
                     short(name)
                 ));
             }
@@ -77,11 +80,14 @@ impl Member {
                     continue;
                 }
                 let hives = list(self.config.hives.iter().map(|h| short(&h.name)));
-                return Err(format!("{name} is no hive of this stage; they are {hives}"));
+                return Err(format!(
+                    "{name} is not a swarm node of this stage; the nodes are {hives}"
+                ));
             }
             if self.heard(now, name).is_some() {
                 return Err(format!(
-                    "{} is heard right now, so nobody needs to do without it; see `hive status` for what it waits for, or turn it off first",
+                    "{} is reachable, so it cannot be excluded; see `hive status` for what it is \
+                     waiting for, or turn it off first",
                     short(name)
                 ));
             }
@@ -94,7 +100,8 @@ impl Member {
         {
             let Some(hello) = self.heard(now, name) else {
                 return Err(format!(
-                    "{name} is silent too; turn it on, or name it too if the same is true of it: `--without {name}`",
+                    "{name} is also unreachable; turn it on, or exclude it too if it never \
+                     joined a swarm: `--without {name}`",
                     name = short(name)
                 ));
             };
@@ -102,7 +109,8 @@ impl Member {
         }
         if !self.sound(&decision) {
             return Err(format!(
-                "without {} there is no majority of the stage's {} hives with one among them that may be a manager; turn more of them on",
+                "without {} there is no majority of the stage's {} nodes that includes an \
+                 eligible manager; turn more of them on",
                 list(decision.without.iter().map(|name| short(name))),
                 self.config.hives.len()
             ));
@@ -139,7 +147,9 @@ impl Member {
                     .map(|name| format!("--without {}", short(name)))
                     .collect();
                 return Err(format!(
-                    "{by} has granted the founding to {to}, which may have founded the swarm since, or do so at any moment; turn {to} on, or if its disk is gone for good: `hive found {without} --even-if-granted --on {by}`",
+                    "{by} has voted for {to}, which may have bootstrapped the swarm or may still \
+                     do so; turn {to} on, or if its disk is permanently lost: `hive found \
+                     {without} --even-if-granted --on {by}`",
                     by = short(granter),
                     to = short(to),
                     without = without.join(" "),
@@ -152,22 +162,22 @@ impl Member {
     fn recover(&self, now: Duration) -> Result<Record, String> {
         let Some(known) = &self.record.known else {
             return Err(
-                "this hive knows of no swarm that could be recovered; if hives are silent that never were in one: `hive found --without HOST`"
+                "this node knows of no swarm to recover; to bootstrap without unreachable nodes \
+                 that never joined one: `hive found --without HOST`"
                     .to_owned(),
             );
         };
         if self.unsure() {
-            return Err(
-                "Docker does not tell what it is in just now; ask again in a moment".to_owned(),
-            );
+            return Err("Docker's swarm state is not available; try again shortly".to_owned());
         }
         if self.rival.is_none() {
             if self.quorum().is_some() {
-                return Err("this manager has a majority; there is nothing to recover".to_owned());
+                return Err("this manager has quorum; there is nothing to recover".to_owned());
             }
             if let Some(peer) = self.heard_quorum(now) {
                 return Err(format!(
-                    "{peer} is a manager with a majority, so the swarm lives; to bring this hive back into it: `hive rejoin {me}`",
+                    "{peer} is a manager with quorum, so the swarm is working; to bring this \
+                     node back into it: `hive rejoin {me}`",
                     peer = short(peer),
                     me = self.short_me()
                 ));
@@ -175,13 +185,13 @@ impl Member {
         }
         if self.lost_at.is_some_and(|at| now < at) {
             return Err(
-                "the managers may be choosing a leader just now; ask again in ten seconds"
-                    .to_owned(),
+                "the managers may be electing a leader; try again in ten seconds".to_owned(),
             );
         }
         if let Some(why) = self.unusable() {
             return Err(format!(
-                "{kept}. If it is lost all the same: `docker swarm leave --force` on {me} deletes it, and `hive recover {me}` founds a new, empty swarm then",
+                "{kept}. If the state is unrecoverable: `docker swarm leave --force` on {me} \
+                 deletes it, and `hive recover {me}` then creates a new, empty swarm",
                 kept = last_copy(why),
                 me = self.short_me()
             ));
@@ -198,7 +208,9 @@ impl Member {
         if !own {
             if let Some(keeper) = self.heard_keeper(now) {
                 return Err(format!(
-                    "{keeper} has what managers know of the swarm, and this hive does not: the new swarm would be empty, and {keeper} would delete what it has. `hive recover {keeper}` keeps it; if that is worth nothing, turn {keeper} off first"
+                    "{keeper} has the swarm's manager state and this node does not: the new \
+                     swarm would be empty, and {keeper} would delete its state. `hive recover \
+                     {keeper}` keeps it; to discard it, turn {keeper} off first"
                 ));
             }
             record.leave = self.local.node().cloned();
@@ -209,10 +221,10 @@ impl Member {
 
     fn rejoin(&self, now: Duration) -> Result<Record, String> {
         if self.record.known.is_none() {
-            return Err("this hive knows of no swarm yet; it joins by itself".to_owned());
+            return Err("this node knows of no swarm yet; it will join automatically".to_owned());
         }
         if self.record.founding.is_some() || self.unsure() {
-            return Err("Docker is at work; ask again in a moment".to_owned());
+            return Err("Docker is busy; try again shortly".to_owned());
         }
         if let Some(why) = self.unusable()
             && self.heard_quorum(now).is_none()
@@ -229,7 +241,7 @@ impl Member {
         };
         if !removed {
             return Err(format!(
-                "this hive is in the swarm; if the swarm lost the majority of its managers: `hive recover {}` on one of them",
+                "this node is in the swarm; if the swarm has lost quorum, run `hive recover {}` on a manager",
                 self.short_me()
             ));
         }

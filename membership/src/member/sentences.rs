@@ -23,7 +23,10 @@ pub(super) fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
 /// words advise each of them to leave, which deletes it.
 pub(super) fn last_copy(why: &str) -> String {
     format!(
-        "Docker can't use its part in the swarm ({why}), and no manager with a majority is heard. This hive may have the last copy of the swarm, so do not let it leave, whatever Docker advises. Turn on the hives that are silent; if certificates expired while all were off, docs/guide/swarm.md tells how to go on"
+        "Docker cannot use its swarm state ({why}), and no manager with quorum is reachable. \
+         This node may have the last copy of the swarm, so do not let it leave, whatever Docker \
+         advises. Turn on the unreachable nodes; if certificates expired while all were off, see \
+         docs/guide/swarm.md"
     )
 }
 
@@ -32,9 +35,7 @@ impl Member {
         let mut out = Vec::new();
         match &self.local {
             Local::Unknown => out.push("waiting for Docker Engine to answer".to_owned()),
-            Local::Pending => {
-                out.push("waiting for Docker Engine to get into the swarm".to_owned())
-            }
+            Local::Pending => out.push("waiting for Docker Engine to join the swarm".to_owned()),
             _ => {}
         }
         match self.role(now) {
@@ -49,7 +50,7 @@ impl Member {
                     .failed(&Action::Init)
                     .or(self.failed(&Action::ForceNewCluster));
                 out.push(format!(
-                    "making the site's new swarm, as a person ordered{}",
+                    "recovering the swarm at the operator's request{}",
                     why.map(|why| format!("; it failed: {why}; trying again"))
                         .unwrap_or_default()
                 ));
@@ -57,7 +58,7 @@ impl Member {
             SwarmRole::Worker if matches!(self.local, Local::Worker { alone: true, .. }) => {
                 let way = match (self.heard_quorum(now), self.heard_keeper(now)) {
                     (Some(peer), _) => format!(
-                        "{} is one: look at the network; or, if the managers are others than before: `hive rejoin {}`",
+                        "{} is one: check the network; or, if the managers have changed: `hive rejoin {}`",
                         short(peer),
                         self.short_me()
                     ),
@@ -76,7 +77,8 @@ impl Member {
                 } = self.local
                 {
                     out.push(format!(
-                        "Docker has the others look for this host at {from}, where it was when it joined the swarm, so its containers reach none elsewhere: `hive rejoin {}`",
+                        "Docker still advertises {from}, this host's address when it joined the \
+                         swarm, so its containers cannot reach other hosts: `hive rejoin {}`",
                         self.short_me()
                     ));
                 }
@@ -94,26 +96,33 @@ impl Member {
     fn wait_to_found(&self, now: Duration, out: &mut Vec<String>) {
         if self.deferred.is_some() {
             out.push(
-                "the site has a swarm, and this hive joins it once Docker tells what it is in now"
+                "the site has a swarm; this node will join once Docker reports its swarm state"
                     .to_owned(),
             );
             return;
         }
         if self.foreign() {
             out.push(format!(
-                "Docker here is in a swarm that hive does not know; nothing is founded while it is. If it is the site's own, write the host's seed anew (`hive seed {me}`): it names that swarm. If it is none of the site's, `docker swarm leave --force` on {me} deletes it",
+                "Docker here is in an unknown swarm, which blocks bootstrap. If it is the site's \
+                 swarm, rewrite the host's seed (`hive seed {me}`) to add its ID. Otherwise \
+                 `docker swarm leave --force` on {me} deletes it",
                 me = self.short_me()
             ));
         }
         if self.record.founding.is_some() {
             out.push(match self.failed(&Action::Init) {
-                Some(why) => format!("Docker could not make the swarm: {why}; trying again"),
-                None => "making the swarm: all hives have agreed to it".to_owned(),
+                Some(why) => format!("Docker could not initialize the swarm: {why}; trying again"),
+                None => "initializing the swarm: all nodes have agreed".to_owned(),
             });
             return;
         }
         let Some(candidate) = self.turn().cloned() else {
-            out.push("no hive of this stage may be a manager, so nobody can found the swarm; set number_of_managers of the stage in the inventory and write the seeds anew: `hive seed HOST`".to_owned());
+            out.push(
+                "no node of this stage may be a manager, so the swarm cannot be \
+             bootstrapped; set number_of_managers in the inventory and rewrite the seeds: `hive \
+             seed HOST`"
+                    .to_owned(),
+            );
             return;
         };
         let before = out.len();
@@ -123,7 +132,8 @@ impl Member {
             match self.heard(now, name) {
                 None => silent.push(host),
                 Some(hello) if hello.hives != self.hive_names() => out.push(format!(
-                    "waiting for {host}: its seed lists other hives ({}); write the seed anew of whichever is out of date: `hive seed HOST`",
+                    "waiting for {host}: its seed lists other nodes ({}); rewrite the outdated \
+                     seed: `hive seed HOST`",
                     list(hello.hives.iter().map(|name| short(name)))
                 )),
                 // One that makes the site's own is in it a moment before it says so.
@@ -133,7 +143,8 @@ impl Member {
                         && hello.role != SwarmRole::Founding =>
                 {
                     out.push(format!(
-                        "waiting for {host}: its Docker is in a swarm that hive did not make: `docker swarm leave --force` there"
+                        "waiting for {host}: its Docker is in a swarm that hive did not create: \
+                         `docker swarm leave --force` there"
                     ));
                 }
                 Some(hello) => {
@@ -151,16 +162,15 @@ impl Member {
         }
         if let Some(why) = self.failed(&Action::Init) {
             out.push(format!(
-                "Docker could not make the swarm: {why}; trying again"
+                "Docker could not initialize the swarm: {why}; trying again"
             ));
         }
         if out.len() == before {
             out.push(if candidate == self.config.me {
-                "founding the swarm: all hives are heard, their grants are being collected"
-                    .to_owned()
+                "bootstrapping the swarm: all nodes are reachable, collecting votes".to_owned()
             } else {
                 format!(
-                    "waiting for {} to found the swarm: all hives are heard",
+                    "waiting for {} to bootstrap the swarm: all nodes are reachable",
                     short(&candidate)
                 )
             });
@@ -190,7 +200,8 @@ impl Member {
             String::new()
         };
         format!(
-            "waiting for {hosts}: not heard; {may} may carry the site's swarm, so none is founded before. Turn {on} on.{else_found}"
+            "waiting for {hosts}: unreachable; {may} may already hold the site's swarm, so \
+             bootstrap is blocked. Turn {on} on.{else_found}"
         )
     }
 
@@ -236,22 +247,23 @@ impl Member {
             .as_ref()
             .map_or("", |known| &known.cluster);
         let missing = match silent.as_slice() {
-            [] => "all hives are heard and none of them is one".to_owned(),
+            [] => "all nodes are reachable and none of them is one".to_owned(),
             silent => format!(
-                "turn on those that are silent: {}",
+                "turn on the unreachable nodes: {}",
                 list(silent.iter().copied())
             ),
         };
         let way = match self.heard_keeper(now) {
             Some(keeper) => format!(
-                "{keeper} has the swarm, but no majority: if the other managers will never come back, `hive recover {keeper}`"
+                "{keeper} has the swarm, but no quorum: if the other managers will never come \
+                 back, `hive recover {keeper}`"
             ),
             None => format!(
-                "If its managers will never come back, make this hive the founder of a new one: `hive recover {me}`"
+                "If its managers will never come back, create a new swarm on this node: `hive recover {me}`"
             ),
         };
         out.push(format!(
-            "waiting for a manager of the site's swarm ({cluster}) that has a majority: {missing}. {way}"
+            "waiting for a manager of the site's swarm ({cluster}) that has quorum: {missing}. {way}"
         ));
     }
 
@@ -260,10 +272,10 @@ impl Member {
         match self.unusable() {
             Some(why) if self.heard_quorum(now).is_none() => last_copy(why),
             Some(why) => format!(
-                "Docker can't use its part in the swarm ({why}); to bring this hive in anew: `hive rejoin {me}`"
+                "Docker cannot use its swarm state ({why}); to join again: `hive rejoin {me}`"
             ),
             None => format!(
-                "this hive was taken out of the swarm and stays out; to bring it back: `hive rejoin {me}`"
+                "this node was removed from the swarm; to bring it back: `hive rejoin {me}`"
             ),
         }
     }
@@ -272,7 +284,8 @@ impl Member {
         let me = self.short_me();
         if let Some(peer) = self.heard_quorum(now) {
             out.push(format!(
-                "this manager does not reach the others, though {} has a majority: look at the network (tcp 2377); or bring this hive in anew: `hive rejoin {me}`",
+                "this manager cannot reach the others, though {} has quorum: check the network \
+                 (tcp 2377), or join again: `hive rejoin {me}`",
                 short(peer)
             ));
             return;
@@ -293,9 +306,19 @@ impl Member {
             .map(|(name, hello)| format!("{} {}", short(name), doing(hello.role)))
             .collect();
         out.push(format!(
-            "the swarm lost the majority of its managers; {}{}. Bring them back and it goes on. If they are gone for good: `hive recover {me}` makes this manager's state the site's swarm, with it as the only manager; the others then leave what they have and join it",
-            if silent.is_empty() { "all hives that may be managers are heard".to_owned() } else { format!("silent: {}", list(silent)) },
-            if other.is_empty() { String::new() } else { format!("; {}", other.join(", ")) },
+            "the swarm has lost quorum; {}{}. Bring the managers back to restore it. If they are \
+             permanently lost, `hive recover {me}` restores the swarm from this manager alone; \
+             the others then discard their state and join it",
+            if silent.is_empty() {
+                "all eligible managers are reachable".to_owned()
+            } else {
+                format!("silent: {}", list(silent))
+            },
+            if other.is_empty() {
+                String::new()
+            } else {
+                format!("; {}", other.join(", "))
+            },
         ));
     }
 
@@ -303,7 +326,8 @@ impl Member {
         let (other, from) = self.rival.as_ref()?;
         let mine = self.record.known.as_ref()?;
         Some(format!(
-            "TWO SWARMS: this hive knows {} as the site's, {} knows {}; nothing is done to either. Decide which one stays: `hive recover HOST` on a manager of it",
+            "TWO SWARMS: this node recorded {} as the site's, {} recorded {}; neither is \
+             changed. Choose the one to keep: `hive recover HOST` on one of its managers",
             mine.cluster,
             short(from),
             other.cluster
@@ -315,17 +339,18 @@ impl Member {
 fn doing(role: SwarmRole) -> &'static str {
     match role {
         SwarmRole::Blank => "knows of no swarm",
-        SwarmRole::Founding => "makes a new one",
+        SwarmRole::Founding => "is creating a new one",
         SwarmRole::Joining => "is not in it yet",
         SwarmRole::Worker => "is a worker",
-        SwarmRole::Removed => "was taken out of it",
+        SwarmRole::Removed => "was removed from it",
         SwarmRole::Manager | SwarmRole::Lost => "is a manager",
     }
 }
 
 fn grant(by: &str, to: &str) -> String {
     format!(
-        "waiting for {to}: {by} has granted the founding to it; turn it on. If its disk is gone for good: `hive found --without {to} --even-if-granted --on {by}`"
+        "waiting for {to}: {by} has voted for it to bootstrap; turn it on. If its disk is \
+         permanently lost: `hive found --without {to} --even-if-granted --on {by}`"
     )
 }
 

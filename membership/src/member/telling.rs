@@ -41,7 +41,8 @@ impl Member {
             && seed.cluster != known.cluster
         {
             notices.push(format!(
-                "the seed names {} as the site's swarm, this hive knows {}; what it knows counts. Write the seed anew: `hive seed {}`",
+                "the seed names {} as the site's swarm, but this node recorded {}, which takes \
+                 precedence. Rewrite the seed: `hive seed {}`",
                 seed.cluster,
                 known.cluster,
                 self.short_me()
@@ -49,14 +50,14 @@ impl Member {
         }
         if !self.strangers.is_empty() {
             notices.push(format!(
-                "{} of this site talk to this hive but are not in its seed; if they are new: `hive seed {}`",
+                "{} of this site contact this node but are not in its seed; if they are new: `hive seed {}`",
                 list(self.strangers.iter().map(|name| short(name))),
                 self.short_me()
             ));
         }
         if let (Some(decision), None) = (&self.record.decision, &self.record.known) {
             notices.push(format!(
-                "a person decided to found without {}",
+                "the operator chose to bootstrap without {}",
                 list(decision.without.iter().map(|name| short(name)))
             ));
         }
@@ -78,7 +79,8 @@ impl Member {
                 false => String::new(),
             };
             notices.push(format!(
-                "the swarm has an entry {} ({id}) that is no hive of this stage; it is left alone. If it is dead: `{demote}docker node rm --force {id}`",
+                "the swarm has a node {} ({id}) that is not in this stage; hive ignores it. If \
+                 it is dead: `{demote}docker node rm --force {id}`",
                 node.host,
                 id = node.id
             ));
@@ -111,7 +113,7 @@ impl Member {
             let trouble = hello.and_then(|hello| {
                 if hello.hives != hives {
                     let theirs = list(hello.hives.iter().map(|name| short(name)));
-                    return Some(format!("its seed lists other hives: {theirs}"));
+                    return Some(format!("its seed lists other nodes: {theirs}"));
                 }
                 let (mine, theirs) = (self.record.known.as_ref()?, hello.known.as_ref()?);
                 (mine.epoch == theirs.epoch && mine.cluster != theirs.cluster)

@@ -38,7 +38,7 @@ pub fn make(
         .len();
     let wanted = gigabytes.saturating_mul(GIB).max(length);
     let aside = path.with_extension("new");
-    let doing = || format!("making the disk {}", path.display());
+    let doing = || format!("creating the disk {}", path.display());
     let made = (|| {
         let to = File::options()
             .read(true)
@@ -124,18 +124,18 @@ pub fn raw_image(record: &Record, gigabytes: u64) -> Result<PathBuf> {
     let path = raw.path.clone();
     let there = || -> anyhow::Result<()> {
         let length = fs::metadata(&path)
-            .with_context(|| format!("looking at {}", path.display()))?
+            .with_context(|| format!("inspecting {}", path.display()))?
             .len();
         if length != raw.size {
             bail!(
-                "{} has {length} bytes, baked were {}; run `hive bake`",
+                "{} has {length} bytes, expected {}; run `hive bake`",
                 path.display(),
                 raw.size
             );
         }
         Ok(())
     };
-    there().context("the baked image is not what the last bake wrote")?;
+    there().context("the image has changed since the last bake")?;
     fits(raw.size, gigabytes)?;
     Ok(path)
 }

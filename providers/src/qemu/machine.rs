@@ -169,8 +169,7 @@ impl Machine<'_> {
     }
 
     fn write(&self, made: &Made) -> Result<()> {
-        let text =
-            serde_json::to_vec_pretty(made).context("writing down what the disk was made of")?;
+        let text = serde_json::to_vec_pretty(made).context("recording the disk's source image")?;
         write(&self.folder().join("host.json"), 0o600, &text)
     }
 
@@ -189,10 +188,7 @@ impl Machine<'_> {
         };
         let megabytes = self.host.memory_mb.unwrap_or(MEMORY);
         let mut config = VmConfig::new(name, self.folder())
-            .memory(
-                u32::try_from(megabytes)
-                    .context("memory_size is beyond what a machine can have")?,
-            )
+            .memory(u32::try_from(megabytes).context("memory_size is too large")?)
             .disk(Disk::raw(self.disk()).serial("system"))
             .nic(Nic::user(mac(wiring::Cable::Outside), [ssh]))
             .nic(Nic::switch(mac(wiring::Cable::Inside), switch.port(name)?))
@@ -200,8 +196,7 @@ impl Machine<'_> {
         if self.host.mirrored_disk_gb.is_some() {
             config = config.disk(Disk::raw(self.mirrored()).serial("mirrored"));
         }
-        config.cpus = u32::try_from(self.host.cpus.unwrap_or(1))
-            .context("cpus is beyond what a machine can have")?;
+        config.cpus = u32::try_from(self.host.cpus.unwrap_or(1)).context("cpus is too large")?;
         config.accelerator = accelerator;
         config.smbios = Smbios {
             serial: Some(name.to_owned()),

@@ -47,7 +47,7 @@ pub fn stop(context: &ContextFolder, hosts: &[&Host], everything: bool) -> Resul
             Ok(None) => output::say(&format!("{name} was not running")),
             Ok(Some(false)) => output::say(&format!("{name} is off")),
             Ok(Some(true)) => output::say(&format!(
-                "{name} did not switch itself off within {:.0} s, and its power was cut",
+                "{name} did not shut down within {:.0} s and was forced off",
                 bound.as_secs_f64()
             )),
             Err(error) => first_error = first_error.or(Some(error)),

@@ -41,7 +41,7 @@ pub fn find(head: &[u8], size: u64) -> Result<Option<Place>> {
         head.get(from..to)
     });
     let Some(list) = list.filter(|_| bytes >= ENTRY) else {
-        bail!("its partition table is not of a form that hive writes");
+        bail!("its partition table has an unsupported layout");
     };
     if crc32fast::hash(list) != number(88) {
         bail!("its partition table is damaged: the checksum of the partitions is wrong");
@@ -54,7 +54,7 @@ pub fn find(head: &[u8], size: u64) -> Result<Option<Place>> {
             let (first, last) = (u64_at(entry, 32), u64_at(entry, 40));
             let end = last.saturating_add(1).saturating_mul(SECTOR);
             if first < 3 || last < first || end > size {
-                bail!("its partition {NAME_SEED} lies outside of it; is it complete?");
+                bail!("its partition {NAME_SEED} extends past the end; the image may be truncated");
             }
             Ok(Some(Place {
                 offset: first * SECTOR,
@@ -63,7 +63,7 @@ pub fn find(head: &[u8], size: u64) -> Result<Option<Place>> {
             }))
         }
         several => bail!(
-            "{} of its partitions are called {NAME_SEED}; rename those that are not meant (`sgdisk -c NUMBER:NAME`)",
+            "{} of its partitions are called {NAME_SEED}; rename all but one (`sgdisk -c NUMBER:NAME`)",
             several.len()
         ),
     }

@@ -41,7 +41,7 @@ pub fn write(image: &Path, documents: &[Document], scratch: &Path) -> Result<()>
     change(image, place.offset, &before, &after, scratch)?;
     let written = read(image, place.offset, place.length, &scratch.join("written"))?;
     if written != after {
-        bail!("it does not hold what was just written; is its disk in order?");
+        bail!("read-back verification failed; check the disk");
     }
     Ok(())
 }
@@ -52,10 +52,10 @@ fn size(image: &Path) -> Result<u64> {
         .args(["info", "-f", "qcow2", "--output=json"])
         .arg(image)
         .text()?;
-    let info: serde_json::Value = serde_json::from_str(&text).context("reading what it is")?;
+    let info: serde_json::Value = serde_json::from_str(&text).context("detecting its format")?;
     info["virtual-size"]
         .as_u64()
-        .context("qemu-img does not say how large it is")
+        .context("qemu-img did not report its size")
 }
 
 /// A stretch of what the image shows.
@@ -63,7 +63,7 @@ fn read(image: &Path, offset: u64, length: u64, to: &Path) -> Result<Vec<u8>> {
     let unit = [HEAD, 4096, 512]
         .into_iter()
         .find(|unit| offset.is_multiple_of(*unit) && length.is_multiple_of(*unit));
-    let unit = unit.context("its partitions do not begin at whole sectors")?;
+    let unit = unit.context("its partitions are not sector-aligned")?;
     let word = |key: &str, value: &str| format!("{key}={value}");
     Program::new("qemu-img")
         .package(PACKAGE)
@@ -75,7 +75,7 @@ fn read(image: &Path, offset: u64, length: u64, to: &Path) -> Result<Vec<u8>> {
         .arg(word("if", &image.to_string_lossy()))
         .arg(word("of", &to.to_string_lossy()))
         .output()?;
-    let mut bytes = std::fs::read(to).context("reading a copy of a part of it")?;
+    let mut bytes = std::fs::read(to).context("reading an extracted range")?;
     bytes.resize(
         usize::try_from(length).context("measuring its seed volume")?,
         0,
@@ -103,7 +103,7 @@ fn change(image: &Path, offset: u64, before: &[u8], after: &[u8], scratch: &Path
         at = at.min(after.len());
         let name = format!("part{start}");
         std::fs::write(scratch.join(&name), &after[start..at])
-            .context("keeping a part of the new seed volume")?;
+            .context("saving part of the new seed volume")?;
         commands.push(format!(
             "write -s {name} {} {}",
             offset + start as u64,

@@ -51,9 +51,7 @@ fn lock(medium: &File) -> Result<()> {
     match fcntl_lock(medium, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(()),
         Err(Errno::AGAIN | Errno::ACCESS) => {
-            bail!(
-                "it is in use, probably as the disk of a machine that runs; switch that off first"
-            )
+            bail!("it is in use, probably by a running VM; stop the VM first")
         }
         Err(error) => Err(error).context("locking it"),
     }

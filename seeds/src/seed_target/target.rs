@@ -22,12 +22,12 @@ const SCRATCH: &str = ".seeding-";
 /// # Errors
 /// It is none, is in use, has no seed volume, or is the golden image itself.
 pub fn into_image(context: &ContextFolder, image: &Path, documents: &[Document]) -> Result<()> {
-    let doing = || format!("putting seeds into {}", image.display());
+    let doing = || format!("writing seeds into {}", image.display());
     let path = image.canonicalize().with_context(doing)?;
     let metadata = path.metadata().with_context(doing)?;
     if !metadata.is_file() {
         let error = anyhow!("it is not an image file").context(doing());
-        return Err(CommandError::from(error).hint("`--device` is for disks and sticks"));
+        return Err(CommandError::from(error).hint("use `--device` for disks and USB drives"));
     }
     let golden = context.images().canonicalize().ok();
     if golden.is_some_and(|golden| path.parent() == Some(&golden)) {
@@ -71,7 +71,7 @@ fn close(path: &Path, metadata: &fs::Metadata) -> anyhow::Result<()> {
     let closed = fs::Permissions::from_mode(mode & 0o7700);
     fs::set_permissions(path, closed).with_context(|| {
         let path = path.display();
-        format!("others may read it, and it is going to hold private keys; let its owner run `chmod go= {path}`")
+        format!("it would hold private keys but is readable by others; run `chmod go= {path}` as its owner")
     })
 }
 
@@ -80,10 +80,10 @@ fn close(path: &Path, metadata: &fs::Metadata) -> anyhow::Result<()> {
 /// # Errors
 /// It is no block device, is mounted or else in use, or has no seed volume.
 pub fn into_device(device: &Path, documents: &[Document]) -> Result<()> {
-    let doing = || format!("putting seeds onto {}", device.display());
+    let doing = || format!("writing seeds to {}", device.display());
     let metadata = device.metadata().with_context(doing)?;
     if !metadata.file_type().is_block_device() {
-        let error = anyhow!("it is not a disk or stick").context(doing());
+        let error = anyhow!("it is not a block device").context(doing());
         return Err(
             CommandError::from(error).hint("`lsblk` lists them; `--into` is for image files")
         );
@@ -107,7 +107,7 @@ pub fn into_device(device: &Path, documents: &[Document]) -> Result<()> {
     };
     raw::write(&medium, documents)
         // It may be pulled out the moment that this command ends.
-        .and_then(|()| medium.sync_all().context("waiting until it is written"))
+        .and_then(|()| medium.sync_all().context("flushing writes"))
         .with_context(doing)
         .map_err(|error| {
             let missing = error.chain().any(|cause| {
@@ -119,7 +119,9 @@ pub fn into_device(device: &Path, documents: &[Document]) -> Result<()> {
             match missing {
                 false => error,
                 true => error.hint(format!(
-                    "hive formats no disks. A stick with an image gets its seed in its {NAME_SEED} partition: write the image first. An empty stick becomes a seed stick, and loses what is on it, by: `mkfs.vfat -I -n {NAME_SEED} {}`",
+                    "`hive seed` does not format disks. Write the image first, which has a \
+                     {NAME_SEED} partition. To erase a drive and use it for seeds only: \
+                     `mkfs.vfat -I -n {NAME_SEED} {}`",
                     device.display()
                 )),
             }
@@ -149,6 +151,6 @@ fn explained(error: anyhow::Error) -> CommandError {
     let error = CommandError::from(error);
     match in_use {
         false => error,
-        true => error.hint("it is the disk of a machine that runs; switch that off first"),
+        true => error.hint("it is the disk of a running VM; stop the VM first"),
     }
 }

@@ -54,7 +54,7 @@ fn the_volume_is_found_by_its_name() {
 fn a_damaged_or_truncated_table_is_not_believed() {
     let good = head(&image());
     let told = |head: &[u8], size| place::find(head, size).unwrap_err().to_string();
-    assert!(told(&good, 10 * MIB).contains("outside"));
+    assert!(told(&good, 10 * MIB).contains("past the end"));
     for at in [512 + 40, 1024 + 32] {
         let mut head = good.clone();
         head[at] ^= 1;
@@ -63,7 +63,7 @@ fn a_damaged_or_truncated_table_is_not_believed() {
     let mut head = good.clone();
     head[512 + 12..512 + 16].copy_from_slice(&u32::MAX.to_le_bytes());
     assert!(told(&head, 20 * MIB).contains("checksum"));
-    assert!(told(&good[..1536], 20 * MIB).contains("form"));
+    assert!(told(&good[..1536], 20 * MIB).contains("layout"));
 }
 
 #[test]

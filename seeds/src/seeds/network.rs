@@ -29,7 +29,7 @@ pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkE
         return Err(NetworkError {
             interface: first.interface.clone(),
             fault: format!(
-                "neither this nor another one gives {} the address that its peers know, {}",
+                "no network assigns {} its cluster address, {}",
                 host.name, host.private_ip
             ),
             hint: "give each host its address in `ips` of a network, and the same ones in `ip_address_list` of the stage",
@@ -58,8 +58,8 @@ fn interface(network: &KickstartNetwork, host: &Host) -> Result<Interface, Netwo
     let vlan = network.vlanid.map(u16::try_from).transpose();
     let vlan = vlan.map_err(|_| NetworkError {
         interface: name.clone(),
-        fault: "the number of its VLAN is too high".into(),
-        hint: "VLANs have numbers from 1 to 4094",
+        fault: "its VLAN ID is too high".into(),
+        hint: "VLAN IDs range from 1 to 4094",
     })?;
     let addresses = match network.ips.get(host.index) {
         None => Vec::new(),
@@ -96,7 +96,7 @@ fn prefix(network: &KickstartNetwork, ip: Ipv4Addr, host: &Host) -> Result<u8, N
     let bits = u32::from(mask);
     match bits.leading_ones() + bits.trailing_zeros() {
         32 => Ok(bits.leading_ones() as u8),
-        _ => Err(fault(format!("{mask} is no mask"))),
+        _ => Err(fault(format!("{mask} is not a valid netmask"))),
     }
 }
 
@@ -105,7 +105,7 @@ fn nameservers(interface: &str, texts: &[String]) -> Result<Vec<IpAddr>, Network
         text.trim().parse().map_err(|_| NetworkError {
             interface: interface.to_owned(),
             fault: format!("the name server `{text}` is not an address"),
-            hint: "name servers are given by their addresses: nothing could look up a name yet",
+            hint: "specify name servers by IP address",
         })
     };
     texts.iter().map(parse).collect()
@@ -159,7 +159,7 @@ mod tests {
         };
         let error = told("255.255.255.0", "255.0.255.0");
         assert!(
-            error.contains("`bond0`") && error.contains("no mask"),
+            error.contains("`bond0`") && error.contains("not a valid netmask"),
             "{error}"
         );
         let error = told("nameservers: 9.9.9.9", "nameservers: dns.example");

@@ -56,10 +56,10 @@ pub fn certificate(context: &ContextFolder) -> Result<Option<Certificate>> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other.with_context(|| format!("reading {}", file.display()))?,
     };
-    let doing = || format!("reading the stage's authority {}", file.display());
+    let doing = || format!("reading the stage's CA {}", file.display());
     let found = Certificate::from_pem(&text).with_context(doing)?;
     let refused = if !found.is_authority {
-        Some("it is not an authority's certificate (CA:TRUE)")
+        Some("it is not a CA certificate (CA:TRUE)")
     } else if found.until <= now() {
         Some("it is no longer valid")
     } else {
@@ -70,7 +70,8 @@ pub fn certificate(context: &ContextFolder) -> Result<Option<Certificate>> {
         Some(why) => {
             let error = anyhow!(why).context(doing());
             Err(CommandError::from(error).hint(format!(
-                "put the right pair there, or move {} away to have a new one made; after that all hosts need new images and seeds",
+                "restore the correct certificate and key, or move {} away to generate a new CA, \
+                 after which all hosts need new images and seeds",
                 context.path("ca").display()
             )))
         }
@@ -87,9 +88,8 @@ impl Authority {
         let certificate = certificate(context)?;
         let signer = private_file::read_text(&key_path)?
             .map(|text| {
-                Signer::from_pem(&text).with_context(|| {
-                    format!("reading the authority's private key {}", key_path.display())
-                })
+                Signer::from_pem(&text)
+                    .with_context(|| format!("reading the CA private key {}", key_path.display()))
             })
             .transpose()?;
         match (signer, certificate) {
@@ -100,21 +100,21 @@ impl Authority {
                 })
             }
             (Some(_), Some(_)) => Err(CommandError::from(anyhow!(
-                "the authority's certificate {} is not that of its private key {}",
+                "the CA certificate {} does not match the private key {}",
                 certificate_path.display(),
                 key_path.display()
             ))
-            .hint("restore the two that belong together from a backup; nothing was changed")),
+            .hint("restore the matching pair from a backup; nothing was changed")),
             (None, Some(_)) => Err(CommandError::from(anyhow!(
-                "the authority's private key {} is not here, only its certificate",
+                "the CA private key {} is missing; only the certificate exists",
                 key_path.display()
             ))
-            .hint("with the certificate alone a stage can be baked; seeds are written where the key is, so copy it from there")),
+            .hint("copy the private key here; the certificate is enough to bake, but not to write seeds")),
             (Some(signer), None) if !signer.is_ecdsa() => Err(CommandError::from(anyhow!(
-                "the authority's certificate {} is missing beside its private key",
+                "the CA certificate {} is missing; only the private key exists",
                 certificate_path.display()
             ))
-            .hint("restore it from a backup: hosts that run know the authority by it")),
+            .hint("restore it from a backup: existing hosts trust this certificate")),
             (Some(signer), None) => Self::found(context, site, signer),
             (None, None) => {
                 let (signer, text) = Signer::generate()?;

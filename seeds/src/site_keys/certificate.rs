@@ -59,7 +59,7 @@ impl Request<'_> {
     pub fn sign(&self, signer: &Signer) -> Result<String> {
         let mut serial = [0; 16];
         SystemRandom::new().fill(&mut serial).map_err(|_| {
-            anyhow!("choosing a certificate's serial number: the system gives no random numbers")
+            anyhow!("generating a certificate serial number: the random number generator failed")
         })?;
         // Positive, and never shorter than it is.
         serial[0] = serial[0] & 0x7F | 0x40;

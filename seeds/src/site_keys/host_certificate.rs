@@ -37,7 +37,7 @@ pub fn of_host(context: &ContextFolder, authority: &Authority, host: &Host) -> R
         Some(text) => {
             let signer = Signer::from_pem(&text).with_context(|| {
                 format!(
-                    "reading the host's private key {}; remove the file to have a new one made",
+                    "reading the host's private key {}; remove the file to generate a new one",
                     key_file.display()
                 )
             })?;

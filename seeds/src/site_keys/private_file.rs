@@ -17,14 +17,14 @@ const OTHERS: u32 = 0o077;
 pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
     let metadata = match fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        other => other.with_context(|| format!("looking at {}", path.display()))?,
+        other => other.with_context(|| format!("inspecting {}", path.display()))?,
     };
     let mode = metadata.permissions().mode();
     if mode & OTHERS != 0 {
         fs::set_permissions(path, fs::Permissions::from_mode(mode & !OTHERS & 0o777))
             .with_context(|| {
                 format!(
-                    "closing {} to others, for it holds a private key; do it as its owner: `chmod 600 {}`",
+                    "restricting access to private key {}; run `chmod 600 {}` as its owner",
                     path.display(),
                     path.display()
                 )

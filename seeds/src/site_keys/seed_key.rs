@@ -33,12 +33,13 @@ pub fn public(context: &ContextFolder) -> Result<Option<VerifyingKey>> {
     let own = private(context)?.map(|key| key.verifying_key());
     match (&own, &written) {
         (Some(own), Some(written)) if own != written => Err(CommandError::from(anyhow!(
-            "{} is not the public half of {}",
+            "{} is not the public key of {}",
             file.display(),
             context.path(PRIVATE).display()
         ))
         .hint(format!(
-            "hosts take seeds of the key in their image: keep the {PRIVATE} that signed for them, and remove {PUBLIC}, which is written again from it"
+            "hosts accept only seeds that match the key in their image: keep the {PRIVATE} that \
+             signed their seeds, and remove {PUBLIC} to regenerate it"
         ))),
         _ => Ok(own.or(written)),
     }
@@ -68,11 +69,11 @@ pub fn find_or_make(context: &ContextFolder) -> Result<SigningKey> {
         (Some(key), _) => key,
         (None, Some(_)) => {
             let error = anyhow!(
-                "the private half of the stage's seed key is not here, only {}",
+                "the stage's private seed key is missing; only {} exists",
                 context.path(PUBLIC).display()
             );
             return Err(CommandError::from(error).hint(format!(
-                "seeds are written where {PRIVATE} is; with the public half a stage can be baked"
+                "copy {PRIVATE} here; the public key is enough to bake, but not to write seeds"
             )));
         }
         (None, None) => {

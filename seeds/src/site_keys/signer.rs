@@ -33,7 +33,7 @@ impl Signer {
     pub fn generate() -> Result<(Self, String)> {
         let random = SystemRandom::new();
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &random)
-            .map_err(|_| anyhow!("making a private key: the system gives no random numbers"))?;
+            .map_err(|_| anyhow!("generating a private key: the random number generator failed"))?;
         let text = pem(PKCS8, document.as_ref());
         Ok((Self::from_pem(&text)?, text))
     }
@@ -114,7 +114,7 @@ impl Signer {
     /// The system has no randomness.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>> {
         let random = SystemRandom::new();
-        let failed = |_| anyhow!("signing a certificate: the system gives no random numbers");
+        let failed = |_| anyhow!("signing a certificate: the random number generator failed");
         match self {
             Self::Ecdsa(pair) => Ok(pair
                 .sign(&random, message)

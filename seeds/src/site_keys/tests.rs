@@ -185,7 +185,7 @@ fn public_halves_alone_bake_and_sign_nothing() {
         .err()
         .unwrap()
         .text();
-    assert!(error.contains("copy it from there"), "{error}");
+    assert!(error.contains("copy the private key here"), "{error}");
 }
 
 #[test]

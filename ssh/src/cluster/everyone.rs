@@ -55,7 +55,7 @@ impl Cluster {
         let link = self.host(host).await.map_err(|e| e.last_cause())?;
         // One that boots lets people in before its Docker runs.
         let answer = link.docker().ping().await;
-        answer.map_err(|e| format!("its Docker does not answer: {e}"))?;
+        answer.map_err(|e| format!("Docker is not responding: {e}"))?;
         Ok(link)
     }
 

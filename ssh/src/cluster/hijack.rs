@@ -41,7 +41,7 @@ impl Hijacked {
                 break end;
             }
             if answer.len() > LONGEST_HEAD || stream.read_buf(&mut answer).await? == 0 {
-                bail!("the engine ended its answer in the middle");
+                bail!("truncated response from Docker");
             }
         };
         let first = answer.split_off(end);
@@ -70,7 +70,7 @@ fn head_end(answer: &[u8]) -> Option<usize> {
 fn status(head: &str) -> anyhow::Result<u16> {
     let word = head.split(' ').nth(1).unwrap_or_default();
     word.parse()
-        .with_context(|| format!("the engine's answer is no HTTP: {head}"))
+        .with_context(|| format!("invalid HTTP response from Docker: {head}"))
 }
 
 /// The engine's own words in an answer's body, which may come in chunks.

@@ -86,10 +86,10 @@ impl Link {
                 // What it said arrives on a pipe of its own.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 let words = last_words(&said);
-                bail!(words.unwrap_or_else(|| format!("ssh ended with {status}")));
+                bail!(words.unwrap_or_else(|| format!("ssh failed with {status}")));
             }
             Ok(Err(error)) => return Err(error),
-            Err(_) => bail!("it lets nobody in within {} s", LOGIN.as_secs()),
+            Err(_) => bail!("login timed out after {} s", LOGIN.as_secs()),
         }
         let path = socket.display().to_string();
         let docker = Docker::connect_with_unix(&path, PATIENCE, API_DEFAULT_VERSION)
@@ -129,7 +129,7 @@ impl Link {
     pub fn lost(&self) -> Option<String> {
         let mut ssh = self.ssh.lock().unwrap_or_else(PoisonError::into_inner);
         let status = ssh.try_wait().ok().flatten()?;
-        Some(last_words(&self.said).unwrap_or_else(|| format!("ssh ended with {status}")))
+        Some(last_words(&self.said).unwrap_or_else(|| format!("ssh failed with {status}")))
     }
 
     /// Turns an error of a question to this host's engine into one that a person understands: a lost
@@ -140,7 +140,7 @@ impl Link {
         }
         match self.lost_soon().await {
             Some(lost) => lost,
-            None => anyhow!(error).context(format!("asking the docker engine of {}", self.host)),
+            None => anyhow!(error).context(format!("querying Docker on {}", self.host)),
         }
     }
 
@@ -165,7 +165,8 @@ impl Link {
 /// The connection to a host broke.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the ssh connection to {host} was lost: {why}; what was begun on the host may still go on there, run the command again to see"
+    "the ssh connection to {host} was lost: {why}; the operation may still be running there, so \
+     run the command again to check"
 )]
 pub struct LostConnection {
     host: String,

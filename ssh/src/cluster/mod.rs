@@ -67,10 +67,7 @@ impl Cluster {
             .map(|host| (host.name.clone(), host.short_name().to_owned()));
         let hosts: Vec<(String, String)> = hosts.collect();
         if hosts.is_empty() {
-            let none = anyhow::anyhow!(
-                "stage {} has no host that this computer knows the way to",
-                stage.name
-            );
+            let none = anyhow::anyhow!("stage {} has no host in its ssh_config", stage.name);
             return Err(CommandError::from(none).hint(
                 "`hive run` boots the hosts of the stage here, and writes .hive/STAGE/ssh_config",
             ));
@@ -125,7 +122,7 @@ impl Cluster {
         let Some((full, _)) = self.hosts.iter().find(matches) else {
             let names: Vec<&str> = self.hosts.iter().map(|(_, s)| s.as_str()).collect();
             let unknown = format!(
-                "`{word}` is none of the hosts that this computer knows the way to: {}",
+                "host `{word}` is not in the stage's ssh_config; known hosts: {}",
                 names.join(", ")
             );
             return Err(Usage(unknown).into());

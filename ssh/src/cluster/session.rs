@@ -65,7 +65,7 @@ fn until_signal<T>(work: impl Future<Output = Result<T>>) -> Result<Ended<T>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("preparing to talk to the hosts")?;
+        .context("preparing to connect to the hosts")?;
     let outcome = runtime.block_on(async {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;

@@ -40,7 +40,7 @@ impl SocketFolder {
 
     fn make_in(base: &Path) -> Result<Self> {
         sweep(base);
-        let doing = || format!("making a private folder for sockets in {}", base.display());
+        let doing = || format!("creating a private socket directory in {}", base.display());
         // Another run's sweep may take a folder between its making and its lock.
         for _ in 0..100 {
             let path = base.join(format!("{PREFIX}{}", word().with_context(doing)?));
@@ -60,7 +60,7 @@ impl SocketFolder {
                 });
             }
         }
-        Err(anyhow::anyhow!("it was taken away again and again")
+        Err(anyhow::anyhow!("another process keeps removing it")
             .context(doing())
             .into())
     }
@@ -127,7 +127,7 @@ fn word() -> io::Result<String> {
     let mut bytes = [0_u8; 8];
     let random = ring::rand::SystemRandom::new();
     ring::rand::SecureRandom::fill(&random, &mut bytes)
-        .map_err(|_| io::Error::other("the kernel gives no random bytes"))?;
+        .map_err(|_| io::Error::other("cannot read random bytes from the kernel"))?;
     const LETTERS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
     let letter = |byte: &u8| char::from(LETTERS[usize::from(byte % 32)]);
     Ok(bytes.iter().map(letter).collect())

@@ -61,7 +61,8 @@ async fn no_engine(link: &Link, error: Error) -> String {
     match link.lost() {
         Some(lost) => lost,
         None => format!(
-            "ssh lets us in, and docker does not answer ({error}); is docker running there, and the user in group docker?"
+            "ssh works but Docker is not responding ({error}); check that Docker is running and \
+             that the user is in group docker"
         ),
     }
 }
@@ -76,8 +77,8 @@ pub fn no_manager(answers: &BTreeMap<String, Standing>) -> CommandError {
         .collect();
     let (what, hint) = if any(|s| *s == Standing::Rival) {
         (
-            "the swarm that was asked is out of reach, and there is another one",
-            "nothing is done to the other one; `hive status` tells which hosts are in which, and what to decide"
+            "the original swarm is unreachable, and a different swarm responded",
+            "the other swarm was not changed; `hive status` shows which swarm each host is in"
                 .to_owned(),
         )
     } else if any(|s| matches!(s, Standing::NoMajority(_))) {
@@ -86,28 +87,26 @@ pub fn no_manager(answers: &BTreeMap<String, Standing>) -> CommandError {
             names => names.join(" and "),
         };
         (
-            "the swarm has lost the majority of its managers, so it can't be asked or changed; what runs goes on",
+            "the swarm has lost quorum and cannot be queried or changed; running tasks continue",
             format!(
-                "bring {lost} back; the swarm is whole again as soon as more than half of its managers are. \
-                 If they are gone for good, `hive recover HOST` makes what one host knows the swarm"
+                "bring {lost} back; quorum returns when more than half of the managers are up. \
+                 If they are permanently lost, run `hive recover HOST` on a surviving manager"
             ),
         )
     } else if any(|s| *s == Standing::Worker) {
         (
-            "no manager of the swarm is in reach",
+            "no swarm manager is reachable",
             format!("bring back {}", silent.join(" or ")),
         )
     } else if any(|s| *s == Standing::Outside) {
         (
             "the stage has no swarm yet",
-            "`hive setup-hosts` waits for the hosts to make one, and says what they wait for"
-                .to_owned(),
+            "`hive setup-hosts` waits for the swarm to form and shows what is missing".to_owned(),
         )
     } else {
         (
-            "no host of the stage is in reach",
-            "`hive status` tells how the hosts are; `hive ssh -t HOST` shows what ssh says"
-                .to_owned(),
+            "no host of the stage is reachable",
+            "check the hosts with `hive status`; `hive ssh -t HOST` shows the ssh error".to_owned(),
         )
     };
     let mut list = String::new();
@@ -115,10 +114,10 @@ pub fn no_manager(answers: &BTreeMap<String, Standing>) -> CommandError {
         let word = match standing {
             Standing::Manager(_) => "a manager".to_owned(),
             Standing::Rival => "a manager of another swarm".to_owned(),
-            Standing::NoMajority(words) => format!("a manager without majority ({words})"),
+            Standing::NoMajority(words) => format!("a manager without quorum ({words})"),
             Standing::Worker => "a worker".to_owned(),
             Standing::Outside => "in no swarm".to_owned(),
-            Standing::Silent(why) => format!("no answer: {why}"),
+            Standing::Silent(why) => format!("unreachable: {why}"),
         };
         let _ = writeln!(list, "{name}: {word}");
     }
@@ -143,9 +142,9 @@ mod tests {
     fn a_lost_majority_names_whom_to_bring_back() {
         let alone = Standing::NoMajority("The swarm does not have a leader.".into());
         let text = told(&[("a", alone), ("b", refused()), ("c", refused())]);
-        assert!(text.contains("lost the majority"), "{text}");
+        assert!(text.contains("lost quorum"), "{text}");
         assert!(
-            text.contains("cause: a: a manager without majority (The swarm"),
+            text.contains("cause: a: a manager without quorum (The swarm"),
             "{text}"
         );
         assert!(text.contains("hint: bring b and c back"), "{text}");
@@ -161,7 +160,7 @@ mod tests {
     #[test]
     fn hosts_that_are_all_off_are_told_from_a_swarm_that_is_not_there() {
         let off = told(&[("a", refused()), ("b", refused())]);
-        assert!(off.starts_with("error: no host of the stage is in reach\n  cause: a: no answer: Connection refused\n         b:"), "{off}");
+        assert!(off.starts_with("error: no host of the stage is reachable\n  cause: a: unreachable: Connection refused\n         b:"), "{off}");
         let young = told(&[("a", Standing::Outside), ("b", refused())]);
         assert!(young.contains("no swarm yet") && young.contains("hive setup-hosts"));
         let workers = told(&[("a", Standing::Worker), ("b", refused())]);

@@ -186,10 +186,7 @@ fn a_tampered_release_of_an_archive() {
     )
     .unwrap();
     let told = site.refused(&["lock", "--update"]);
-    assert!(
-        told.contains("signature") && told.contains("nothing was taken"),
-        "{told}"
-    );
+    assert!(told.contains("signature verification failed"), "{told}");
     assert_eq!(
         fs::read_to_string(site.path("hive.lock")).unwrap(),
         lock,

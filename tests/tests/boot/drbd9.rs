@@ -111,7 +111,7 @@ fn a_package_file_that_changes_is_locked_anew() {
     fs::write(site.path(&name), bytes).unwrap();
 
     let refusal = site.refused(&["bake", "--locked"]);
-    assert!(refusal.contains("asks for other packages"), "{refusal}");
+    assert!(refusal.contains("needs other packages"), "{refusal}");
     site.ok(&["lock"]);
     let now = fs::read_to_string(site.path("hive.lock")).unwrap();
     let hash = hive_tests::sha256(&site.path(&name));

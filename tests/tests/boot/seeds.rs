@@ -112,7 +112,7 @@ fn each_is_refused_with_its_own_words() {
 
     let tampered = first.replace("192.168.77.5", "192.168.77.9");
     assert_ne!(tampered, first);
-    bench.refuses(&[&tampered], &MACS[..1], "signature does not hold");
+    bench.refuses(&[&tampered], &MACS[..1], "signature is invalid");
     let expired = first.replacen("\"version\":2", "\"version\":1", 1);
     let expired = expired.replacen("\"version\": 2", "\"version\": 1", 1);
     assert_ne!(expired, first);

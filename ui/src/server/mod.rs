@@ -168,11 +168,11 @@ impl Page {
             return plain(StatusCode::MISDIRECTED_REQUEST, text);
         }
         let Some(path) = guard::below_token(request.uri().path(), &self.token) else {
-            let text = "Nothing here. The page's address is the one that hive ui printed.\n";
+            let text = "Not found. Use the URL that hive ui printed.\n";
             return plain(StatusCode::NOT_FOUND, text);
         };
         if request.method() != Method::GET && request.method() != Method::HEAD {
-            let text = "This page only shows; it changes nothing.\n";
+            let text = "This dashboard is read-only.\n";
             let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, text);
             let allowed = HeaderValue::from_static("GET, HEAD");
             response.headers_mut().insert(header::ALLOW, allowed);
@@ -183,7 +183,7 @@ impl Page {
             "api/events" => answer("text/event-stream", events::stream(self)),
             _ => match assets::find(path) {
                 Some((kind, text)) => answer(kind, full(text)),
-                None => plain(StatusCode::NOT_FOUND, "The page has no such part.\n"),
+                None => plain(StatusCode::NOT_FOUND, "Not found.\n"),
             },
         }
     }

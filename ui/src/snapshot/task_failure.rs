@@ -33,7 +33,7 @@ pub fn explain(said: &str, task: &Circumstances) -> Failure {
         (
             "its host was lost".to_owned(),
             format!("The swarm has not heard from {host} and counts its tasks as gone."),
-            "Look at the host's power and network; `hive status` shows all hosts.".to_owned(),
+            "Check the host's power and network; see `hive status`.".to_owned(),
         )
     } else {
         (
@@ -43,7 +43,7 @@ pub fn explain(said: &str, task: &Circumstances) -> Failure {
                 None => "The swarm could not run the task.".to_owned(),
             },
             format!(
-                "Read the words of the engine below, and `hive logs {}`.",
+                "See Docker's message below, and `hive logs {}`.",
                 task.service.name
             ),
         )
@@ -94,7 +94,7 @@ fn image(lower: &str, task: &Circumstances) -> Option<Words> {
             format!(
                 "{host} could not pull {image}: it does not trust the certificate of the registry."
             ),
-            "Add the registry's authority to the site, or check the clock of the host.".to_owned(),
+            "Add the registry's CA to the site, or check the host's clock.".to_owned(),
         )
     } else {
         return None;
@@ -109,9 +109,9 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
     let words = if has("bind source path does not exist") {
         let path = said.rsplit(": ").next().unwrap_or_default();
         (
-            format!("no folder {path} to mount"),
-            format!("The service mounts the folder {path} of the host; {host} has no such folder."),
-            "Make the folder on every host where the service may run, or use a volume instead."
+            format!("no directory {path} to mount"),
+            format!("The service bind-mounts {path}, which does not exist on {host}."),
+            "Create the directory on every host where the service may run, or use a volume instead."
                 .to_owned(),
         )
     } else if has("port is already allocated") || has("address already in use") {
@@ -149,7 +149,8 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
         (
             "a volume could not be mounted".to_owned(),
             format!(
-                "The volume driver of {host} could not give the service its volume: it is held elsewhere, is not in step, or does not exist."
+                "The volume driver on {host} could not mount the volume: it is in use elsewhere, \
+                 out of sync or missing."
             ),
             format!(
                 "`hive status` shows volumes; on the host: `hive ssh -t {host} -- journalctl -u docker`."
@@ -160,13 +161,14 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
         (
             "a network has no address left".to_owned(),
             "All addresses of one of the service's networks are in use.".to_owned(),
-            "Give the network a larger range (it has to be made anew), or spread services over networks.".to_owned(),
+            "Recreate the network with a larger subnet, or spread services over several networks."
+                .to_owned(),
         )
     } else if has("network") && (has("not found") || has("could not find")) {
         (
             "a network is missing".to_owned(),
             format!(
-                "{host} does not know a network of the service; often it was removed and made anew meanwhile."
+                "{host} cannot find one of the service's networks; it may have been recreated."
             ),
             format!("Run `hive build-networks`, then `hive deploy-services -l {service}`."),
         )
@@ -174,7 +176,7 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
         (
             "a secret or config is missing".to_owned(),
             format!("{service} reads a secret or config that the swarm does not have any more."),
-            format!("Run `hive deploy-services -l {service}`, which makes it again."),
+            format!("Run `hive deploy-services -l {service}` to recreate it."),
         )
     } else if has("context deadline exceeded") || has("i/o timeout") {
         (
@@ -183,7 +185,7 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
                 "The engine of {host} gave up waiting for something: an image, a network or a volume."
             ),
             format!(
-                "It is tried again by itself. If it stays: `hive ssh -t {host} -- journalctl -u docker`."
+                "Swarm retries automatically. If this persists: `hive ssh -t {host} -- journalctl -u docker`."
             ),
         )
     } else if has("cannot allocate memory") || has("out of memory") || has("oom") {
@@ -223,11 +225,11 @@ fn exit_code(lower: &str) -> Option<u8> {
 fn ended(code: u8, task: &Circumstances) -> Words {
     let service = &task.service.name;
     let host = host(task);
-    let logs = format!("`hive logs {service}` shows its last words.");
+    let logs = format!("`hive logs {service}` shows its last output.");
     let (what, next) = match code {
         126 => (
             "its command can't be executed".to_owned(),
-            "Check the rights of the command's file in the image.".to_owned(),
+            "Check the executable's permissions in the image.".to_owned(),
         ),
         127 => (
             "its command was not found".to_owned(),
@@ -235,12 +237,12 @@ fn ended(code: u8, task: &Circumstances) -> Words {
         ),
         137 => (
             "it was killed, most often because it used more memory than it may".to_owned(),
-            format!("Look at the memory limit of {service}, then at `hive logs {service}`."),
+            format!("Check the memory limit of {service} and `hive logs {service}`."),
         ),
         139 => ("it crashed (segmentation fault)".to_owned(), logs),
-        134 => ("it gave up (abort)".to_owned(), logs),
-        143 => ("it was told to end from outside the swarm".to_owned(), logs),
-        _ => ("its program gave up".to_owned(), logs),
+        134 => ("it aborted".to_owned(), logs),
+        143 => ("it was terminated from outside the swarm".to_owned(), logs),
+        _ => ("its process failed".to_owned(), logs),
     };
     (
         format!("ended with exit code {code}"),
@@ -278,11 +280,8 @@ fn unplaceable(said: &str, task: &Circumstances) -> Failure {
             text[..1].make_ascii_uppercase();
             text + "."
         }
-        None if service.mode == Mode::Global => "Look at the hosts' availability.".to_owned(),
-        None => format!(
-            "Look at the placement of {} and at the hosts.",
-            service.name
-        ),
+        None if service.mode == Mode::Global => "Check the hosts' availability.".to_owned(),
+        None => format!("Check the placement of {} and the hosts.", service.name),
     };
     Failure {
         title: "no suitable host".to_owned(),

@@ -30,9 +30,7 @@ impl Trouble {
         Self {
             title: format!("No connection to {target}"),
             detail: chain(e),
-            next: format!(
-                "It is tried again by itself. Check your network, and that `hive ssh -t {target}` works."
-            ),
+            next: format!("Retrying. Check your network, and that `hive ssh -t {target}` works."),
         }
     }
 
@@ -41,9 +39,7 @@ impl Trouble {
         Self {
             title: format!("No answer from {target}"),
             detail: format!("Nothing came within {} seconds.", time.as_secs()),
-            next: format!(
-                "It is tried again by itself. Check your network, and that `hive ssh -t {target}` works."
-            ),
+            next: format!("Retrying. Check your network, and that `hive ssh -t {target}` works."),
         }
     }
 
@@ -52,17 +48,15 @@ impl Trouble {
         let majority = message.contains("does not have a leader") || message.contains("no leader");
         let (title, next) = if majority {
             (
-                "The managers have lost their majority".to_owned(),
-                "Nothing can be changed until enough managers are back; what runs goes on. `hive status` shows who is \
-                 missing, and names the command with which you decide if they are lost for good."
+                "The swarm has lost quorum".to_owned(),
+                "Nothing can be changed until quorum returns; running tasks continue. `hive \
+                 status` shows the missing managers and the recovery command."
                     .to_owned(),
             )
         } else {
             (
-                format!("{target} does not tell about its swarm"),
-                format!(
-                    "It is asked again by itself. `hive ssh -t {target} -- journalctl -u docker`."
-                ),
+                format!("{target} does not report its swarm state"),
+                format!("Retrying. See `hive ssh -t {target} -- journalctl -u docker`."),
             )
         };
         Self {
@@ -82,8 +76,8 @@ impl Trouble {
                 return None;
             }
             Some(LocalNodeState::ACTIVE) => (
-                format!("{target} is no manager"),
-                "Only managers know the swarm. Another one is looked for by itself.",
+                format!("{target} is not a manager"),
+                "Only managers have the swarm state. Trying another host.",
             ),
             Some(LocalNodeState::LOCKED) => (
                 format!("The swarm's data on {target} is locked"),
@@ -164,7 +158,7 @@ mod tests {
     fn a_lost_majority_is_told_from_other_refusals() {
         let said = "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online.";
         let trouble = Trouble::refused("h1", said);
-        assert_eq!(trouble.title, "The managers have lost their majority");
+        assert_eq!(trouble.title, "The swarm has lost quorum");
         assert!(trouble.detail.contains(said));
         assert!(Trouble::refused("h1", "boom").title.contains("h1"));
     }
@@ -183,7 +177,7 @@ mod tests {
         assert_eq!(title(&engine(LocalNodeState::ACTIVE, true)), None);
         assert_eq!(title(&engine(LocalNodeState::ERROR, true)), None);
         let worker = title(&engine(LocalNodeState::ACTIVE, false)).unwrap();
-        assert_eq!(worker, "h1 is no manager");
+        assert_eq!(worker, "h1 is not a manager");
         let none = title(&engine(LocalNodeState::INACTIVE, false)).unwrap();
         assert_eq!(none, "h1 is in no swarm");
     }

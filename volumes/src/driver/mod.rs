@@ -36,11 +36,11 @@ impl fmt::Display for Step {
     /// What a person sees while it is done.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Promote => "taking the volume into use",
+            Self::Promote => "promoting the volume",
             Self::Check => "checking its file system",
             Self::Mount => "mounting it",
             Self::Unmount => "unmounting it",
-            Self::Demote => "letting go of the volume",
+            Self::Demote => "demoting the volume",
         })
     }
 }
@@ -109,7 +109,7 @@ fn obstacle(
         let lost = hosts.filter(|(_, peer)| !peer.connection.is_up());
         let lost: Vec<&str> = lost.map(|(host, _)| host.as_str()).collect();
         return Some(format!(
-            "too few hosts of volume {name} are in reach of {}; out of reach: {}",
+            "too few hosts of volume {name} are reachable from {}; unreachable: {}",
             here.me,
             lost.join(" and ")
         ));
@@ -120,14 +120,14 @@ fn obstacle(
     {
         // Used now, it might send the other nothing but marks.
         return Some(format!(
-            "{} and {host} are finding out how their copies of volume {name} differ",
+            "{} and {host} are exchanging the bitmaps of volume {name}",
             here.me
         ));
     }
     if record.identity.module == Module::Drbd9 && !resource.primary && seen.nothing_came {
         // Its first write might wait for a resync that stands still.
         return Some(format!(
-            "the copy of volume {name} on {} is being filled, and nothing has come yet",
+            "volume {name}: the replica on {} is resyncing and has received no data yet",
             here.me
         ));
     }
@@ -138,11 +138,11 @@ fn obstacle(
     if !readable && !view.up_to_date {
         return Some(match kind {
             PartKind::Copy => format!(
-                "the copy of volume {name} on {} is not up to date ({:?}), and no host with a good one is in reach",
+                "the replica of volume {name} on {} is not up to date ({:?}), and no up-to-date replica is reachable",
                 here.me, resource.disk
             ),
             PartKind::Diskless | PartKind::Gone => format!(
-                "{} has no copy of volume {name}, and no host with a good one is in reach",
+                "{} has no replica of volume {name}, and no up-to-date replica is reachable",
                 here.me
             ),
         });
@@ -165,7 +165,7 @@ pub fn to_unmount(seen: &Seen) -> Next {
         return match &seen.resource {
             // Unmounting writes, so it would hang in the kernel, and whoever does it.
             Some(resource) if resource.suspended => Next::Wait(
-                "its I/O is frozen until enough hosts are there, so it can't be unmounted".into(),
+                "its I/O is frozen until quorum returns, so it can't be unmounted".into(),
             ),
             _ => Next::Do(Step::Unmount),
         };

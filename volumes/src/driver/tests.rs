@@ -75,7 +75,7 @@ fn a_copy_that_is_finding_out_what_differs_is_not_taken_into_use() {
     let (mesh, pair) = (sample::mesh("web", 1), sample::pair("web", 1));
     assert_eq!(
         waits(ask(&seen, &mesh)),
-        "p-hive0 and p-hive1 are finding out how their copies of volume web differ"
+        "p-hive0 and p-hive1 are exchanging the bitmaps of volume web"
     );
     assert_eq!(ask(&seen, &pair), Next::Do(Step::Promote));
     // One that is to be filled anyway reads from the others.
@@ -92,7 +92,10 @@ fn a_copy_that_has_got_nothing_yet_of_what_it_lacks_is_not_taken_into_use() {
     seen.nothing_came = true;
     let ask = |seen: &Seen| to_mount(&sample::mesh("web", 1), &here("p-hive0"), seen, true);
     let why = waits(ask(&seen));
-    assert!(why.contains("web on p-hive0 is being filled"), "{why}");
+    assert!(
+        why.contains("web: the replica on p-hive0 is resyncing"),
+        "{why}"
+    );
     resource(&mut seen).primary = true;
     assert_eq!(ask(&seen), Next::Do(Step::Mount), "it is in use already");
     resource(&mut seen).primary = false;
@@ -134,7 +137,7 @@ fn too_few_hosts_are_named() {
     ));
     assert_eq!(
         why,
-        "too few hosts of volume web are in reach of p-hive0; out of reach: p-hive1"
+        "too few hosts of volume web are reachable from p-hive0; unreachable: p-hive1"
     );
 }
 
@@ -148,7 +151,7 @@ fn a_host_without_a_good_copy_uses_another_s_over_the_network() {
         .peers
         .insert("p-hive1".into(), peer(DiskState::Outdated));
     let why = waits(to_mount(&mesh, &here("p-hive2"), &without, false));
-    assert!(why.contains("no host with a good one"), "{why}");
+    assert!(why.contains("no up-to-date replica"), "{why}");
     // With DRBD 8.4 the lease counts, and a copy that is being filled is not current.
     let filled = seen(DiskState::Inconsistent);
     let why = waits(to_mount(
@@ -172,7 +175,7 @@ fn a_lone_host_of_a_pair_is_let_in_by_the_lease() {
     );
     record.state.lease.holder = Some("p-hive1".into());
     let why = waits(to_mount(&record, &here("p-hive0"), &alone, false));
-    assert!(why.contains("p-hive1 holds it and is not down"), "{why}");
+    assert!(why.contains("p-hive1 holds the lease"), "{why}");
     let mut down = here("p-hive0");
     down.holder_down = true;
     assert_eq!(

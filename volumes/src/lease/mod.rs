@@ -98,7 +98,8 @@ pub enum Link {
 pub enum Refusal {
     /// Its copy lacks acknowledged writes.
     #[error(
-        "the copy on {me} lacks writes that {current} has; it can be used here when {current} is back and this copy has caught up"
+        "the replica on {me} lacks writes that {current} has; it can be used once {current} is \
+         back and the resync has finished"
     )]
     Stale {
         /// This host.
@@ -113,26 +114,25 @@ pub enum Refusal {
         holder: String,
     },
     /// Somebody else holds it, and might still use it.
-    #[error(
-        "{holder} holds it and is not down; it lets go when its containers have stopped, or when the swarm calls it down"
-    )]
+    #[error("{holder} holds the lease until its containers stop or the swarm marks it down")]
     Held {
         /// Who.
         holder: String,
     },
     /// The copy is incomplete.
-    #[error("the copy on {me} is not up to date yet")]
+    #[error("the replica on {me} is not up to date yet")]
     Incomplete {
         /// This host.
         me: String,
     },
     /// Raft may have forgotten something.
     #[error(
-        "the swarm was made anew since the volume was used last, so it is not known which copy is newer; it can be used when both hosts say that their copies are connected and up to date"
+        "the swarm was recovered since the volume was last used, so the newer replica is \
+         unknown; it can be used once both replicas are connected and up to date"
     )]
     Forgotten,
     /// Others took over while this host was cut off.
-    #[error("{holder} has taken over: what was not acknowledged here is void")]
+    #[error("{holder} has taken over: unacknowledged writes are discarded")]
     Overtaken {
         /// Who.
         holder: String,

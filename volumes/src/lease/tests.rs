@@ -41,7 +41,8 @@ fn a_copy_that_was_fenced_is_neither_used_nor_fences() {
     let refused = acquire(&fenced, &down).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "the copy on p-hive1 lacks writes that p-hive0 has; it can be used here when p-hive0 is back and this copy has caught up"
+        "the replica on p-hive1 lacks writes that p-hive0 has; it can be used once p-hive0 is \
+         back and the resync has finished"
     );
     assert!(overtaken(&fenced, "p-hive1", 0, false));
     assert!(void(&fenced, "p-hive1", 0));

@@ -46,7 +46,7 @@ pub(super) fn change(
             };
             may_return(host, kind, known)?;
             join(host, kind, known, &mut hosts)?;
-            changes.push(format!("{host} takes part"));
+            changes.push(format!("{host} is added"));
         }
     }
     let is_current = |host: &String| state.lease.current.contains(host);
@@ -55,7 +55,7 @@ pub(super) fn change(
         if part.kind != PartKind::Gone && !site.hosts.contains_key(host) {
             left.insert(host.clone(), *part);
             part.kind = PartKind::Gone;
-            changes.push(format!("{host} is left out"));
+            changes.push(format!("{host} is removed"));
         }
     }
     let copies = hosts.iter().filter(|(_, part)| part.kind == PartKind::Copy);
@@ -63,7 +63,7 @@ pub(super) fn change(
     if let (Module::Drbd84, [stays]) = (site.module, copies.as_slice()) {
         if let Some(second) = second(want, site, loads, record, told, stays)? {
             join(&second, PartKind::Copy, known, &mut hosts)?;
-            changes.push(format!("{second} gets a copy"));
+            changes.push(format!("{second} gets a replica"));
             *loads.entry(second).or_default() += want.size;
         } else if !left.is_empty() {
             // A pair is two hosts to DRBD 8.4: who left keeps the place until another one takes it.
@@ -72,7 +72,7 @@ pub(super) fn change(
                 .keys()
                 .any(|host| is_current(host) && known.lost.contains(host))
             {
-                changes.push("goes on without what only a lost host had".to_owned());
+                changes.push("discards writes that only a lost host had".to_owned());
             }
             hosts.extend(left);
         }
@@ -87,7 +87,7 @@ pub(super) fn change(
         changes.insert(0, format!("grows from {before} to {after}"));
     }
     if site.on_no_quorum != state.on_no_quorum {
-        changes.push("another behaviour without a majority".to_owned());
+        changes.push("changes its behavior on quorum loss".to_owned());
     }
     if changes.is_empty() {
         return Ok(Action::Unchanged);

@@ -287,7 +287,7 @@ fn removal(want: &Wanted, site: &Site, there: &There) -> Result<Option<Line>, Re
         _ => Action::Change {
             record: Box::new(record.clone()),
             state: Box::new(record.state.changed(|next| next.removal = Some(all))),
-            changes: vec!["removed, with all that it holds".to_owned()],
+            changes: vec!["removed with all its data".to_owned()],
         },
     };
     Ok(Some(Line {
@@ -327,7 +327,7 @@ impl fmt::Display for Plan {
                     let copies: Vec<&str> = state.copies().collect();
                     writeln!(
                         f,
-                        "+ volume {name}: {}, {}, device {}, copies on {}",
+                        "+ volume {name}: {}, {}, device {}, replicas on {}",
                         Bytes(state.size),
                         identity.file_system.name(),
                         identity.device(),

@@ -30,7 +30,8 @@ pub enum Refusal {
     },
     /// Two declarations that differ.
     #[error(
-        "volume {name} is declared at {first} and, otherwise, at {other}; declare it once, and mount it elsewhere by its name"
+        "volume {name} is declared differently at {first} and {other}; declare it once, and \
+         mount it elsewhere by its name"
     )]
     Twice {
         /// The volume.
@@ -42,7 +43,7 @@ pub enum Refusal {
     },
     /// Not a file system that hive can make.
     #[error(
-        "volume {name} can't be formatted with {found:?}; take `xfs`, or `ext4` for small ones"
+        "volume {name} can't be formatted with {found:?}; use `xfs`, or `ext4` for small volumes"
     )]
     UnknownFileSystem {
         /// The volume.
@@ -52,7 +53,7 @@ pub enum Refusal {
     },
     /// No room for a file system.
     #[error(
-        "volume {name} is to have {}, and {} needs {} at least{}",
+        "volume {name} has size {}, but {} needs at least {}{}",
         Bytes(*.size), .file_system.name(), Bytes(.file_system.smallest()), way_out(*.file_system)
     )]
     TooSmall {
@@ -65,7 +66,8 @@ pub enum Refusal {
     },
     /// Larger than a pool.
     #[error(
-        "volume {name} needs {} with DRBD's meta data, and the whole pool of {host} has {}; take a smaller `size`, or name {host} in `diskless`",
+        "volume {name} needs {} including DRBD metadata, but the pool of {host} has only {}; use \
+         a smaller `size`, or list {host} in `diskless`",
         Bytes(*.needed), Bytes(*.pool)
     )]
     TooLarge {
@@ -80,7 +82,7 @@ pub enum Refusal {
     },
     /// Nobody keeps it.
     #[error(
-        "volume {name} has a copy nowhere: each hive is in its `diskless` or has no disk for mirrored volumes; at least one must keep it"
+        "volume {name} would have no replica: every node is listed in `diskless` or has no disk for mirrored volumes"
     )]
     NoCopy {
         /// The volume.
@@ -88,7 +90,9 @@ pub enum Refusal {
     },
     /// A pair of one.
     #[error(
-        "volume {name} needs two hosts with a disk for mirrored volumes, since `module: kernel` mirrors between two; add one, take another `module`, or leave this stage out of `available_on` in its `drbd`: there it is a volume that stays on its host"
+        "volume {name} needs two hosts with a disk for mirrored volumes, since `module: kernel` \
+         mirrors between two; add one, use another `module`, or remove this stage from \
+         `available_on` in its `drbd` to make it a local volume"
     )]
     OneDisk {
         /// The volume.
@@ -96,7 +100,8 @@ pub enum Refusal {
     },
     /// The data would go with the host.
     #[error(
-        "volume {name} has all its data on hosts that are not in the inventory any more; put one of them back until another has a copy"
+        "all replicas of volume {name} are on hosts that are no longer in the inventory; put one \
+         of them back until another host has a replica"
     )]
     LastCopy {
         /// The volume.
@@ -104,7 +109,9 @@ pub enum Refusal {
     },
     /// Only hosts that leave have all of it.
     #[error(
-        "volume {name} has writes that only {gone} has, which is not in the inventory any more; put it back until another has them. If its disk is gone for good, `hive build-volumes --lost {lost}` gives them up"
+        "volume {name} has writes that exist only on {gone}, which is no longer in the \
+         inventory; put it back until they are resynced. If its disk is permanently lost, `hive \
+         build-volumes --lost {lost}` discards them"
     )]
     LastWrites {
         /// The volume.
@@ -116,7 +123,9 @@ pub enum Refusal {
     },
     /// Nobody who stays is known to have all of it.
     #[error(
-        "volume {name} would lose hosts while nobody who stays ({stay}) says that its copy is up to date; put them back until `hive volumes` shows that one is. If their disks are gone for good, `hive build-volumes --lost {lost}` gives up what only they had"
+        "volume {name} would lose hosts while no remaining host ({stay}) reports an up-to-date \
+         replica; put them back until `hive volumes` shows one. If their disks are permanently \
+         lost, `hive build-volumes --lost {lost}` discards the writes that only they had"
     )]
     NoWholeCopy {
         /// The volume.
@@ -138,7 +147,8 @@ pub enum Refusal {
     },
     /// The only host for a second copy has an old one.
     #[error(
-        "volume {name} has one copy, and {host}, which could have another, still has an old one that must not be taken for new; remove that on {host} first, with `lvremove {group}/{name}`"
+        "volume {name} has one replica, and {host} cannot take a second while it has a stale \
+         one; remove that on {host} first, with `lvremove {group}/{name}`"
     )]
     OldCopy {
         /// The volume.
@@ -150,7 +160,10 @@ pub enum Refusal {
     },
     /// A host comes back whose old copy may be all that is left.
     #[error(
-        "volume {name}: {host} takes part again, and would have its old copy made anew while no other host says that its copy is up to date; wait until `hive volumes` shows one that is. If none is left, {host} has what there was when it was taken out: `mount -t xfs -o ro /dev/{group}/{name} /mnt` (or `-t ext4`)"
+        "volume {name}: adding {host} back would erase its old replica, but no other host \
+         reports an up-to-date one; wait until `hive volumes` shows one. If none is left, {host} \
+         has the data as of its removal: `mount -t xfs -o ro /dev/{group}/{name} /mnt` (or `-t \
+         ext4`)"
     )]
     MaybeLast {
         /// The volume.
@@ -161,9 +174,7 @@ pub enum Refusal {
         host: String,
     },
     /// The name of what all volumes lie in.
-    #[error(
-        "volume {name} can't have the name of the thin pool that it is to lie in; take another one"
-    )]
+    #[error("volume {name} can't have the same name as its thin pool; choose another name")]
     PoolName {
         /// The volume.
         name: VolumeName,
@@ -180,7 +191,7 @@ pub enum Refusal {
     },
     /// Two volumes with one device.
     #[error(
-        "volume {name} is to have the device id {id}, which volume {other} has; leave `device_id` out, and a free one is taken"
+        "volume {name} requests device id {id}, which volume {other} has; omit `device_id` to get a free one"
     )]
     IdTaken {
         /// The volume.
@@ -192,7 +203,9 @@ pub enum Refusal {
     },
     /// More hosts than DRBD counts.
     #[error(
-        "volume {name} has no room for another host: DRBD counts 16, those that left included, and its meta data were made for fewer copies; name the host in `diskless`, or make the volume anew from a backup"
+        "volume {name} has no free peer slot: DRBD allows 16 hosts, including former ones, and \
+         its metadata was created for fewer replicas; list the host in `diskless`, or recreate \
+         the volume from a backup"
     )]
     ManyHosts {
         /// The volume.
@@ -212,7 +225,8 @@ pub enum Refusal {
     },
     /// Smaller than before.
     #[error(
-        "volume {name} has {before} and is to have {}: volumes can't shrink; put {before} back, or make a smaller one under another name and copy what it holds",
+        "volume {name} can't shrink from {before} to {}; put {before} back, or create a smaller \
+         volume under another name and copy the data",
         Bytes(*.size), before = Bytes(*.before)
     )]
     Shrinks {
@@ -225,7 +239,8 @@ pub enum Refusal {
     },
     /// Something that is for life.
     #[error(
-        "volume {name} has {what} {before} and is to have {after}: that can't change while it holds data; put {before} back, or make a new volume under another name and copy what it holds"
+        "volume {name}: {what} can't change from {before} to {after}; put {before} back, or \
+         create a new volume under another name and copy the data"
     )]
     Fixed {
         /// The volume.
@@ -251,8 +266,8 @@ pub enum Refusal {
 
 fn way_out(file_system: FileSystem) -> &'static str {
     match file_system {
-        FileSystem::Xfs => "; take `fstype: ext4`, or a larger `size`",
-        FileSystem::Ext4 => "; take a larger `size`",
+        FileSystem::Xfs => "; use `fstype: ext4`, or a larger `size`",
+        FileSystem::Ext4 => "; use a larger `size`",
     }
 }
 
@@ -309,8 +324,8 @@ pub(super) fn of_change(
             false => PartKind::Diskless,
         };
         let words = |kind| match kind {
-            PartKind::Copy => format!("a copy on {host}"),
-            PartKind::Diskless | PartKind::Gone => format!("no copy on {host}"),
+            PartKind::Copy => format!("a replica on {host}"),
+            PartKind::Diskless | PartKind::Gone => format!("no replica on {host}"),
         };
         fixed("on its hosts", words(part.kind), words(kind))?;
     }

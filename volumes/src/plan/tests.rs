@@ -101,7 +101,7 @@ fn a_mesh_has_a_copy_on_each_hive_that_is_not_diskless() {
     let plan = planned(&[want], &three(Module::Drbd9), &There::default()).unwrap();
     assert_eq!(
         plan.to_string(),
-        "+ volume web: 1 GiB, xfs, device /dev/drbd1, copies on p-hive0, p-hive2\n"
+        "+ volume web: 1 GiB, xfs, device /dev/drbd1, replicas on p-hive0, p-hive2\n"
     );
     let state = created(&plan)[0];
     assert_eq!(state.birth, Birth::Unborn);
@@ -193,7 +193,7 @@ fn a_volume_grows_and_hosts_come_and_go_with_their_own_numbers() {
     );
     let mut there = with(sample::mesh("web", 1));
     let why = refused(&[want.clone()], &site, &there);
-    assert!(why.contains("nobody who stays (p-hive1) says"), "{why}");
+    assert!(why.contains("no remaining host (p-hive1) reports"), "{why}");
     assert!(why.contains("--lost p-hive0`"), "{why}");
     let given_up = without("p-hive0", &[want.clone()], &site, &there);
     assert_eq!(changed(&given_up).0.hosts["p-hive0"].kind, PartKind::Gone);
@@ -205,8 +205,8 @@ fn a_volume_grows_and_hosts_come_and_go_with_their_own_numbers() {
         changes,
         [
             "grows from 1 GiB to 2 GiB",
-            "a-hive9 takes part",
-            "p-hive0 is left out"
+            "a-hive9 is added",
+            "p-hive0 is removed"
         ]
     );
     assert_eq!(
@@ -247,20 +247,23 @@ fn what_would_lose_data_is_refused_with_the_way_out() {
     };
     assert_eq!(
         with(|w| w.size = 512 << 20),
-        "volume db has 1 GiB and is to have 512 MiB: volumes can't shrink; put 1 GiB back, or make a smaller one under another name and copy what it holds"
+        "volume db can't shrink from 1 GiB to 512 MiB; put 1 GiB back, or create a smaller \
+         volume under another name and copy the data"
     );
-    assert!(with(|w| w.file_system = "ext4".into()).contains("the file system xfs"));
-    assert!(with(|w| w.id = 9).contains("the device id 2 and is to have 9"));
-    assert!(with(|w| w.group = Some("othervg".into())).contains("drbdvg and is to have othervg"));
+    assert!(
+        with(|w| w.file_system = "ext4".into()).contains("the file system can't change from xfs")
+    );
+    assert!(with(|w| w.id = 9).contains("the device id can't change from 2 to 9"));
+    assert!(with(|w| w.group = Some("othervg".into())).contains("from drbdvg to othervg"));
     assert!(
         with(|w| {
             w.diskless.insert("p-hive1".into());
         })
-        .contains("no copy on p-hive1")
+        .contains("no replica on p-hive1")
     );
     let other = three(Module::Drbd9);
     let module = refused(&[wanted("db", 2)], &other, &there);
-    assert!(module.contains("drbd84 and is to have drbd9"), "{module}");
+    assert!(module.contains("from drbd84 to drbd9"), "{module}");
 }
 
 #[test]
@@ -274,21 +277,21 @@ fn what_can_t_be_made_is_refused_with_the_way_out() {
     assert!(with(|w| w.file_system = "btrfs".into()).contains("\"btrfs\""));
     let small = with(|w| w.size = 299 << 20);
     assert!(
-        small.contains("xfs needs 300 MiB at least; take `fstype: ext4`"),
+        small.contains("xfs needs at least 300 MiB; use `fstype: ext4`"),
         "{small}"
     );
     let large = with(|w| w.size = 20 * GIB);
     assert!(
-        large.contains("the whole pool of p-hive0 has 20 GiB"),
+        large.contains("the pool of p-hive0 has only 20 GiB"),
         "{large}"
     );
     assert!(with(|w| w.id = 256).contains("255 mirrored volumes at most"));
     assert!(with(|w| w.id = 0).contains("device id 0"));
-    assert!(with(|w| w.name = "drbdpool".into()).contains("the name of the thin pool"));
+    assert!(with(|w| w.name = "drbdpool".into()).contains("the same name as its thin pool"));
     assert!(with(|w| w.name = "a_tdata".into()).starts_with("inventory/services.yml:1: "));
     let nowhere =
         with(|w| w.diskless = ["p-hive0", "p-hive1", "p-hive2"].map(str::to_owned).into());
-    assert!(nowhere.contains("a copy nowhere"), "{nowhere}");
+    assert!(nowhere.contains("would have no replica"), "{nowhere}");
 }
 
 #[test]
@@ -308,7 +311,8 @@ fn declarations_must_agree() {
     let why = refused(&[first, other], &site, &There::default());
     assert_eq!(
         why,
-        "volume web is declared at inventory/services.yml:1 and, otherwise, at inventory/more.yml:3; declare it once, and mount it elsewhere by its name"
+        "volume web is declared differently at inventory/services.yml:1 and \
+         inventory/more.yml:3; declare it once, and mount it elsewhere by its name"
     );
     let why = refused(
         &[wanted("web", 1), wanted("api", 1)],
@@ -359,7 +363,7 @@ fn removing_asks_who_uses_it() {
     let removal = ask(&there).unwrap();
     assert_eq!(
         removal.to_string(),
-        "- volume web: removed, with all that it holds\n"
+        "- volume web: removed with all its data\n"
     );
     assert_eq!(changed(&removal).0.removal, Some(BTreeSet::new()));
     there
@@ -404,7 +408,7 @@ fn a_pair_that_lost_a_host_gets_another_one() {
     let site = site(Module::Drbd84, &hosts);
     let plan = planned(&[wanted("db", 2)], &site, &with(sample::pair("db", 2))).unwrap();
     let (state, changes) = changed(&plan);
-    assert_eq!(changes, ["p-hive0 is left out", "p-hive3 gets a copy"]);
+    assert_eq!(changes, ["p-hive0 is removed", "p-hive3 gets a replica"]);
     assert_eq!(state.copies().collect::<Vec<_>>(), ["p-hive1", "p-hive3"]);
     assert_eq!(state.lease.current, ["p-hive1".to_owned()].into());
 }
@@ -450,12 +454,12 @@ fn a_host_with_an_old_copy_is_no_second_one() {
     assert!(why.contains("`lvremove drbdvg/db`"), "{why}");
     // Another one is no matter.
     let plan = planned(&want, &three(Module::Drbd84), &there).unwrap();
-    assert_eq!(changed(&plan).1, ["p-hive2 gets a copy"]);
+    assert_eq!(changed(&plan).1, ["p-hive2 gets a replica"]);
     let told = there.told.entry("db".into()).or_default();
     (told.old, told.clean) = (BTreeSet::new(), ["p-hive1".to_owned()].into());
     let plan = planned(&want, &two, &there).unwrap();
     let (state, changes) = changed(&plan);
-    assert_eq!(changes, ["p-hive1 gets a copy"]);
+    assert_eq!(changes, ["p-hive1 gets a replica"]);
     // Its disk may have been missing when it said so.
     assert!(state.part("p-hive1").unwrap().tag().is_some());
 }
@@ -468,7 +472,7 @@ fn all_hosts_with_data_can_t_leave_at_once() {
     let told = there.told.entry("web".into()).or_default();
     told.whole.insert("a-hive8".into());
     let why = refused(&[wanted("web", 1)], &site(Module::Drbd9, &hosts), &there);
-    assert!(why.contains("all its data on hosts that are not"), "{why}");
+    assert!(why.contains("are on hosts that are no longer"), "{why}");
 }
 
 #[test]
@@ -499,7 +503,7 @@ fn the_host_with_the_only_current_copy_can_t_leave() {
     record.state.lease.current = ["p-hive0".to_owned()].into();
     let there = with(record);
     let why = refused(&[wanted("db", 2)], &site, &there);
-    assert!(why.contains("writes that only p-hive0 has"), "{why}");
+    assert!(why.contains("writes that exist only on p-hive0"), "{why}");
     // What is left is the truth from then on.
     let given_up = without("p-hive0", &[wanted("db", 2)], &site, &there);
     let (state, _) = changed(&given_up);

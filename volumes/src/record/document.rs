@@ -33,7 +33,7 @@ pub enum DocumentError {
         found: String,
     },
     /// Not JSON, or not of this shape.
-    #[error("the swarm's record {config} does not read as a volume's {part}")]
+    #[error("the swarm's record {config} is not a valid volume {part}")]
     Shape {
         /// Name of the config.
         config: String,
@@ -175,14 +175,14 @@ fn nonsense(record: &Record, config: &str) -> Option<String> {
     .or_else(|| wrong(identity.id == 0, "it has the device id 0"))
     .or_else(|| {
         let well = birthmark.len() == 16 && birthmark.bytes().all(hex);
-        wrong(!well, "its birthmark is not 16 hex digits")
+        wrong(!well, "its instance ID (`birthmark`) is not 16 hex digits")
     })
-    .or_else(|| wrong(copies == 0, "no host keeps a copy"))
+    .or_else(|| wrong(copies == 0, "no host has a replica"))
     .or_else(|| wrong(twice, "two hosts have the same node id"))
     .or_else(|| {
         wrong(
             mirrored_by_two && (copies > 2 || pair_hosts != copies),
-            "DRBD 8.4 keeps copies on one or two hosts, and others have no part",
+            "DRBD 8.4 supports one or two replicas and no diskless hosts",
         )
     })
     .or_else(|| {
@@ -193,7 +193,7 @@ fn nonsense(record: &Record, config: &str) -> Option<String> {
     })
     .or_else(|| {
         let stranger = state.lease.current.iter().find(|host| !known(host));
-        stranger.map(|host| format!("{host} is current and keeps no copy"))
+        stranger.map(|host| format!("{host} is current but has no replica"))
     })
 }
 
@@ -287,7 +287,7 @@ mod tests {
         );
         assert!(
             refused(|r| r.state.hosts.get_mut("p-hive1").unwrap().kind = PartKind::Diskless)
-                .contains("one or two hosts")
+                .contains("one or two replicas")
         );
         assert!(
             refused(|r| {

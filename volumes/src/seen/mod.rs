@@ -140,10 +140,10 @@ pub enum SeenError {
         word: String,
     },
     /// A whole answer.
-    #[error("what `drbdsetup status --json` says does not read as its status")]
+    #[error("cannot parse the output of `drbdsetup status --json`")]
     Json(#[from] serde_json::Error),
     /// A line.
-    #[error("/proc/drbd has a line that does not read: {0:?}")]
+    #[error("cannot parse a line of /proc/drbd: {0:?}")]
     Line(String),
 }
 

@@ -11,7 +11,7 @@ use crate::seen::{Connection, DiskState, Resource};
 /// A host without a copy has no part in it.
 pub(super) fn wait(record: &Record, _: &Here<'_>, _: &Seen) -> Option<Next> {
     let born = record.state.birth == Birth::Formatted;
-    (!born).then(|| Next::Wait("the hosts with copies make the file system".into()))
+    (!born).then(|| Next::Wait("the hosts with replicas are creating the file system".into()))
 }
 
 /// The next step of birth.
@@ -50,7 +50,9 @@ fn others_not(
 fn unborn(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
     if resource.disk != DiskState::Inconsistent {
         return Next::Stuck(format!(
-            "the copy of volume {} on {} has a generation that the swarm's record knows nothing of ({:?}); if the record was lost, move the copy away before you build again: `drbdadm down {}`, then `lvrename {} {} {}-old`",
+            "the replica of volume {} on {} has a data generation unknown to the swarm's record \
+             ({:?}); if the record was lost, move the replica aside before you build again: \
+             `drbdadm down {}`, then `lvrename {} {} {}-old`",
             record.identity.name,
             here.me,
             resource.disk,
@@ -63,14 +65,14 @@ fn unborn(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
     let missing = others_not(record, here, resource, DiskState::Inconsistent);
     if !missing.is_empty() {
         return Next::Wait(format!(
-            "the first generation waits for the copy on {}",
+            "initialization is waiting for the replica on {}",
             missing.join(" and ")
         ));
     }
     match first_copy(record) {
         Some(first) if first == here.me => write(record, Birth::Minting(first.to_owned())),
         first => Next::Wait(format!(
-            "{} mints the first generation",
+            "{} is initializing the volume",
             first.unwrap_or("nobody")
         )),
     }
@@ -102,9 +104,9 @@ fn minting(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) ->
     let mine = host == here.me;
     let orphaned = record.state.part(host).is_none() && first_copy(record) == Some(here.me);
     match (mine || orphaned, missing.is_empty()) {
-        (false, _) => Next::Wait(format!("{host} mints the first generation")),
+        (false, _) => Next::Wait(format!("{host} is initializing the volume")),
         (true, false) => Next::Wait(format!(
-            "the first generation waits for the copy on {}",
+            "initialization is waiting for the replica on {}",
             missing.join(" and ")
         )),
         (true, true) if mine => Next::Do(Step::Mint),
@@ -115,10 +117,10 @@ fn minting(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) ->
 /// Promote, and only then look whether it is still unformatted.
 fn minted(record: &Record, here: &Here<'_>, seen: &Seen, resource: &Resource) -> Next {
     if resource.disk != DiskState::UpToDate {
-        return Next::Wait("this copy is being filled".into());
+        return Next::Wait("this replica is resyncing".into());
     }
     if let Some((host, _)) = resource.peers.iter().find(|(_, peer)| peer.primary) {
-        return Next::Wait(format!("{host} makes the file system"));
+        return Next::Wait(format!("{host} is creating the file system"));
     }
     let fit = |host: &str| {
         host == here.me
@@ -134,12 +136,12 @@ fn minted(record: &Record, here: &Here<'_>, seen: &Seen, resource: &Resource) ->
         .map(|(host, _)| host);
     if !resource.primary && first != Some(here.me) {
         return Next::Wait(format!(
-            "{} makes the file system",
+            "{} is creating the file system",
             first.unwrap_or("nobody")
         ));
     }
     if resource.suspended || !resource.quorum {
-        return Next::Wait("the file system waits until enough hosts are there".into());
+        return Next::Wait("waiting for quorum to create the file system".into());
     }
     if resource.primary {
         return Next::Do(Step::Format);

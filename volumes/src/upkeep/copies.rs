@@ -41,7 +41,10 @@ fn gone(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let others: Vec<&str> = others.collect();
     let (me, others) = (here.me, others.join(" and "));
     Some(Next::Stuck(format!(
-        "the copy of volume {name} that {me} had is not there any more, and it was the only one with all writes: {others} lacks some. Put the old disk of {me} back. If it is gone for good, take {me} out of the inventory, run `hive build-volumes --lost {me}`, which goes on with what {others} has, and put {me} back into the inventory"
+        "the replica of volume {name} on {me} is missing, and it was the only one with all \
+         writes: {others} lacks some. Put the old disk of {me} back. If it is permanently lost, \
+         remove {me} from the inventory, run `hive build-volumes --lost {me}` to continue with \
+         the data on {others}, then add {me} back"
     )))
 }
 
@@ -109,7 +112,7 @@ fn file(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
         .and_then(|resource| leaving_user(record, resource));
     Some(match leaving {
         Some(host) => Next::Wait(format!(
-            "{host} uses volume {} and has no part in it any more; it lets go when its containers have ended",
+            "{host} was removed from volume {} but still uses it; it is released when its containers stop",
             record.identity.name
         )),
         None => Next::Do(Step::WriteFile),
@@ -188,7 +191,7 @@ pub(super) fn half_agreed(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
     }
     let peer = resource.agreeing_with().next()?;
     Some(Next::Wait(format!(
-        "{} and {peer} are finding out what differs",
+        "{} and {peer} are exchanging bitmaps",
         here.me
     )))
 }
@@ -218,7 +221,7 @@ pub(super) fn connections(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
         return Some(Next::Do(Step::Adjust));
     }
     Some(Next::Stuck(format!(
-        "{} and {} do not connect, because each has writes of volume {} that the other lacks, or another secret; `hive doctor volumes` tells whose to keep",
+        "{} and {} do not connect: volume {} has a split brain or mismatched secrets; see `hive doctor volumes`",
         here.me, alone.0, record.identity.name
     )))
 }
@@ -234,7 +237,9 @@ pub(super) fn standstill(record: &Record, here: &Here<'_>, seen: &Seen) -> Optio
     }
     Some(match resource.primary {
         true => Next::Stuck(format!(
-            "the copy of volume {} on {} is used and lacks blocks, and for a minute or more next to nothing has come from {peer}, so that writes to them may wait for ever; have its service run on another host, and if its container does not end, restart {}",
+            "the replica of volume {} on {} is in use, but its resync from {peer} has been \
+             stalled for over a minute, so writes may hang; move its service to another host, \
+             and if its container does not stop, restart {}",
             record.identity.name, here.me, here.me
         )),
         false => Next::Do(Step::ConnectAnew {
@@ -262,7 +267,7 @@ pub(super) fn device_size(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
     Some(if !all_whole(record, here, resource) {
         Next::Wait("growing waits until all hosts are connected and up to date".into())
     } else if actor != Some(here.me) {
-        Next::Wait(format!("{} makes it larger", actor.unwrap_or("nobody")))
+        Next::Wait(format!("{} is resizing it", actor.unwrap_or("nobody")))
     } else if !resource.primary && !resource.peers.values().any(|peer| peer.primary) {
         // What is new is written to, and nobody else does it: a host without a copy would, as it uses the volume.
         Next::Do(Step::Promote)

@@ -15,7 +15,7 @@ pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     let ours = |backing: &Backing| backing.tags.contains(&identity.tag());
     match &seen.backing {
         Some(backing) if ours(backing) => Next::Stuck(format!(
-            "{} on {} belonged to volume {}, in which this host has no part any more; remove it with `lvremove {}/{}` when its data are not needed",
+            "{} on {} is a former replica of volume {}; remove it with `lvremove {}/{}` if its data is not needed",
             identity.backing(),
             here.me,
             identity.name,
@@ -30,7 +30,7 @@ fn let_go(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     let name = &record.identity.name;
     if seen.mount.is_some() || seen.users > 0 {
         return Next::Wait(format!(
-            "volume {name} is in use on {}, which has no part in it any more; it is let go when the containers have ended",
+            "volume {name} is in use on {}, which was removed from it; it is released when the containers stop",
             here.me
         ));
     }
@@ -48,7 +48,10 @@ fn let_go(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
         let mut peers = resource.peers.iter();
         let counts = peers.find(|(_, peer)| peer.connection.is_up());
         if let (Module::Drbd9, Some((host, _))) = (record.identity.module, counts) {
-            return Next::Wait(format!("{host} still counts {} for volume {name}", here.me));
+            return Next::Wait(format!(
+                "{host} still lists {} as a peer of volume {name}",
+                here.me
+            ));
         }
     }
     Next::Do(match (&seen.docker, &seen.resource) {

@@ -261,7 +261,9 @@ pub fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
 fn stranger(record: &Record, here: &Here<'_>) -> Option<Next> {
     let (host, name) = (here.stranger?, &record.identity.name);
     Some(Next::Stuck(format!(
-        "{host} has a part in volume {name}, and the seed of {} has no address of it; if {host} was taken out of the inventory, run `hive build-volumes`, and if it is new, give {} a new seed (`hive seed`)",
+        "{host} is a member of volume {name}, but the seed of {} has no address for it; if \
+         {host} was removed from the inventory, run `hive build-volumes`, and if it is new, give \
+         {} a new seed (`hive seed`)",
         here.me, here.me
     )))
 }
@@ -269,7 +271,7 @@ fn stranger(record: &Record, here: &Here<'_>) -> Option<Next> {
 /// Of a host whose [disk](Seen::no_group) is not there.
 fn no_group(record: &Record, here: &Here<'_>) -> String {
     format!(
-        "volume group {} is not there on {}: its disk is missing, or still comes",
+        "volume group {} is missing on {}: its disk is absent or not ready yet",
         record.identity.group, here.me
     )
 }
@@ -334,37 +336,35 @@ impl fmt::Display for Step {
     /// What a person sees while it is done.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = match self {
-            Self::CreateBacking { .. } => "making the logical volume",
+            Self::CreateBacking { .. } => "creating the logical volume",
             Self::Activate => "activating the logical volume",
             Self::ExtendBacking { .. } => "extending the logical volume",
-            Self::CreateMetaData => "writing DRBD's meta data",
+            Self::CreateMetaData => "writing DRBD metadata",
             Self::WriteFile => "writing DRBD's configuration",
             Self::Adjust => "bringing the resource up",
             Self::ConnectAgain => {
-                "connecting again what was given up (if each side has writes that the other lacks, `hive doctor volumes` tells whose to keep)"
+                "reconnecting a standalone peer (for a split brain, see `hive doctor volumes`)"
             }
-            Self::ConnectAndDiscard => "connecting, and taking the peer's data",
+            Self::ConnectAndDiscard => "connecting and resyncing from the peer",
             Self::ConnectAnew { against, .. } => match against {
-                Against::Marks => "connecting anew, since blocks were left marked as different",
-                Against::Standstill => "connecting anew, since a resync stands still",
+                Against::Marks => "reconnecting to clear leftover out-of-sync blocks",
+                Against::Standstill => "reconnecting because a resync is stalled",
             },
-            Self::FillMarked { .. } => {
-                "taking blocks anew that were left marked as different from those of the host that uses the volume"
-            }
+            Self::FillMarked { .. } => "resyncing leftover out-of-sync blocks from the primary",
             Self::GiveMarked { .. } => {
-                "giving blocks anew that were left marked as different to a host that does not count them"
+                "resyncing leftover out-of-sync blocks to a peer that does not track them"
             }
             Self::MakeAnew => {
-                "letting go of this copy, which is filled anew, since DRBD did not find out what differs"
+                "detaching this replica to resync it, because the bitmap exchange is stalled"
             }
-            Self::Mint => "giving all copies their first generation",
-            Self::Promote => "taking the volume into use",
-            Self::Format => "making the file system",
-            Self::Demote => "letting go of the volume",
-            Self::Resize => "telling DRBD the new size",
+            Self::Mint => "initializing all replicas",
+            Self::Promote => "promoting the volume",
+            Self::Format => "creating the file system",
+            Self::Demote => "demoting the volume",
+            Self::Resize => "resizing the DRBD device",
             Self::GrowFileSystem => "growing the file system",
-            Self::CreateDockerVolume => "making docker's volume",
-            Self::RemoveDockerVolume => "removing docker's volume",
+            Self::CreateDockerVolume => "creating the Docker volume",
+            Self::RemoveDockerVolume => "removing the Docker volume",
             Self::Down => "taking the resource down",
             Self::RemoveBacking => "removing the logical volume",
             Self::RemoveFile => "removing DRBD's configuration",

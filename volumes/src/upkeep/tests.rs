@@ -244,7 +244,7 @@ fn the_connection_to_who_was_taken_out_stays_while_it_writes() {
         };
         peers(&mut seen, true);
         let waits = next(&record, &here("p-hive0"), &seen);
-        assert!(matches!(&waits, Next::Wait(why) if why.contains("no part in it")));
+        assert!(matches!(&waits, Next::Wait(why) if why.contains("was removed from")));
         peers(&mut seen, false);
         let next = next(&record, &here("p-hive0"), &seen);
         assert_eq!(next, Next::Do(Step::WriteFile));
@@ -260,7 +260,7 @@ fn a_pair_s_copy_that_is_gone_is_not_current() {
     };
     let waits = next(&record, &here("p-hive0"), &late);
     assert!(
-        matches!(&waits, Next::Wait(why) if why.contains("still comes")),
+        matches!(&waits, Next::Wait(why) if why.contains("not ready yet")),
         "{waits:?}"
     );
     let blank = Seen::default();
@@ -315,7 +315,7 @@ fn a_copy_on_a_disk_that_is_missing_is_not_taken_for_removed() {
     };
     let waits = next(&record, &here("p-hive0"), &seen);
     assert!(
-        matches!(&waits, Next::Wait(why) if why.contains("remove the volume once more")),
+        matches!(&waits, Next::Wait(why) if why.contains("remove the volume again")),
         "{waits:?}"
     );
     seen.no_group = false;
@@ -352,7 +352,7 @@ fn an_unborn_volume_with_a_generation_needs_a_person() {
     let mut record = sample::mesh("web", 1);
     record.state.birth = Birth::Unborn;
     let why = stuck(next(&record, &here("p-hive0"), &well(&record)));
-    assert!(why.contains("knows nothing of"), "{why}");
+    assert!(why.contains("unknown to the swarm's record"), "{why}");
 }
 
 #[test]
@@ -367,7 +367,7 @@ fn all_copies_are_connected_before_one_mints() {
     let waits = next(&record, &here("p-hive0"), &seen);
     assert_eq!(
         waits,
-        Next::Wait("the first generation waits for the copy on p-hive1".into())
+        Next::Wait("initialization is waiting for the replica on p-hive1".into())
     );
     let peer = seen
         .resource

@@ -150,7 +150,8 @@ async fn mount<H: Hands>(
         let doing = driver.doing(&name);
         let seconds = patience.as_secs();
         return Err(format!(
-            "volume {name} is not mounted after {seconds} s: {doing}; that goes on, and the next try goes on from there"
+            "volume {name} is not mounted after {seconds} s: {doing}; this continues in the \
+             background, and the next attempt resumes it"
         ));
     };
     let mounted = answer.map_err(|e| e.to_string())??;
@@ -166,7 +167,7 @@ async fn unmount<H: Hands>(driver: &Arc<Driver<H>>, asked: Asked) -> Result<Valu
         let doing = driver.doing(&name);
         let seconds = patience.as_secs();
         return Err(format!(
-            "volume {name} is not let go after {seconds} s: {doing}; that goes on by itself"
+            "volume {name} is not released after {seconds} s: {doing}; this continues in the background"
         ));
     };
     gone.map_err(|e| e.to_string())??;

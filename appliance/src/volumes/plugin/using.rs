@@ -100,7 +100,8 @@ impl<H: Hands> Driver<H> {
         held.map_err(|_| {
             let doing = self.doing(name);
             format!(
-                "volume {name}: {doing} (waited {} s for it); that goes on by itself, so try again later, and `journalctl -u hived` on {} tells how it ends",
+                "volume {name}: {doing} (waited {} s for it); this continues in the background, \
+                 so try again later or see `journalctl -u hived` on {}",
                 patience.as_secs(),
                 self.hands.me()
             )
@@ -112,7 +113,7 @@ impl<H: Hands> Driver<H> {
         let me = self.hands.me();
         match self.hands.doing(name) {
             Some(doing) => format!("{me} has been {doing}"),
-            None => format!("{me} is looking at it"),
+            None => format!("{me} is checking it"),
         }
     }
 
@@ -204,5 +205,5 @@ fn not_awaited(name: &str) -> String {
 
 /// What is said of a volume that nobody made.
 pub fn unknown(name: &str) -> String {
-    format!("the swarm knows no mirrored volume {name}; `hive build-volumes -l {name}` makes it")
+    format!("the swarm has no mirrored volume {name}; `hive build-volumes -l {name}` creates it")
 }

@@ -52,7 +52,8 @@ impl Mirrored {
     ) -> Result<Self> {
         if let Some(host) = lost.iter().find_map(|name| context.stage.host(name)) {
             let there = format!(
-                "{} is in the inventory: flash it again, and it is filled by the others; or take it out first",
+                "{} is still in the inventory: reinstall it to resync its replicas, or remove it \
+                 from the inventory first",
                 host.short_name()
             );
             return Err(Usage(there).into());
@@ -153,7 +154,7 @@ impl Mirrored {
             return Ok(());
         }
         output::say(&format!(
-            "  changed meanwhile, and planned again: {}",
+            "  changed concurrently, replanned: {}",
             overtaken.join(", ")
         ));
         // What was written before counts from what was written, not from what is there by now.
@@ -166,11 +167,12 @@ impl Mirrored {
         let still = writing::write(swarm, &again, account).await?;
         if !still.is_empty() {
             let error = anyhow!(
-                "the records of these volumes are being changed by somebody else: {}",
+                "another process is changing the records of these volumes: {}",
                 still.join(", ")
             );
-            return Err(CommandError::from(error)
-                .hint("all others are written; run this again when whoever it is has ended"));
+            return Err(CommandError::from(error).hint(
+                "the other records were written; run this again when that process has finished",
+            ));
         }
         let kept = written.lines.into_iter();
         let kept = kept.filter(|line| !overtaken.iter().any(|name| name == line.name.as_str()));
@@ -219,7 +221,7 @@ impl Ask {
         plan::plan(&self.wanted, &self.site, &there, &self.request, next).map_err(|refused| {
             let what = match self.request.remove {
                 true => "volumes are in use; nothing was removed",
-                false => "these mirrored volumes can't be made, and nothing was changed",
+                false => "cannot create these mirrored volumes; nothing was changed",
             };
             CommandError::from(anyhow!(refused.to_string()).context(what))
         })

@@ -116,7 +116,7 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
     if options.destroy {
         let work = async {
             let cluster = Cluster::connect(&context.private, context.stage).await?;
-            let connected = Connected::to_all(&cluster, "its volumes are left as they are").await;
+            let connected = Connected::to_all(&cluster, "skipping its volumes").await;
             removal::remove(context, connected, &wanted, how, &account).await
         };
         return session::run_part(work, || account.words());
@@ -125,7 +125,7 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
         wanted.limit_volumes(|name| only.contains(name));
     }
     if wanted.services.volumes.is_empty() {
-        output::say("No volume is to be made before its services: nothing to do.");
+        output::say("No volumes to create: nothing to do.");
         return match how.json {
             true => output::json("plan", &as_json(&Plan::default(), &[])?),
             false => Ok(()),
@@ -133,7 +133,7 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
     }
     let work = async {
         let cluster = Cluster::connect(&context.private, context.stage).await?;
-        let connected = Connected::to_all(&cluster, "its volumes are left as they are").await;
+        let connected = Connected::to_all(&cluster, "skipping its volumes").await;
         make(context, connected, &wanted, how, &account).await
     };
     session::run_part(work, || account.words())
@@ -166,7 +166,10 @@ async fn make(
     }
     if !how.lost.is_empty() && !mirrored.plan.to_string().is_empty() {
         let stage = context.stage.name.to_string();
-        let what = format!("What only {} had is given up.", how.lost.join(" and "));
+        let what = format!(
+            "Data stored only on {} will be lost.",
+            how.lost.join(" and ")
+        );
         let yes = how.yes;
         let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
         asked.await??;
@@ -184,7 +187,7 @@ async fn make(
     missing_shares(wanted, &actual)?;
     if how.waiting.detach {
         if mirrored.is_awaited() {
-            output::say("not waited for: `hive volumes` shows how far the hosts are");
+            output::say("not waiting; `hive volumes` shows progress");
         }
     } else {
         account.is(State::Settling(Vec::new()));
@@ -193,7 +196,7 @@ async fn make(
             .await?;
     }
     if !connected.is_whole() {
-        let error = anyhow!("hosts that are not in reach, see above, have no volumes yet");
+        let error = anyhow!("volumes were not created on the unreachable hosts listed above");
         return Err(CommandError::from(error).hint("run this again when they are back"));
     }
     Ok(())
@@ -223,8 +226,9 @@ fn missing_shares(wanted: &Wanted, actual: &hive_deploy::actual::Actual) -> Resu
     if absent.is_empty() {
         return Ok(());
     }
-    let error = anyhow!(absent.join("\n")).context("some volumes are not made by this command");
+    let error =
+        anyhow!(absent.join("\n")).context("this command cannot create some of the volumes");
     Err(CommandError::from(error).hint(
-        "make them with the predecessor's `hive build-volumes`, or let their services use volumes with `drbd`, which follow them",
+        "create them with hive-builder's `hive build-volumes`, or use mirrored volumes (`drbd`) instead",
     ))
 }

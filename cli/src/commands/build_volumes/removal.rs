@@ -57,13 +57,14 @@ pub async fn remove(
     if !used.is_empty() {
         let error = anyhow!(used.join("\n")).context("volumes are in use; nothing was removed");
         return Err(CommandError::from(error).hint(
-            "remove the services first: `hive deploy-services -D -l SERVICE`; their containers are gone a moment later",
+            "remove the services first with `hive deploy-services -D -l SERVICE`, then wait for \
+             their containers to stop",
         ));
     }
     let volumes = mirrored_volumes(wanted, &actual, &asked);
     let mut mirrored = Mirrored::removal(context, &mut connected, &actual, volumes).await?;
     if there.is_empty() && mirrored.plan.lines.is_empty() {
-        output::say("None of these volumes is on any host that answers: nothing to do.");
+        output::say("None of these volumes exists on a reachable host: nothing to do.");
         return all_seen(unseen);
     }
     for (host, name) in &there {
@@ -75,7 +76,7 @@ pub async fn remove(
     }
     let stage = context.stage.name.to_string();
     let what = format!(
-        "{} volumes of stage {stage} will be removed, and all that they hold.",
+        "{} volumes of stage {stage} will be removed with all their data.",
         there.len() + mirrored.plan.lines.len()
     );
     let yes = how.yes;
@@ -85,7 +86,7 @@ pub async fn remove(
     mirrored.write(&mut connected, account).await?;
     if how.waiting.detach {
         if mirrored.is_awaited() {
-            output::say("not waited for: `hive volumes` shows how far the hosts are");
+            output::say("not waiting; `hive volumes` shows progress");
         }
         return all_seen(unseen);
     }
@@ -99,7 +100,7 @@ fn all_seen(unseen: bool) -> Result<()> {
     match unseen {
         false => Ok(()),
         true => Err(CommandError::from(anyhow!(
-            "hosts that are not in reach, see above, keep these volumes if they have them"
+            "the volumes were not removed from the unreachable hosts listed above"
         ))
         .hint("run this again when they are back")),
     }
@@ -141,7 +142,7 @@ fn plain(wanted: &Wanted, actual: &Actual, asked: &BTreeSet<String>) -> Vec<(Str
     for volume in volumes.filter(|volume| asked.contains(&volume.name)) {
         if volume.source == VolumeSource::Elsewhere {
             output::warn(&format!(
-                "volume {} was not made by this command, and stays",
+                "keeping volume {}, which this command did not create",
                 volume.name
             ));
             continue;

@@ -77,7 +77,7 @@ impl Cp {
                 }
                 _ => {
                     let wrong =
-                        "exactly one of SRC and DST is to be in a container: SERVICE[.N]:PATH";
+                        "exactly one of SRC and DST must be in a container: SERVICE[.N]:PATH";
                     return Err(Usage(wrong.into()).into());
                 }
             };
@@ -105,7 +105,7 @@ impl Cp {
             path = found.link_target.clone();
             found = stat(link, container, &path)
                 .await?
-                .with_context(|| format!("the link leads to {path}, which is not there"))?;
+                .with_context(|| format!("the link target {path} does not exist"))?;
         }
         let meta = std::fs::metadata(here).ok();
         let target = destination(&Destination {
@@ -194,7 +194,7 @@ impl Cp {
                     status_code: 404, ..
                 }),
                 _,
-            ) => Err(anyhow!("the container has no folder {folder}")),
+            ) => Err(anyhow!("the container has no directory {folder}")),
             // A file that can't be read ends the upload, and is the better reason.
             (Err(error), Err(reason)) if !stream::is_gone(&reason) => {
                 Err(reason.context(error.to_string()))

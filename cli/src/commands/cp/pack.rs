@@ -77,13 +77,13 @@ fn add<W: Write>(
             .append_data(&mut header, name, &mut file)
             .with_context(doing)?;
         if file.limit() > 0 {
-            bail!("{} became shorter while it was read", source.display());
+            bail!("{} was truncated while being read", source.display());
         }
         copied.files += 1;
         copied.bytes += meta.len();
     } else {
         output::warn(&format!(
-            "{} is no file, folder or link, and left out",
+            "skipping {}: not a file, directory or link",
             source.display()
         ));
     }

@@ -71,10 +71,10 @@ pub fn destination(of: &Destination<'_>) -> anyhow::Result<String> {
         });
     }
     if of.exists && of.source_folder {
-        bail!("{path} is a file, and the source is a folder");
+        bail!("cannot copy a directory onto file {path}");
     }
     if of.path.ends_with('/') && !of.source_folder {
-        bail!("there is no folder {path}; make it first, or leave the slash at the end away");
+        bail!("directory {path} does not exist; create it or omit the trailing slash");
     }
     Ok(path.to_owned())
 }

@@ -54,7 +54,7 @@ pub fn all(stream: impl Read, target: &Path, archive: bool) -> anyhow::Result<Co
                 copied.bytes += size;
             }
             _ => output::warn(&format!(
-                "{} is no file, folder or link, and left out",
+                "skipping {}: not a file, directory or link",
                 path.display()
             )),
         }
@@ -81,16 +81,10 @@ fn place(target: &Path, entry: &Path) -> anyhow::Result<PathBuf> {
     let parts = entry.components().filter(|part| *part != Component::CurDir);
     for part in parts.skip(1) {
         let Component::Normal(name) = part else {
-            bail!(
-                "the archive has a path that leads out of it: {}",
-                entry.display()
-            );
+            bail!("archive path escapes the destination: {}", entry.display());
         };
         if path != target && fs::symlink_metadata(&path).is_ok_and(|m| m.is_symlink()) {
-            bail!(
-                "the archive has a path that leads through a link: {}",
-                entry.display()
-            );
+            bail!("archive path goes through a link: {}", entry.display());
         }
         path.push(name);
     }

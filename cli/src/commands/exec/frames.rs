@@ -60,7 +60,7 @@ impl Frames {
             out.push(match stream {
                 0 | 1 => Output::Out(part.to_vec()),
                 2 => Output::Err(part.to_vec()),
-                other => bail!("the engine sends a stream {other}, which there is not"),
+                other => bail!("Docker sent unknown stream type {other}"),
             });
             self.left = (left > part.len()).then_some((stream, left - part.len()));
         }

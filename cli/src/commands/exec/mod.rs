@@ -54,8 +54,7 @@ impl Exec {
     /// No such task runs, its host can't be reached, or the connection is lost.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         if self.tty && self.interactive && !io::stdin().is_terminal() {
-            let none =
-                "`-t` together with `-i` wants a terminal, and there is none; leave `-t` away";
+            let none = "`-t` with `-i` requires a terminal; omit `-t`";
             return Err(Usage(none.into()).into());
         }
         session::run(async {
@@ -131,7 +130,7 @@ impl Exec {
             let mut bytes = first;
             loop {
                 for part in frames.take(&bytes)? {
-                    print(&part).context("writing what the command says")?;
+                    print(&part).context("writing the command's output")?;
                 }
                 bytes.clear();
                 if output.read_buf(&mut bytes).await? == 0 {

@@ -17,7 +17,7 @@ impl Raw {
     /// # Errors
     /// Standard input is no terminal.
     pub fn enter() -> anyhow::Result<Self> {
-        let doing = "handing the terminal over";
+        let doing = "switching the terminal to raw mode";
         let before = tcgetattr(io::stdin()).context(doing)?;
         let mut raw = before.clone();
         raw.make_raw();

@@ -88,9 +88,7 @@ fn problem(running: &Running, task: &Task) -> Option<String> {
     let node = running.node(task);
     let down = node.and_then(|n| n.status.as_ref()?.state) == Some(NodeState::DOWN);
     if down && state(task) == TaskState::RUNNING {
-        return Some(format!(
-            "{host} is down, and the swarm does not know whether it still runs"
-        ));
+        return Some(format!("{host} is down; the task's state is unknown"));
     }
     let error = task
         .status
@@ -100,11 +98,11 @@ fn problem(running: &Running, task: &Task) -> Option<String> {
     let own = match state(task) {
         TaskState::RUNNING | TaskState::COMPLETE => return None,
         _ if !error.is_empty() => Some(explained(error, host)),
-        TaskState::ORPHANED => Some(format!("{host} was gone for too long")),
+        TaskState::ORPHANED => Some(format!("{host} was down for too long")),
         _ => None,
     };
     // A task that is only beginning: why the one before it ended is what a person wants to know.
-    own.or_else(|| Some(format!("started again after: {}", before(running, task)?)))
+    own.or_else(|| Some(format!("restarted after: {}", before(running, task)?)))
 }
 
 /// The error of the last task in the same place.
@@ -131,25 +129,26 @@ fn before(running: &Running, task: &Task) -> Option<String> {
 fn explained(error: &str, host: &str) -> String {
     let lower = error.to_lowercase();
     let meaning = if lower.contains("constraints not satisfied") {
-        "no host has what `placement_constraints` asks for"
+        "no host satisfies `placement_constraints`"
     } else if lower.contains("insufficient resources") {
-        "the reservations are more than any host has free"
+        "no host has enough free resources for the reservations"
     } else if lower.contains("host-mode port already in use") {
-        "a port published in mode host is taken on every host that would do"
+        "a host-mode port is in use on every eligible host"
     } else if lower.contains("max replicas per node") {
         "more replicas than hosts times `max_replicas_per_node`"
     } else if lower.contains("no such image") || lower.contains("not found: manifest") {
         return format!(
-            "{error}: the image is not on {host} and could not be pulled there; is its name right, and the registry in reach?"
+            "{error}: the image is not on {host} and could not be pulled; check its name and \
+             that the registry is reachable"
         );
     } else if lower.contains("invalid mount config") || lower.contains("bind source path") {
-        return format!("{error}: make the folder on {host} first");
+        return format!("{error}: create the directory on {host} first");
     } else if lower.contains("unhealthy container") {
-        "the health check failed; `hive logs` tells more"
+        "the health check failed; see `hive logs`"
     } else if lower.contains("non-zero exit (137)") {
         "killed: out of memory, or it did not stop in time"
     } else if lower.contains("non-zero exit") {
-        "the program ended by itself; `hive logs` tells more"
+        "the process exited; see `hive logs`"
     } else {
         return error.to_owned();
     };
@@ -164,8 +163,8 @@ pub fn without_tasks(running: &Running) -> Vec<String> {
         let replicas = mode.and_then(|m| m.replicated.as_ref()?.replicas);
         let why = match replicas {
             Some(0) => "it is scaled to 0 replicas",
-            Some(_) => "the swarm has made none yet",
-            None => "no host does for this global service; look at its constraints",
+            Some(_) => "the swarm has not created any yet",
+            None => "no host is eligible for this global service; check its constraints",
         };
         format!("{}: no tasks: {why}", service_name(service))
     };
@@ -221,17 +220,16 @@ mod tests {
         let text = text(&rows, 1_767_323_050);
         assert_eq!(
             text,
-            "\
-TASK           HOST     IMAGE    DESIRED  STATE     SINCE  ERROR
+            "TASK           HOST     IMAGE    DESIRED  STATE     SINCE  ERROR
 web.2          p-hive0  nginx:1  ready    ready     9 s
 web.3          -        nginx:1  running  pending   9 s    no suitable node (scheduling constraints not satisfied on 2 nodes)
 with.dot.1     p-hive0  nope:1   running  rejected  6 s    No such image: nope:1
 agent.p-hive1  p-hive1  agent    running  running   4 min
 web.1          p-hive1  nginx:1  running  running   5 s
 
-web.2: started again after: task: non-zero exit (3): the program ended by itself; `hive logs` tells more
-web.3: no suitable node (scheduling constraints not satisfied on 2 nodes): no host has what `placement_constraints` asks for
-with.dot.1: No such image: nope:1: the image is not on p-hive0 and could not be pulled there; is its name right, and the registry in reach?
+web.2: restarted after: task: non-zero exit (3): the process exited; see `hive logs`
+web.3: no suitable node (scheduling constraints not satisfied on 2 nodes): no host satisfies `placement_constraints`
+with.dot.1: No such image: nope:1: the image is not on p-hive0 and could not be pulled; check its name and that the registry is reachable
 "
         );
     }
@@ -259,9 +257,9 @@ with.dot.1: No such image: nope:1: the image is not on p-hive0 and could not be 
         assert_eq!(
             without_tasks(&running),
             [
-                "web: no tasks: the swarm has made none yet",
-                "agent: no tasks: no host does for this global service; look at its constraints",
-                "with.dot: no tasks: the swarm has made none yet"
+                "web: no tasks: the swarm has not created any yet",
+                "agent: no tasks: no host is eligible for this global service; check its constraints",
+                "with.dot: no tasks: the swarm has not created any yet"
             ]
         );
     }

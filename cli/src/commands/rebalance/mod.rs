@@ -48,8 +48,7 @@ impl Rebalance {
     /// # Errors
     /// The swarm can't be asked, has no such service, or an update does not go through.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let words =
-            "interrupted; a service whose update has begun goes on by itself, see `hive ps`";
+        let words = "interrupted; updates that have started continue, see `hive ps`";
         session::run_with(self.spread(global), || Some(words.into()))
     }
 
@@ -85,7 +84,8 @@ impl Rebalance {
         let names: Vec<&str> = uneven.iter().map(|f| f.service.as_str()).collect();
         let (what, yes) = (
             format!(
-                "All tasks of {} will be started anew. Docker then forgets what `hive rollback` would go back to.",
+                "All tasks of {} will be restarted. This discards the previous definition that \
+                 `hive rollback` would restore.",
                 names.join(", ")
             ),
             self.yes,
@@ -96,7 +96,7 @@ impl Rebalance {
         let reporter = Reporter::new();
         let mut failed = Vec::new();
         for name in names {
-            reporter.begin(name, "starting its tasks anew");
+            reporter.begin(name, "restarting its tasks");
             match anew(&link, name, &reporter).await? {
                 None => reporter.finish(name, "spread"),
                 Some(why) => {
@@ -108,8 +108,8 @@ impl Rebalance {
         if failed.is_empty() {
             return Ok(ExitCode::SUCCESS);
         }
-        let error = anyhow::anyhow!(failed.join("\n")).context("some services were not spread");
-        Err(CommandError::from(error).hint("`hive ps` tells what their tasks do, and why"))
+        let error = anyhow::anyhow!(failed.join("\n")).context("some services were not rebalanced");
+        Err(CommandError::from(error).hint("`hive ps` shows task states and errors"))
     }
 }
 

@@ -72,7 +72,7 @@ fn finding(running: &Running, service: &Service) -> Finding {
         Some(
             ServiceUpdateStatusStateEnum::PAUSED | ServiceUpdateStatusStateEnum::ROLLBACK_PAUSED,
         ) => {
-            return left("its last update has stopped half way".into());
+            return left("its last update is paused".into());
         }
         _ => {}
     }
@@ -101,7 +101,7 @@ fn finding(running: &Running, service: &Service) -> Finding {
                 Some(holds) => does &= holds,
                 None => {
                     return left(format!(
-                        "its constraint `{constraint}` is none that hive can check"
+                        "hive cannot evaluate its constraint `{constraint}`"
                     ));
                 }
             }
@@ -194,8 +194,8 @@ pub fn text(findings: &[Finding]) -> String {
         .map(|finding| {
             let verdict = match &finding.verdict {
                 Verdict::Even => "even".to_owned(),
-                Verdict::Uneven => "uneven: its tasks are to be started anew".to_owned(),
-                Verdict::Left(why) => format!("left alone: {why}"),
+                Verdict::Uneven => "uneven: its tasks will be restarted".to_owned(),
+                Verdict::Left(why) => format!("skipped: {why}"),
             };
             let tasks: Vec<String> = finding
                 .tasks
@@ -285,9 +285,7 @@ mod tests {
         let left = found(odd, [3, 3, 0], |_| ()).verdict;
         assert_eq!(
             left,
-            Verdict::Left(
-                "its constraint `node.ip==10.0.0.0/8` is none that hive can check".into()
-            )
+            Verdict::Left("hive cannot evaluate its constraint `node.ip==10.0.0.0/8`".into())
         );
         let updating = found(json!({}), [3, 3, 0], |running| {
             let status = json!({"State": "updating"});

@@ -70,7 +70,8 @@ impl Run {
         let hosts = chosen(stage, &self.hosts)?;
         if stage.provider != Provider::Qemu && !self.stop {
             output::say(&format!(
-                "Stage {} belongs to {}. Its image is tried here in QEMU; nothing at {} is touched. Commands for this stage reach the machines here until `hive run --stop`.",
+                "Stage {} uses provider {}. Its image runs locally in QEMU; nothing at {} is \
+                 changed. Commands for this stage use the local VMs until `hive run --stop`.",
                 stage.name, stage.provider, stage.provider
             ));
         }
@@ -110,10 +111,10 @@ impl Run {
                 if vm.is_out_of_room()? {
                     vm.resume()?;
                     output::say(&format!(
-                        "{name} was halted because this computer's disk was full; it goes on"
+                        "{name} was paused because the local disk was full; resuming"
                     ));
                 } else {
-                    output::say(&format!("{name} runs already"));
+                    output::say(&format!("{name} is already running"));
                 }
                 vm
             }
@@ -130,7 +131,8 @@ impl Run {
         let baked = &record.image.image_version;
         if let Some(made) = machine.made().filter(|m| m.image_version != *baked) {
             output::say(&format!(
-                "{name} keeps its disk of image {}; baked is {baked}. A new disk, and an empty one: `hive run --stop {name} && hive run --fresh {name}`",
+                "{name} still uses image {}; the latest is {baked}. To erase its disks and boot \
+                 the new image: `hive run --stop {name} && hive run --fresh {name}`",
                 made.image_version
             ));
         }
@@ -146,11 +148,12 @@ impl Run {
         let Some(record) = Record::load(&context.images()) else {
             let none = anyhow::anyhow!("stage {} has no baked image", stage.name);
             return Err(CommandError::from(none)
-                .hint(format!("make it with `hive -s {} bake`", stage.name)));
+                .hint(format!("build it with `hive -s {} bake`", stage.name)));
         };
         if !stage.settings.ssh_source_ips.is_empty() {
             output::warn(
-                "`hive_ssh_source_ips` is set: ssh from this computer comes from 10.0.2.2 there, and is refused unless that is among them",
+                "`hive_ssh_source_ips` is set: it must include 10.0.2.2, the source address of \
+                 ssh connections to local VMs",
             );
         }
         if self.fresh {
@@ -209,7 +212,7 @@ fn refuse_fresh(machines: &[Machine<'_>], record: &Record) -> Result<()> {
     for machine in machines {
         if machine.is_running() {
             let name = machine.host.short_name();
-            let runs = anyhow::anyhow!("{name} is running, and --fresh makes its disks anew");
+            let runs = anyhow::anyhow!("{name} is running, so --fresh cannot recreate its disks");
             return Err(
                 CommandError::from(runs).hint(format!("stop it first: `hive run --stop {name}`"))
             );

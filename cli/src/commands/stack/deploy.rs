@@ -186,7 +186,7 @@ impl Deploy {
         if self.waiting.detach {
             if !awaited.is_empty() {
                 output::say(&format!(
-                    "not waited for: `hive stack ps {}` shows how the tasks go",
+                    "not waiting; `hive stack ps {}` shows progress",
                     report.stack
                 ));
             }
@@ -230,7 +230,7 @@ fn show(plan: &Plan) -> Result<()> {
     for left in leftovers {
         let (kind, name) = (left.kind, left.name);
         text.push_str(&format!(
-            "  {kind} {name} is not in the file any more, and stays; --prune removes it\n"
+            "  {kind} {name} is no longer in the file and is kept; --prune removes it\n"
         ));
     }
     output::data(&text)

@@ -20,10 +20,10 @@ pub fn mark(plan: &mut Plan, desired: &Desired, actual: &Actual) {
         {
             step.action = Action::Blocked {
                 changes: Vec::new(),
-                why: "it has a fixed name in the file, and docker can't change what it holds"
-                    .into(),
+                why: "it has a fixed name in the file, and Docker cannot change its content".into(),
                 way_out: format!(
-                    "give it another name in the file, best with a variable: name: {}_${{VERSION}}; or leave `name` away: then its name follows the content",
+                    "rename it in the file, for example name: {}_${{VERSION}}; or omit `name` to \
+                     derive the name from the content",
                     step.name
                 ),
             };
@@ -60,7 +60,7 @@ fn fitting(way_out: &str) -> String {
     }
     way_out.replace(
         "hive build-networks",
-        "docker network create --driver overlay NAME, or without `external` it is made with the stack",
+        "docker network create --driver overlay NAME, or omit `external` to create it with the stack",
     )
 }
 
@@ -109,6 +109,6 @@ mod tests {
             fitting("remove it (hive deploy-services -D -l a,b), then deploy it"),
             "remove it (docker service rm a b), then deploy it"
         );
-        assert!(fitting("make it first: hive build-networks").contains("docker network create"));
+        assert!(fitting("create it first: hive build-networks").contains("docker network create"));
     }
 }

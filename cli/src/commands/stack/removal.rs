@@ -92,7 +92,7 @@ impl Rm {
         let (name, yes) = (self.name.clone(), self.yes);
         let asked = tokio::task::spawn_blocking(move || {
             let what = format!(
-                "{count} objects of stack {name} will be removed, as listed above; volumes stay."
+                "{count} objects of stack {name} will be removed, as listed above; volumes are kept."
             );
             confirmation::ask(&what, &name, yes)
         });

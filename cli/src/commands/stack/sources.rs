@@ -71,7 +71,7 @@ impl Sources {
                 text: text(path)?,
             });
         }
-        let here = env::current_dir().context("finding the current folder")?;
+        let here = env::current_dir().context("finding the current directory")?;
         let first = Path::new(&paths[0]);
         let folder = match (paths[0].as_str(), first.parent()) {
             (STDIN, _) | (_, None) => here,
@@ -87,7 +87,7 @@ impl Sources {
             Some(name) => name,
             None => from_folder(&beside.folder).ok_or_else(|| {
                 CommandError::from(Usage("the stack has no name".into()))
-                    .hint("give one: `hive stack deploy FILE NAME`")
+                    .hint("name it: `hive stack deploy FILE NAME`")
             })?,
         };
         Ok(Self {
@@ -105,7 +105,7 @@ fn meant(words: &[String], more: &[String]) -> Result<(Vec<String>, Option<Strin
         ([name], false) => (None, Some(name)),
         ([], false) => (None, None),
         _ => {
-            let none = "which file? `hive stack deploy FILE [NAME]`";
+            let none = "missing Compose file: `hive stack deploy FILE [NAME]`";
             return Err(Usage(none.into()).into());
         }
     };

@@ -44,10 +44,10 @@ pub fn refuse_missing(mirrored: &[String], actual: &Actual) -> Result<()> {
         return Ok(());
     }
     let error = anyhow::anyhow!(
-        "the inventory mirrors {}, and the swarm has no record of it; nothing was deployed",
+        "mirrored volumes in the inventory do not exist yet: {}; nothing was deployed",
         missing.join(", ")
     );
-    Err(CommandError::from(error).hint("`hive build-volumes` makes it"))
+    Err(CommandError::from(error).hint("run `hive build-volumes` first"))
 }
 
 #[cfg(test)]

@@ -30,7 +30,10 @@ pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
                         &["drbdadm", "connect", &link(case, host, peer)],
                     )])
                     .safe()
-                    .advice("DRBD looks at both copies before it connects them, and refuses again if they went different ways"),
+                    .advice(
+                        "DRBD compares the replicas' generations when connecting, and \
+                     refuses again if they have diverged",
+                    ),
                 ),
             }
         }
@@ -48,12 +51,14 @@ fn split_brain(case: &Case<'_>, host: &str, peer: &str) -> Finding {
         let mut both = discard(case, host, peer);
         both.extend(discard(case, peer, host));
         return finding.steps(both).advice(format!(
-            "nobody can tell from here whose writes to keep. The first two commands keep those of {host}, the last two those of {peer}: do one pair only; what the other side alone has is lost"
+            "you must choose whose writes to keep. The first two commands keep those of {host}, \
+             the last two those of {peer}. Run one pair only; writes that exist only on the \
+             other side are lost"
         ));
     };
     let loses = if keeps == host { peer } else { host };
     finding.steps(discard(case, keeps, loses)).advice(format!(
-        "the writes of {keeps} are those that count; what {loses} alone has is lost by this"
+        "{keeps} is authoritative; this discards writes that exist only on {loses}"
     ))
 }
 
@@ -105,7 +110,7 @@ pub(super) fn half_connected(case: &Case<'_>) -> Vec<Finding> {
                 continue;
             }
             let what = format!(
-                "{host} calls itself connected to {peer} ({}), and {peer} does not see {host}",
+                "{host} reports a connection to {peer} ({}), but {peer} does not see {host}",
                 seen.connection
             );
             findings.push(

@@ -23,11 +23,12 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     if !told.iter().all(old) {
         return None;
     }
-    let what = format!("no copy is up to date: {}", told.join(" and "));
+    let what = format!("no replica is up to date: {}", told.join(" and "));
     let finding = Finding::of(Situation::AllOutdated, case.name, &told, what);
     let Some(record) = case.record else {
         return Some(finding.advice(
-            "the swarm's record of it can't be read now, and a host that is silent may have newer writes: do nothing yet, and run this again when the swarm answers",
+            "its record in the swarm cannot be read, and an unreachable host may have newer \
+             writes: do nothing yet, and run this again when the swarm responds",
         ));
     };
     let current = &record.state.lease.current;
@@ -48,7 +49,9 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
         let missing: BTreeSet<&str> = missing.collect();
         let missing: Vec<&str> = missing.into_iter().collect();
         return Some(finding.advice(format!(
-            "{} may have newer writes: bring it back first. Only if its disk is gone for good, take it out of the inventory, run `hive build-volumes --lost HOST`, and do what this tells you then",
+            "{} may have newer writes: bring it back first. Only if its disk is permanently \
+             lost, remove it from the inventory, run `hive build-volumes --lost HOST`, then run \
+             this command again",
             missing.join(" or ")
         )));
     }
@@ -62,11 +65,11 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     }
     steps.push(Step::on(first, &["drbdadm", "secondary", case.name]));
     let why = match by_record {
-        Some(_) => "which has every acknowledged write by the swarm's record",
-        None => "the first; take the host that used it last instead, if you know it",
+        Some(_) => "which has every acknowledged write according to the swarm's record",
+        None => "as the first listed; if you know which host used the volume last, choose that one",
     };
     Some(finding.steps(steps).advice(format!(
-        "stop its service first (`hive deploy-services -D -l SERVICE`). This makes the copy of {first} the good one, {why}"
+        "stop its service first (`hive deploy-services -D -l SERVICE`). This promotes the replica on {first}, {why}"
     )))
 }
 
@@ -80,7 +83,7 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
         let what = match &volume.resource {
             Some(resource) if matches!(resource.disk.as_str(), "Failed" | "Diskless") => {
                 format!(
-                    "the copy on {host} is {}: its disk failed, or was let go",
+                    "the replica on {host} is {}: its disk failed or was detached",
                     resource.disk
                 )
             }
@@ -91,13 +94,14 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
         let said = volume
             .trouble
             .as_ref()
-            .map(|t| format!("hived says: {t}. "));
+            .map(|t| format!("hived reports: {t}. "));
         findings.push(
             Finding::of(Situation::FailedCopy, case.name, &[host], what)
                 .steps(vec![Step::on(host, &["drbdadm", "adjust", case.name])])
                 .safe()
                 .advice(format!(
-                    "{}`hive ssh -t {host} -- sudo dmesg` tells whether the disk is broken; in place of a broken one put an empty disk while the host is off; the others fill it",
+                    "{}`hive ssh -t {host} -- sudo dmesg` shows disk errors; replace a failed \
+                     disk with an empty one while the host is off, and it resyncs from its peers",
                     said.unwrap_or_default()
                 )),
         );

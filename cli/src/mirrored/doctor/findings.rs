@@ -141,7 +141,7 @@ pub fn text(findings: &[Finding]) -> String {
             text.push_str(&format!("  {advice}\n"));
         }
         for step in &finding.steps {
-            let sign = if finding.safe { "safe" } else { "you" };
+            let sign = if finding.safe { "safe" } else { "risky" };
             text.push_str(&format!("  {sign:<5} {}\n", step.command()));
         }
     }

@@ -49,13 +49,13 @@ fn finding(
 ) -> Finding {
     let hosts = [first.0, second.0];
     let what = format!(
-        "{} and {} are up to date, and {bytes} bytes are marked as different",
+        "{} and {} are up to date, but {bytes} bytes are out of sync",
         first.0, second.0
     );
     let finding = Finding::of(Situation::Marked, case.name, &hosts, what);
     let Some(record) = case.record else {
         return finding.advice(
-            "what they are, only the swarm's record tells, which could not be read: run this again",
+            "the cause is unknown because the swarm's record could not be read: run this again",
         );
     };
     // A host that says nothing may use it, too; its peers see that.
@@ -75,13 +75,16 @@ fn finding(
     // Only with DRBD 9 marks were seen to be left over.
     if both || record.identity.module == Module::Drbd84 {
         return finding.steps(fill(case, record, keeps, loses)).advice(format!(
-            "`hive volumes verify` marks what differs, so a disk or the memory of one host is to be looked at. This gives {loses} what {keeps} has{}; do it the other way round if you know that the other copy is the right one{}",
+            "`hive volumes verify` found differences, so check the hosts' disks and memory. This \
+             resyncs {loses} from {keeps}{}; reverse the direction if you know that the other \
+             replica is correct{}",
             match used_on(keeps) {
                 true => ", which is what its service sees",
                 false => "",
             },
             match record.identity.module {
-                Module::Drbd9 => ". If a host came back just now, wait a minute and look again: what a resync left marked goes by itself",
+                Module::Drbd9 => ". If a host has just returned, wait a minute and check again: \
+                 blocks left over from a resync are cleared automatically",
                 Module::Drbd84 => "",
             }
         ));
@@ -90,11 +93,14 @@ fn finding(
     if hosts.any(used_on) {
         let steps = fill(case, record, keeps, loses);
         finding.steps(steps).advice(format!(
-            "they were left over when a resync ended; the hosts see to them by themselves after half a minute while all of them are connected. This gives {loses} what {keeps} has. Do not connect the two anew: DRBD would forget what is marked, whether it differs or not"
+            "they were left over from a resync and are cleared automatically once all hosts have \
+             been connected for 30 s. This resyncs {loses} from {keeps}. Do not reconnect them: \
+             DRBD would forget the out-of-sync blocks even if they differ"
         ))
     } else {
         finding.advice(
-            "they were left over when a resync ended, and go while a service uses the volume, whose data count: start it, or wait for it",
+            "they were left over from a resync and are cleared while a service uses the volume: \
+             start the service, or wait for it",
         )
     }
 }

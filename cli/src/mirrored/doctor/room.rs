@@ -15,7 +15,8 @@ pub(super) fn pool(host: &str, report: &VolumesReport) -> Option<Finding> {
     }
     let path = format!("{}/{}", pool.group, pool.pool);
     let what = format!(
-        "the pool {path} is {} full of data and {} of its own notes; when either is full, writes to all its volumes fail",
+        "thin pool {path} is nearly full (data {}, metadata {}); writes to all its volumes fail \
+         when either reaches 100%",
         percent(data),
         percent(notes)
     );
@@ -37,7 +38,9 @@ pub(super) fn pool(host: &str, report: &VolumesReport) -> Option<Finding> {
     let mut finding = Finding::of(Situation::PoolFull, "", &[host], what).steps(steps);
     finding.volume = None;
     Some(finding.advice(
-        "remove volumes that nobody needs (`hive build-volumes -D -l NAME`), or, while the host is off, put an empty larger disk in place of its disk for mirrored volumes, with a seed that has the new `mirrored_disk_size`; the others fill it",
+        "remove unused volumes (`hive build-volumes -D -l NAME`), or power off the host, replace \
+         its mirrored disk with a larger empty one and give it a seed with the new \
+         `mirrored_disk_size`; it resyncs from its peers",
     ))
 }
 
@@ -78,7 +81,7 @@ mod tests {
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].situation, Situation::PoolFull);
         assert!(!found[0].safe && found[0].volume.is_none());
-        assert!(found[0].what.contains("95.0 % full of data and 91.0 %"));
+        assert!(found[0].what.contains("data 95.0 %, metadata 91.0 %"));
         let commands: Vec<String> = found[0].steps.iter().map(Step::command).collect();
         assert_eq!(commands[0], "hive ssh -t h0 -- sudo lvs -a drbdvg");
         assert!(commands[1].contains("fstrim"));

@@ -33,7 +33,7 @@ pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
         "xfs" => &["xfs_repair", &device],
         _ => &["e2fsck", "-f", &device],
     };
-    let what = format!("its file system needs to be mended; {host} says: {said}");
+    let what = format!("its file system needs repair; {host} reports: {said}");
     Some(
         Finding::of(Situation::FileSystemDamaged, case.name, &[host], what)
             .steps(vec![
@@ -41,7 +41,10 @@ pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
                 Step::on(host, repair),
                 Step::on(host, &["drbdadm", "secondary", case.name]),
             ])
-            .advice("stop its service first (`hive deploy-services -D -l SERVICE`), and have a backup: what can't be mended is lost"),
+            .advice(
+                "stop its service first (`hive deploy-services -D -l SERVICE`) and have a \
+             backup: data that cannot be repaired is lost",
+            ),
     )
 }
 

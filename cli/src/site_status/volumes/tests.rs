@@ -103,7 +103,7 @@ fn what_is_not_is_told() {
     let data = &all.volumes[0];
     assert_eq!((data.up_to_date, data.copies), (1, 2));
     assert_eq!(data.down, ["h1 sees h0: StandAlone"]);
-    assert!(text(&all).contains("data on h1 needs you: mend me\n"));
+    assert!(text(&all).contains("data on h1 needs manual action: mend me\n"));
     assert_eq!(all.silent["h2"], "refused");
 }
 
@@ -138,5 +138,5 @@ fn a_record_without_a_report_is_shown() {
     assert_eq!((db.up_to_date, db.copies), (0, 2));
     assert_eq!(db.untold, ["p-hive0", "p-hive1"]);
     assert!(!all.is_content());
-    assert!(text(&all).contains("db: no word from p-hive0, p-hive1"));
+    assert!(text(&all).contains("db: no status from p-hive0, p-hive1"));
 }

@@ -75,7 +75,7 @@ fn notes(all: &Volumes) -> String {
     for volume in &all.volumes {
         let name = &volume.name;
         for (host, what) in &volume.trouble {
-            note(format!("{name} on {host} needs you: {what}"));
+            note(format!("{name} on {host} needs manual action: {what}"));
         }
         for (host, what) in &volume.waiting {
             note(format!("{name} on {host}: {what}"));
@@ -84,7 +84,10 @@ fn notes(all: &Volumes) -> String {
             note(format!("{name}: {down}"));
         }
         if !volume.untold.is_empty() {
-            note(format!("{name}: no word from {}", volume.untold.join(", ")));
+            note(format!(
+                "{name}: no status from {}",
+                volume.untold.join(", ")
+            ));
         }
     }
     for (host, faults) in &all.faults {

@@ -181,7 +181,7 @@ fn a_program_that_ends_without_an_error_again_and_again_is_the_reason() {
         panic!("{phase:?}")
     };
     assert!(
-        reason.starts_with("web.1 on h1: its program ended without an error"),
+        reason.starts_with("web.1 on h1: its process exited with exit code 0"),
         "{reason}"
     );
 }

@@ -91,7 +91,7 @@ fn a_second_founding_is_not_begun_beside_the_first() {
 #[test]
 fn a_hive_does_not_found_without_itself() {
     let why = two_of_three().refused(without(&["h1"]));
-    assert!(why.contains("ask another one"), "{why}");
+    assert!(why.contains("to another one"), "{why}");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn another_silent_hive_has_to_be_turned_on_or_named_too() {
     bench.docker(Local::Inactive);
     let why = bench.refused(without(&["h3"]));
     assert!(
-        why.contains("h2 is silent too") && why.contains("`--without h2`"),
+        why.contains("h2 is also unreachable") && why.contains("`--without h2`"),
         "{why}"
     );
 }
@@ -148,7 +148,7 @@ fn nobody_founds_where_none_that_is_left_may_be_a_manager() {
     bench.docker(Local::Inactive);
     bench.hears("h2", |_| ());
     let why = bench.refused(without(&["h3"]));
-    assert!(why.contains("may be a manager"), "{why}");
+    assert!(why.contains("an eligible manager"), "{why}");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_hive_that_knows_of_no_swarm_recovers_none() {
 #[test]
 fn nothing_is_recovered_while_docker_does_not_tell() {
     let why = Bench::with(joined()).refused(Order::Recover);
-    assert!(why.contains("ask again in a moment"), "{why}");
+    assert!(why.contains("try again shortly"), "{why}");
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn managers_that_choose_a_leader_are_given_the_time() {
     let mut bench = Bench::with(joined());
     bench.docker(manager("cluster"));
     let why = bench.refused(Order::Recover);
-    assert!(why.contains("ask again in ten seconds"), "{why}");
+    assert!(why.contains("try again in ten seconds"), "{why}");
     bench.waits(11);
     assert!(bench.order(Order::Recover).is_ok());
 }
@@ -430,13 +430,13 @@ fn of_two_swarms_a_person_may_choose_one_that_lives() {
 #[test]
 fn a_hive_that_knows_of_no_swarm_needs_no_word_to_join() {
     let why = two_of_three().refused(Order::Rejoin);
-    assert!(why.contains("joins by itself"), "{why}");
+    assert!(why.contains("join automatically"), "{why}");
 }
 
 #[test]
 fn nobody_rejoins_while_docker_does_not_tell() {
     let why = Bench::with(joined()).refused(Order::Rejoin);
-    assert!(why.contains("ask again in a moment"), "{why}");
+    assert!(why.contains("try again shortly"), "{why}");
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn silent_hives_are_named_and_how_to_found_without_one() {
     has(
         &bench.wait(),
         &[
-            "waiting for h3: not heard",
+            "waiting for h3: unreachable",
             "Turn it on",
             "`hive found --without h3`",
         ],
@@ -59,7 +59,10 @@ fn silent_hives_are_named_and_how_to_found_without_one() {
 #[test]
 fn nobody_is_told_to_found_without_a_majority() {
     let text = blank().wait();
-    has(&text, &["waiting for h2 and h3: not heard", "Turn them on"]);
+    has(
+        &text,
+        &["waiting for h2 and h3: unreachable", "Turn them on"],
+    );
     assert!(!text.contains("hive found"), "it would be refused: {text}");
 }
 
@@ -89,7 +92,7 @@ fn when_all_are_heard_the_others_wait_for_the_candidate() {
     bench.docker(Local::Inactive);
     bench.hears("h2", |_| ());
     bench.hears("h3", |_| ());
-    has(&bench.wait(), &["waiting for h2 to found the swarm"]);
+    has(&bench.wait(), &["waiting for h2 to bootstrap the swarm"]);
 }
 
 #[test]
@@ -99,7 +102,7 @@ fn the_candidate_says_what_it_is_at() {
     bench.hears("h3", |_| ());
     has(
         &bench.wait(),
-        &["founding the swarm", "grants are being collected"],
+        &["bootstrapping the swarm", "collecting votes"],
     );
     let nonce = 1001;
     for host in ["h2", "h3"] {
@@ -108,11 +111,11 @@ fn the_candidate_says_what_it_is_at() {
     }
     assert_eq!(bench.member.record().founding, Some(0));
     bench.waits(30);
-    has(&bench.wait(), &["making the swarm"]);
+    has(&bench.wait(), &["initializing the swarm"]);
     bench.done(Action::Init, Err("no address"));
     has(
         &bench.wait(),
-        &["could not make the swarm: no address", "trying again"],
+        &["could not initialize the swarm: no address", "trying again"],
     );
 }
 
@@ -124,7 +127,7 @@ fn a_grant_to_somebody_else_is_told_with_its_giver_and_the_way_out() {
     has(
         &bench.wait(),
         &[
-            "h2 has granted the founding to it",
+            "h2 has voted for it",
             "--without h3 --even-if-granted --on h2",
         ],
     );
@@ -194,12 +197,12 @@ fn a_lost_majority_names_who_is_silent_and_recover_with_what_it_does() {
     has(
         &bench.wait(),
         &[
-            "lost the majority",
+            "lost quorum",
             "silent: h3",
             "h2 knows of no swarm",
             "`hive recover h1`",
-            "as the only manager",
-            "the others then leave what they have",
+            "from this manager alone",
+            "the others then discard their state",
         ],
     );
 }
@@ -214,10 +217,7 @@ fn a_manager_that_is_cut_off_is_sent_to_the_network_and_not_to_recover() {
         hello.quorum = true;
     });
     let text = bench.wait();
-    has(
-        &text,
-        &["h2 has a majority", "tcp 2377", "`hive rejoin h1`"],
-    );
+    has(&text, &["h2 has quorum", "tcp 2377", "`hive rejoin h1`"]);
     assert!(!text.contains("hive recover"), "{text}");
 }
 
@@ -225,7 +225,7 @@ fn a_manager_that_is_cut_off_is_sent_to_the_network_and_not_to_recover() {
 fn a_hive_that_was_taken_out_names_rejoin() {
     let mut bench = Bench::with(joined());
     bench.docker(Local::Inactive);
-    has(&bench.wait(), &["taken out", "`hive rejoin h1`"]);
+    has(&bench.wait(), &["was removed", "`hive rejoin h1`"]);
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn who_waits_for_a_manager_names_the_swarm_the_silent_and_recover() {
         &bench.wait(),
         &[
             "swarm (cluster)",
-            "turn on those that are silent: h3",
+            "turn on the unreachable nodes: h3",
             "`hive recover h1`",
         ],
     );

@@ -95,6 +95,7 @@ fn die(stage: &Stage, first: &str, last: &str) {
 
 /// Prints what a host did about its copies since it came back.
 fn helped(stage: &Stage, host: &str) {
-    let script = "journalctl -b -u hived -o cat | grep 'hived: volume .* anew' || true";
+    let script =
+        "journalctl -b -u hived -o cat | grep -E 'hived: volume .*(leftover|stalled)' || true";
     println!("{host}: {:?}", stage.cluster.sh(host, script));
 }

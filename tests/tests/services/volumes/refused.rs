@@ -26,7 +26,7 @@ fn refused(stage: &Stage) {
         (
             "larger than the pool",
             one("fstype: xfs, size: 100G"),
-            "the whole pool of",
+            "but the pool of",
         ),
         (
             "an unknown file system",
@@ -41,7 +41,7 @@ fn refused(stage: &Stage) {
         (
             "diskless on all hosts",
             one("fstype: ext4, size: 50M, diskless: [p-hive0, p-hive1, p-hive2]"),
-            "has a copy nowhere",
+            "would have no replica",
         ),
         (
             "more than 255",

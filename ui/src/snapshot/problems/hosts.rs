@@ -28,8 +28,8 @@ fn lost(host: &Host, snapshot: &Snapshot) -> Option<Problem> {
     let (severity, what) = match host.state {
         HostState::Ready => return None,
         HostState::Down => (Severity::Error, "is down"),
-        HostState::Disconnected => (Severity::Warning, "has left the swarm for now"),
-        HostState::Unknown => (Severity::Warning, "has not been heard of yet"),
+        HostState::Disconnected => (Severity::Warning, "is disconnected"),
+        HostState::Unknown => (Severity::Warning, "has not reported yet"),
     };
     let mut problem = problem(
         severity,
@@ -62,7 +62,7 @@ fn lost(host: &Host, snapshot: &Snapshot) -> Option<Problem> {
                 few => listed(few),
             };
             problem.reasons.push(format!(
-                "Of what ran there, these have fewer tasks than wanted: {names}."
+                "Services that ran there and are missing tasks: {names}."
             ));
         }
     }
@@ -72,7 +72,7 @@ fn lost(host: &Host, snapshot: &Snapshot) -> Option<Problem> {
         .map(|address| format!(" ({address})"))
         .unwrap_or_default();
     problem.next.push(format!(
-        "Look at the power, network and clock of {}{address}; `hive status` shows what its own daemon says.",
+        "Check the power, network and clock of {}{address}; see `hive status`.",
         host.name
     ));
     if host.state == HostState::Down {
@@ -92,7 +92,7 @@ fn cut_off(host: &Host) -> Option<Problem> {
     let mut problem = problem(
         Severity::Error,
         About::Host(host.name.clone()),
-        format!("{} is not reached as a manager", host.name),
+        format!("Manager {} is unreachable", host.name),
     );
     problem
         .reasons
@@ -120,12 +120,12 @@ fn managers(snapshot: &Snapshot) -> Option<Problem> {
         let mut problem = problem(
             Severity::Error,
             About::Swarm,
-            "The managers have lost their majority".to_owned(),
+            "The swarm has lost quorum".to_owned(),
         );
-        problem.reasons.push(format!("{reached}: nothing can be changed, and what fails is not started again. What runs goes on."));
+        problem.reasons.push(format!("{reached}: nothing can be changed and failed tasks are not restarted. Running tasks continue."));
         problem
             .next
-            .push("Bring a manager back. If they are lost for good, `hive status` names the command with which you decide.".to_owned());
+            .push("Bring a manager back. If they are permanently lost, `hive status` shows the recovery command.".to_owned());
         return Some(problem);
     }
     let missing = swarm.managers_reachable < swarm.managers;
@@ -133,7 +133,7 @@ fn managers(snapshot: &Snapshot) -> Option<Problem> {
         let mut problem = problem(
             Severity::Warning,
             About::Swarm,
-            "No further manager may fail".to_owned(),
+            "One more manager failure will lose quorum".to_owned(),
         );
         problem.reasons.push(format!("{reached}."));
         problem.next.push(if missing {
@@ -208,7 +208,7 @@ fn idle(snapshot: &Snapshot) -> Option<Problem> {
     );
     problem
         .reasons
-        .push("A host that comes back gets nothing until something is started anew.".to_owned());
+        .push("Swarm does not move running tasks to a host that returns.".to_owned());
     problem
         .next
         .push("`hive rebalance` spreads the tasks over all hosts.".to_owned());

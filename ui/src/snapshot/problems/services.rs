@@ -66,12 +66,13 @@ fn short(service: &Service, tasks: &[&Task], now: i64) -> Option<Problem> {
     if !finished.is_empty() && !job {
         problem.severity = Severity::Notice;
         problem.reasons.push(format!(
-            "{} ended well and its restart condition ({}) starts it no more.",
+            "{} exited successfully, and its restart condition ({}) does not restart it.",
             counted(finished.len(), "task"),
             service.restart
         ));
         problem.next.push(format!(
-            "If it should go on, set restart_config to any; to run it once more: `hive deploy-services -l {}` after a change.",
+            "To keep it running, set the restart condition to any; to run it once more, change \
+             it and run `hive deploy-services -l {}`.",
             service.name
         ));
         return Some(problem);
@@ -101,9 +102,9 @@ fn starting(service: &Service, tasks: &[&Task], now: i64, mut problem: Problem) 
         [] => {
             problem
                 .reasons
-                .push("The swarm has made no task for it yet.".to_owned());
+                .push("The swarm has not created a task for it yet.".to_owned());
             problem.next.push(
-                "If it stays: the managers may lack a majority; see `hive status`.".to_owned(),
+                "If this persists, the swarm may have lost quorum; see `hive status`.".to_owned(),
             );
         }
         doing => {
@@ -116,9 +117,9 @@ fn starting(service: &Service, tasks: &[&Task], now: i64, mut problem: Problem) 
                 let hosts: Vec<&str> = way.iter().filter_map(|task| task.host.as_deref()).collect();
                 problem.next.push(match hosts.first() {
                     Some(host) => format!(
-                        "This takes long. See what the engine does: `hive ssh -t {host} -- journalctl -u docker`."
+                        "This is taking long. Check the engine's log: `hive ssh -t {host} -- journalctl -u docker`."
                     ),
-                    None => "This takes long. Look at the hosts' availability.".to_owned(),
+                    None => "This is taking long. Check the hosts' availability.".to_owned(),
                 });
             } else {
                 problem.next.push("Wait a little.".to_owned());
@@ -146,7 +147,7 @@ fn restarts(service: &Service, recent: &[&&Task]) -> Problem {
         Severity::Warning,
         About::Service(service.name.clone()),
         format!(
-            "{} is restarted again and again: {} in {} minutes",
+            "{} keeps restarting: {} in {} minutes",
             service.name,
             counted(recent.len(), "failure"),
             RECENT / MINUTE
@@ -252,21 +253,21 @@ fn update(service: &Service) -> Option<Problem> {
     let (severity, title, next) = match update.state.as_str() {
         "paused" => (
             Severity::Error,
-            format!("The update of {name} has stopped in the middle"),
+            format!("The update of {name} is paused"),
             format!(
                 "Correct the definition and run `hive deploy-services -l {name}`, or go back with `hive rollback {name}`."
             ),
         ),
         "rollback_paused" => (
             Severity::Error,
-            format!("Going back to the earlier {name} has stopped in the middle"),
+            format!("The rollback of {name} is paused"),
             format!(
                 "The earlier definition fails too. Correct it and run `hive deploy-services -l {name}`."
             ),
         ),
         "rollback_completed" => (
             Severity::Warning,
-            format!("{name} went back to its earlier definition"),
+            format!("{name} was rolled back"),
             format!(
                 "The new one failed: see the tasks of {name} for the reason, correct it and deploy again."
             ),

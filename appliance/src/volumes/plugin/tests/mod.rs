@@ -132,9 +132,9 @@ async fn what_can_t_be_used_here_is_refused_with_the_reason() {
         docker.volume("Get", "db", "").await["Volume"]["Mountpoint"],
         "/mounted/db"
     );
-    assert!(error(&docker.volume("Get", "going", "").await).contains("knows no"));
+    assert!(error(&docker.volume("Get", "going", "").await).contains("has no mirrored"));
     let path = docker.volume("Mount", "../db", "a").await;
-    assert!(error(&path).contains("knows no"), "{path}");
+    assert!(error(&path).contains("has no mirrored"), "{path}");
     let (status, _) = docker
         .asks("VolumeDriver.Snapshot", json!({"Name": "db"}))
         .await;

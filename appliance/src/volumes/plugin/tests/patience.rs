@@ -156,7 +156,10 @@ async fn docker_hears_of_a_volume_that_does_not_go() {
     let held = bench.lock("db").await;
     let late = docker.volume("Unmount", "db", "a").await;
     let why = error(&late);
-    assert!(why.contains("not let go after 0 s: h0 is looking"), "{why}");
+    assert!(
+        why.contains("not released after 0 s: h0 is checking"),
+        "{why}"
+    );
     drop(held);
     bench.is_let_go().await;
 }
