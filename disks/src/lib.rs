@@ -6,6 +6,7 @@
 //! it, and then only what its partition table calls free.
 
 mod area;
+pub mod cloud;
 mod decide;
 mod disk;
 mod error;

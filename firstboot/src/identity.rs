@@ -4,13 +4,14 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use hive_inventory::disk::{ETC_SEED_KEY, INITRD_SITE_ETC};
+use hive_inventory::disk::{ETC_SEED_KEY, INITRD_SITE_ETC, NAME_SEED};
 use hive_inventory::image::BakedImage;
 use hive_inventory::seed::{Seed, VerifyingKey};
 
 use crate::block_scan::{self, DiskInfo};
 use crate::blockdev::Disk;
 use crate::boot_disk::BootDisk;
+use crate::cloud::{self, Cloud};
 use crate::cmdline::{self, ARG_HOST, ARG_SEED_WAIT, CHOICE_SECONDS, FAULT_SECONDS};
 use crate::console::Console;
 use crate::etc_layer::{self, SiteLayer, UNSEEDED};
@@ -20,7 +21,7 @@ use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::seed_choice::{Chosen, KeyFault, Reader};
 use crate::seed_copy::{self, Kept};
-use crate::seed_source::{self, Class};
+use crate::seed_source::{self, Class, Source};
 use crate::seed_wait::{self, Look, Outcome, Patience, Surroundings};
 
 /// How long to wait for a stick when no seed was found elsewhere, in seconds.
@@ -66,7 +67,12 @@ pub fn find_seed(
         image,
         usable: &usable,
     };
+    let metadata = Cloud::detect(cmdline).map_or(Ok(None), |cloud| {
+        let others = seed_source::search(cmdline, &boot_disk.info().name, &boot_disk.disks);
+        cloud.seed(!others.is_empty(), drivers, console)
+    });
     let mut around = Machinery {
+        metadata: metadata.clone().unwrap_or_default(),
         began: Instant::now(),
         cmdline,
         boot_disk: boot_disk.info().name.clone(),
@@ -76,7 +82,7 @@ pub fn find_seed(
         console,
     };
     let named = cmdline::value(cmdline, ARG_HOST).filter(|name| !name.is_empty());
-    match seed_wait::wait(&mut around, &reader, named, patience(cmdline)) {
+    let mut identity = match seed_wait::wait(&mut around, &reader, named, patience(cmdline)) {
         Outcome::Seed(chosen, by_person) => {
             console.say(&format!(
                 "this machine is {}, by the seed from {}",
@@ -105,7 +111,9 @@ pub fn find_seed(
                 ..Identity::default()
             }
         }
-    }
+    };
+    identity.notices.extend(metadata.err());
+    identity
 }
 
 fn patience(cmdline: &str) -> Patience {
@@ -132,6 +140,8 @@ fn seed_key(etc: &Path) -> Result<VerifyingKey, KeyFault> {
 /// The machine itself.
 struct Machinery<'a> {
     began: Instant,
+    /// The seed from instance metadata, fetched once.
+    metadata: Option<Source>,
     cmdline: &'a str,
     boot_disk: String,
     /// The disks as the search for the root saw them, for the first look.
@@ -151,8 +161,12 @@ impl Surroundings for Machinery<'_> {
         // A bus's driver brings devices that want drivers of their own.
         while self.drivers.load_for_devices(self.console) {}
         let disks = self.disks.take().or_else(|| block_scan::disks().ok());
+        let mut sources =
+            seed_source::search(self.cmdline, &self.boot_disk, &disks.unwrap_or_default());
+        sources.extend(self.metadata.clone());
+        sources.sort_by_key(|source| source.class);
         Look {
-            sources: seed_source::search(self.cmdline, &self.boot_disk, &disks.unwrap_or_default()),
+            sources,
             machine: hardware::machine(Path::new("/sys")),
             sticks: fs::read_dir("/sys/bus/usb/devices").is_ok_and(|mut d| d.next().is_some()),
         }
@@ -184,6 +198,21 @@ pub fn keep_seed(
     let Some(chosen) = &identity.chosen else {
         return;
     };
+    if cloud::is_source(&chosen.place) {
+        match seed_copy::replace(disk, table, chosen) {
+            // Notices about the previous copy no longer apply.
+            Ok(Kept::Written) => {
+                let copy = format!("partition {NAME_SEED} of {name}");
+                identity.notices.retain(|notice| !notice.contains(&copy));
+            }
+            Ok(Kept::Occupied | Kept::NoPlace) => {}
+            Err(why) => identity.notices.push(format!(
+                "cannot store the seed on {name} ({why}); keep it in the {}",
+                chosen.place
+            )),
+        }
+        return;
+    }
     if !seed_copy::is_wanted(chosen, identity.by_person) {
         return;
     }

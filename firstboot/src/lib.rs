@@ -16,6 +16,7 @@
 pub mod block_scan;
 pub mod blockdev;
 pub mod boot_disk;
+pub mod cloud;
 pub mod cmdline;
 pub mod console;
 pub mod etc_layer;

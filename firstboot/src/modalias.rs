@@ -71,7 +71,13 @@ pub fn devices() -> BTreeSet<String> {
 }
 
 fn modalias(device: &Path) -> Option<String> {
-    let text = fs::read_to_string(device.join("modalias")).ok()?;
+    let read = |name| fs::read_to_string(device.join(name)).ok();
+    // SD and eMMC cards have no `modalias` file.
+    let text = read("modalias").or_else(|| {
+        read("uevent")?
+            .lines()
+            .find_map(|line| line.strip_prefix("MODALIAS=").map(str::to_owned))
+    })?;
     let text = text.trim();
     (!text.is_empty()).then(|| text.to_owned())
 }
@@ -163,5 +169,17 @@ mod tests {
             ["/m/lib.ko", "/m/a.ko", "/m/b.ko"]
         );
         assert_eq!(aliases.len(), 2);
+    }
+
+    #[test]
+    fn an_mmc_card_has_its_alias_only_in_uevent() {
+        let device = tempfile::tempdir().unwrap();
+        assert_eq!(modalias(device.path()), None);
+        fs::write(
+            device.path().join("uevent"),
+            "MMC_TYPE=SD\nMODALIAS=mmc:block\n",
+        )
+        .unwrap();
+        assert_eq!(modalias(device.path()).as_deref(), Some("mmc:block"));
     }
 }

@@ -77,6 +77,19 @@ pub fn keep(disk: &dyn Disk, table: &Table, chosen: &Chosen) -> Result<Kept, Fat
     Ok(Kept::Written)
 }
 
+/// Like [`keep`], but first erases a `seed.json` that differs. Only for a seed from instance metadata, which is
+/// fetched again if power fails in between.
+pub(crate) fn replace(disk: &dyn Disk, table: &Table, chosen: &Chosen) -> Result<Kept, FatError> {
+    if let Some(partition) = table.named(NAME_SEED) {
+        let mut volume = Volume::open(Window::new(disk, partition.offset(), partition.bytes()))?;
+        if volume.exists(SEED_FILE)? && volume.read_file(SEED_FILE)? != chosen.text.as_bytes() {
+            volume.wipe_file(SEED_FILE)?;
+            volume.finish()?;
+        }
+    }
+    keep(disk, table, chosen)
+}
+
 fn failed(source: io::Error) -> FatError {
     FatError::Io {
         doing: "write the seed",

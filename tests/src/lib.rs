@@ -12,6 +12,7 @@
 pub mod acknowledged;
 pub mod checklist;
 pub mod clock;
+pub mod cloud_guest;
 pub mod cluster;
 pub mod drbd_packages;
 pub mod followed;
@@ -19,6 +20,7 @@ mod host;
 pub mod image;
 mod login;
 pub mod prober;
+pub mod qemu_arguments;
 pub mod random;
 pub mod records;
 pub mod swarm;

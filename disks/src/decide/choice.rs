@@ -112,6 +112,9 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
     if disk.boot {
         return Some("which is the boot disk: name another one.".into());
     }
+    if crate::cloud::is_ephemeral(&disk.model) {
+        return Some("which is ephemeral and loses its data when the instance stops: name a persistent disk.".into());
+    }
     if disk.read_only {
         return Some("which is read-only.".into());
     }

@@ -49,6 +49,9 @@ pub fn verdict(wanted: &MirroredDisk, disk: &Disk) -> Verdict {
     if disk.read_only {
         return left("read-only");
     }
+    if crate::cloud::is_ephemeral(&disk.model) {
+        return left("ephemeral");
+    }
     if disk.removable {
         return left("removable");
     }

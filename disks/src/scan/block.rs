@@ -25,7 +25,7 @@ pub(crate) struct Block {
     /// Its device.
     pub path: PathBuf,
     /// Its folder below `/sys/block`.
-    folder: PathBuf,
+    pub folder: PathBuf,
     pub bytes: u64,
     /// Bytes of a logical sector.
     pub sector: u64,
@@ -46,7 +46,7 @@ pub(crate) struct KernelPart {
 }
 
 /// The disks, in the order in which they are shown.
-pub(super) fn list(layout: &Layout) -> Result<Vec<Block>, Error> {
+pub(crate) fn list(layout: &Layout) -> Result<Vec<Block>, Error> {
     let names: Vec<String> = match &layout.only {
         Some(paths) => paths.iter().filter_map(|path| name(path)).collect(),
         None => {

@@ -16,7 +16,7 @@ use crate::disk::{Content, Disk, Named, Physical, Scan};
 use crate::error::Error;
 use crate::layout::Layout;
 
-pub(crate) use block::{Block, again};
+pub(crate) use block::{Block, again, list};
 pub(crate) use content::{edges, identity, words};
 pub(crate) use lvm::lvm;
 
@@ -27,7 +27,7 @@ pub(crate) use lvm::lvm;
 pub fn scan(layout: &Layout, wanted: &MirroredDisk, boot_disk: &str) -> Result<Scan, Error> {
     settle();
     let boot = fs::canonicalize(boot_disk).unwrap_or_else(|_| boot_disk.into());
-    let blocks = block::list(layout)?;
+    let blocks = list(layout)?;
     // With chosen devices, the boot disk may well be none of them.
     if layout.only.is_none() && !blocks.iter().any(|block| block.path == boot) {
         return Err(Error::NoBootDisk(boot_disk.to_owned()));

@@ -168,3 +168,13 @@ fn only_what_spares_a_stick_or_a_question_is_kept() {
     assert!(!of(Class::OtherDisk, false, true), "it would be refused");
     assert!(!of(Class::Smbios, true, true) && !of(Class::CommandLine, true, false));
 }
+
+#[test]
+fn a_changed_seed_from_metadata_replaces_the_copy_once() {
+    let (disk, chosen) = (disk(&[(SEED_FILE, "old")]), chosen(Class::FwCfg));
+    assert_eq!(replace(&disk, &table(), &chosen).unwrap(), Kept::Written);
+    assert_eq!(read(&disk).as_ref(), Some(&chosen.text));
+    disk.log.borrow_mut().clear();
+    assert_eq!(replace(&disk, &table(), &chosen).unwrap(), Kept::Occupied);
+    assert!(disk.log.borrow().is_empty());
+}

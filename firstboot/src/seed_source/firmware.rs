@@ -12,6 +12,14 @@ const FW_CFG: &str = "/sys/firmware/qemu_fw_cfg/by_name/opt/hive/seed/raw";
 
 /// Seeds among the OEM strings.
 pub(super) fn smbios() -> Vec<Document> {
+    oem_values(ARG_SEED)
+        .iter()
+        .map(|word| given(decode(word)))
+        .collect()
+}
+
+/// The values of the OEM strings of the form `key=VALUE`.
+pub(crate) fn oem_values(key: &str) -> Vec<String> {
     let mut entries: Vec<_> = fs::read_dir(SMBIOS)
         .into_iter()
         .flatten()
@@ -23,12 +31,7 @@ pub(super) fn smbios() -> Vec<Document> {
         .iter()
         .filter_map(|e| fs::read(e.path().join("raw")).ok())
         .flat_map(|raw| oem_strings(&raw))
-        .filter_map(|text| {
-            text.strip_prefix(ARG_SEED)?
-                .strip_prefix('=')
-                .map(str::to_owned)
-        })
-        .map(|word| given(decode(&word)))
+        .filter_map(|text| text.strip_prefix(key)?.strip_prefix('=').map(str::to_owned))
         .collect()
 }
 

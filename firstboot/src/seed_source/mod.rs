@@ -4,7 +4,7 @@
 //!
 //! 1. the kernel command line: `hive.seed=base64:…`, appended behind the sealed words
 //! 2. the firmware: an SMBIOS OEM string (type 11) `hive.seed=…` in base64
-//! 3. QEMU's `fw_cfg`: the file `opt/hive/seed`, plain JSON
+//! 3. QEMU's `fw_cfg`: the file `opt/hive/seed`, plain JSON; then a cloud's instance metadata ([`crate::cloud`])
 //! 4. the partition `HIVE-SEED` of the disk that the machine boots from
 //! 5. `HIVE-SEED` on any other disk: the name of a GPT partition or the label of a FAT volume, so
 //!    that a stick formatted on a laptop will do
@@ -16,6 +16,7 @@
 mod firmware;
 mod volumes;
 
+pub(crate) use firmware::oem_values;
 pub(crate) use volumes::is_seed_file;
 
 use base64::Engine;
@@ -31,7 +32,7 @@ pub enum Class {
     CommandLine,
     /// The firmware's tables.
     Smbios,
-    /// QEMU's configuration channel.
+    /// The hypervisor's configuration channel: QEMU's `fw_cfg`, or a cloud's instance metadata.
     FwCfg,
     /// The seed partition of the disk that the machine boots from.
     BootDisk,

@@ -1,0 +1,88 @@
+//! The files below `/etc` that adapt a host to its cloud.
+
+use std::net::Ipv4Addr;
+
+use hive_inventory::cloud::{ETC_PLATFORM, Platform};
+
+use super::{Cloud, METADATA};
+use crate::etc_layer::EtcFile;
+
+const AWS_TIME: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 123);
+/// Network-attached disks can pause for longer than the kernel's 30 s, and recover.
+const NVME_TIMEOUT: &str = "ACTION==\"add|change\", KERNEL==\"nvme*n*\", ENV{DEVTYPE}==\"disk\", ATTR{queue/io_timeout}=\"4294967295\"\n";
+const TIME_SOURCES: &str = "chrony/sources.d/hive.sources";
+
+impl Cloud {
+    /// The files for this cloud. `site_has` reports whether the site layer has a file.
+    pub fn files(&self, site_has: impl Fn(&str) -> bool) -> Vec<EtcFile> {
+        let address = self.endpoint.as_ref().ok().map(|endpoint| *endpoint.ip());
+        let mut files = vec![
+            EtcFile::text(ETC_PLATFORM, format!("{}\n", self.platform.id())),
+            EtcFile::text(
+                "systemd/network/80-hive-dhcp.network.d/cloud.conf",
+                "[DHCPv4]\nUseMTU=yes\nUseHostname=no\n",
+            ),
+            EtcFile::text("udev/rules.d/70-hive-cloud.rules", NVME_TIMEOUT),
+            EtcFile::text(
+                "hive/firewall.d/15-metadata.nft",
+                filter(address.unwrap_or(METADATA)),
+            ),
+        ];
+        // Both clouds smear leap seconds, so their source replaces the public pool instead of joining it.
+        if let Some(address) = address.filter(|_| !site_has(TIME_SOURCES)) {
+            let server = match (self.platform, address) {
+                (Platform::Aws, METADATA) => AWS_TIME,
+                _ => address,
+            };
+            files.push(EtcFile::text(
+                TIME_SOURCES,
+                format!("server {server} iburst\n"),
+            ));
+        }
+        files
+    }
+}
+
+/// The metadata holds the host's private keys. Root is blocked too: a container on the host network looks the same.
+fn filter(address: Ipv4Addr) -> String {
+    let mut text = String::from(
+        "add chain inet hive metadata\n\
+         add rule inet hive metadata udp dport { 53, 67, 123 } accept\n\
+         add rule inet hive metadata tcp dport 53 accept\n\
+         add rule inet hive metadata counter reject\n\
+         add chain inet hive output { type filter hook output priority filter; }\n",
+    );
+    for chain in ["forward", "output"] {
+        text += &format!(
+            "insert rule inet hive {chain} ip daddr {address} jump metadata\n\
+             insert rule inet hive {chain} ip6 daddr {{ fd00:ec2::254, fd20:ce::254 }} jump metadata\n"
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_source_follows_the_platform_unless_overridden() {
+        let source = |platform, address, site| {
+            let mut files = Cloud::new(platform, address).files(|_| site).into_iter();
+            String::from_utf8(files.find(|file| file.path == TIME_SOURCES)?.content).ok()
+        };
+        assert_eq!(
+            source(Platform::Aws, None, false).unwrap(),
+            "server 169.254.169.123 iburst\n"
+        );
+        assert_eq!(
+            source(Platform::Gce, None, false).unwrap(),
+            "server 169.254.169.254 iburst\n"
+        );
+        assert_eq!(
+            source(Platform::Aws, Some("192.0.2.1"), false).unwrap(),
+            "server 192.0.2.1 iburst\n"
+        );
+        assert_eq!(source(Platform::Aws, None, true), None);
+    }
+}

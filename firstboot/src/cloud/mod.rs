@@ -1,0 +1,141 @@
+//! Booting on a cloud: platform detection, and the seed from instance metadata.
+//!
+//! The network is configured only for the request. systemd-networkd obtains its own lease later.
+
+mod dhcp;
+mod files;
+mod link;
+mod metadata;
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use hive_inventory::cloud::{ARG_METADATA, Platform};
+
+use crate::cmdline;
+use crate::console::Console;
+use crate::modules::Drivers;
+use crate::seed_source::{self, Class, Document, Source};
+use link::Link;
+
+/// The metadata service of both platforms.
+const METADATA: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
+const HTTP_PORT: u16 = 80;
+/// How long to retry when there is no other seed. A new instance's network can take minutes.
+const TIMEOUT: Duration = Duration::from_secs(240);
+/// How long to retry when another seed is available.
+const TIMEOUT_WITH_SEED: Duration = Duration::from_secs(20);
+
+/// The cloud that this machine runs on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cloud {
+    platform: Platform,
+    /// The metadata service, or why its override is invalid. A typing error must not select the default.
+    endpoint: Result<SocketAddrV4, String>,
+}
+
+impl Cloud {
+    /// Detects the cloud from the firmware tables, without using the network.
+    pub fn detect(cmdline: &str) -> Option<Self> {
+        let dmi = |name: &str| {
+            fs::read_to_string(format!("/sys/class/dmi/id/{name}")).unwrap_or_default()
+        };
+        let platform = Platform::from_dmi(&dmi("sys_vendor"), &dmi("product_name"))?;
+        let firmware = seed_source::oem_values(ARG_METADATA).pop();
+        let address = cmdline::value(cmdline, ARG_METADATA).or(firmware.as_deref());
+        Some(Self::new(platform, address))
+    }
+
+    fn new(platform: Platform, address: Option<&str>) -> Self {
+        let http = |ip| SocketAddrV4::new(ip, HTTP_PORT);
+        let endpoint = address.map_or(Ok(http(METADATA)), |text| {
+            let parsed = text.parse().or_else(|_| text.parse().map(http));
+            parsed.map_err(|_| {
+                format!("{ARG_METADATA}={text} is not an IPv4 address with an optional port")
+            })
+        });
+        Self { platform, endpoint }
+    }
+
+    /// Fetches the seed, retrying until a timeout. `None`: the instance has none.
+    pub(crate) fn seed(
+        &self,
+        has_other_seed: bool,
+        drivers: &mut Drivers,
+        console: &Console,
+    ) -> Result<Option<Source>, String> {
+        let endpoint = self.endpoint.clone()?;
+        let name = source_name(self.platform);
+        let deadline = Instant::now()
+            + if has_other_seed {
+                TIMEOUT_WITH_SEED
+            } else {
+                TIMEOUT
+            };
+        let text = loop {
+            while drivers.load_for_devices(console) {}
+            match self.fetch(endpoint) {
+                Ok(text) => break text,
+                Err(error) if Instant::now() >= deadline => {
+                    return Err(format!(
+                        "cannot read the {name} at {endpoint}: {error}; check the instance's network and metadata options, then reboot it"
+                    ));
+                }
+                Err(error) => console.say(&format!("waiting for the {name}: {error}")),
+            }
+            sleep(Duration::from_secs(1));
+        };
+        Ok(text.map(|text| Source {
+            class: Class::FwCfg,
+            name,
+            documents: vec![Document {
+                file: None,
+                text: Ok(text),
+            }],
+        }))
+    }
+
+    fn fetch(&self, endpoint: SocketAddrV4) -> io::Result<Option<String>> {
+        let mut result = Err(io::Error::other("there is no network interface"));
+        for name in link::names() {
+            result = Link::up(&name).and_then(|link| {
+                let lease = dhcp::lease(&link)?;
+                link.configure(lease.address, lease.mtu)?;
+                link.route(*endpoint.ip(), lease.gateway_to(*endpoint.ip()))?;
+                metadata::seed(self.platform, endpoint)
+            });
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+}
+
+fn source_name(platform: Platform) -> String {
+    format!("{platform} instance metadata")
+}
+
+/// Whether a seed found at `place` came from a metadata service.
+pub(crate) fn is_source(place: &str) -> bool {
+    [Platform::Aws, Platform::Gce]
+        .into_iter()
+        .any(|platform| source_name(platform) == place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_override_does_not_select_the_default() {
+        let endpoint = |text| Cloud::new(Platform::Aws, Some(text)).endpoint;
+        assert_eq!(endpoint("192.0.2.1").unwrap().to_string(), "192.0.2.1:80");
+        assert_eq!(endpoint("192.0.2.1:81").unwrap().port(), 81);
+        for text in ["", "192.0.2", "mock", "192.0.2.1:x"] {
+            assert!(endpoint(text).unwrap_err().contains("hive.metadata="));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The contract between a cloud instance and the code that creates it.
+
+use std::fmt;
+
+/// AWS: the block device mapping of the mirror disk.
+pub const AWS_MIRROR_DEVICE: &str = "/dev/sdf";
+/// Google Cloud: the `deviceName` of the mirror disk.
+pub const GCE_MIRROR_DEVICE: &str = "hive-mirror";
+/// Google Cloud: the instance metadata key of the signed seed. On AWS the seed is the user data.
+pub const GCE_SEED_KEY: &str = "hive-seed";
+/// Kernel argument or SMBIOS OEM string that overrides the metadata service: `hive.metadata=ADDRESS[:PORT]`.
+pub const ARG_METADATA: &str = "hive.metadata";
+/// Below `/etc`: the [`Platform::id`] that `hive-init` detected. Absent outside a cloud.
+pub const ETC_PLATFORM: &str = "hive/platform";
+
+/// A cloud that the image adapts to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Platform {
+    /// Amazon EC2.
+    Aws,
+    /// Google Compute Engine.
+    Gce,
+}
+
+impl Platform {
+    /// Detects the platform from the DMI system vendor and product name.
+    pub fn from_dmi(vendor: &str, product: &str) -> Option<Self> {
+        match (vendor.trim(), product.trim()) {
+            ("Amazon EC2", _) => Some(Self::Aws),
+            (_, "Google Compute Engine") => Some(Self::Gce),
+            _ => None,
+        }
+    }
+
+    /// The name used in files.
+    pub fn id(self) -> &'static str {
+        match self {
+            Self::Aws => "aws",
+            Self::Gce => "gce",
+        }
+    }
+
+    /// The inverse of [`Self::id`].
+    pub fn from_id(id: &str) -> Option<Self> {
+        [Self::Aws, Self::Gce]
+            .into_iter()
+            .find(|platform| platform.id() == id.trim())
+    }
+}
+
+impl fmt::Display for Platform {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Aws => "AWS",
+            Self::Gce => "Google Cloud",
+        })
+    }
+}
