@@ -65,7 +65,8 @@ fn program(layout: &Layout, wanted: &MirroredDisk, step: &Step) -> Option<Progra
             mib,
             metadata_mib,
         } => on("lvcreate", device)
-            .args(["--type", "thin-pool", "--chunksize", "1024k"])
+            .args(["--type", "thin-pool", "--chunksize"])
+            .arg(format!("{}k", crate::size::chunk_kib(*mib)))
             // What a volume that was removed left behind would come back around the first write to a new chunk,
             // with other bytes on each host: no copy would be the same as another below DRBD, and a program
             // that looks for signatures would find those of the dead.

@@ -24,22 +24,27 @@ pub struct Pool {
 /// The pool for a partition of `partition` bytes, of whose volume group `free` bytes are free, in
 /// extents of `extent` bytes. `None`: there is no room for one.
 ///
-/// (MiB − 8) · 8192/8193 rounded down to 16 MiB leaves room for metadata of 64 bytes a chunk of
-/// 1 MiB, twice; where rounding to whole extents takes more than that, the pool gives way.
+/// Metadata takes 64 bytes a chunk. LVM keeps a spare of the same size, and as much as both stays free so that the
+/// metadata can be doubled.
 pub fn pool(partition: u64, free: u64, extent: u64) -> Option<Pool> {
     let extent = extent.div_ceil(MIB).max(1);
-    let mut data = (partition / MIB).checked_sub(8)? * 8192 / 8193 / 16 * 16;
-    loop {
-        // LVM's least is 2 MiB.
-        let metadata = (data * 64).div_ceil(MIB).max(2).div_ceil(extent) * extent;
-        if data == 0 {
-            return None;
-        }
-        if data.div_ceil(extent) * extent + 2 * metadata <= free / MIB {
-            return Some(Pool { data, metadata });
-        }
-        data -= 16;
-    }
+    let largest = (partition / MIB).checked_sub(8)? / 16;
+    (1..=largest)
+        .rev()
+        .map(|steps| steps * 16)
+        .find_map(|data| {
+            let chunks = data * 1024 / chunk_kib(data);
+            // LVM's minimum is 2 MiB.
+            let metadata = (chunks * 64).div_ceil(MIB).max(2).next_multiple_of(extent);
+            (data.next_multiple_of(extent) + 4 * metadata <= free / MIB)
+                .then_some(Pool { data, metadata })
+        })
+}
+
+/// The chunk size of a new pool of `data` MiB. It matches DRBD's `rs-discard-granularity` up to 30 TiB; larger pools
+/// would exceed LVM's limit of 15.8 GiB of metadata.
+pub fn chunk_kib(data: u64) -> u64 {
+    128 * data.div_ceil(30 << 20).next_power_of_two()
 }
 
 /// A size for people.
@@ -72,17 +77,18 @@ mod tests {
         assert_eq!(
             made(1022),
             Pool {
-                data: 1008,
+                data: 992,
                 metadata: 4
             }
         );
         assert_eq!(
             made(102_398),
             Pool {
-                data: 102_368,
-                metadata: 8
+                data: 102_176,
+                metadata: 52
             }
         );
+        assert!(made(64 << 20).metadata < 15 << 10);
         assert_eq!(pool(16 * MIB, usable(16), 4 * MIB), None);
         assert_eq!(pool(1022 * MIB, 0, 4 * MIB), None);
     }
@@ -92,9 +98,9 @@ mod tests {
         for mib in (62..4 << 20).step_by(997).chain(62..70_000) {
             let usable = (mib - 1) / 4 * 4;
             let pool = pool(mib * MIB, usable * MIB, 4 * MIB).unwrap();
-            assert!(pool.data + 2 * pool.metadata <= usable, "{mib}: {pool:?}");
-            assert!(pool.metadata * MIB >= pool.data * 64);
-            assert!(mib - pool.data - 2 * pool.metadata < 48, "{mib}: {pool:?}");
+            assert!(pool.data + 4 * pool.metadata <= usable, "{mib}: {pool:?}");
+            assert!(pool.metadata * MIB >= pool.data * 8 * 64);
+            assert!(mib - pool.data - 4 * pool.metadata < 48, "{mib}: {pool:?}");
         }
     }
 }

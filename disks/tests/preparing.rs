@@ -42,7 +42,7 @@ fn is_ready(site: &Site, disk: usize, number: u32) {
             ],
         );
         let words: Vec<&str> = told.split_whitespace().collect();
-        assert_eq!(words, ["1024.00k", "zero"]);
+        assert_eq!(words, ["128.00k", "zero"]);
     }
 }
 

@@ -110,3 +110,29 @@ pub struct FileSystemReport {
     /// Bytes that are used.
     pub used: u64,
 }
+
+/// The class of a [`VolumeReport::trouble`]. It is sent as a prefix of the message, which older readers print as is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The kernel or the file system check found corruption.
+    FileSystemDamaged,
+}
+
+impl Cause {
+    const DAMAGED: &str = "file system damaged: ";
+
+    /// A message of this class.
+    pub fn message(self, detail: &str) -> String {
+        match self {
+            Self::FileSystemDamaged => format!("{}{detail}", Self::DAMAGED),
+        }
+    }
+
+    /// The class of a message.
+    pub fn of(message: &str) -> Option<Self> {
+        message
+            .starts_with(Self::DAMAGED)
+            .then_some(Self::FileSystemDamaged)
+    }
+}

@@ -16,15 +16,17 @@ pub enum Kind {
 }
 
 /// Makes a file system over whatever is there. Blocks are not discarded first: a new volume of a thin
-/// pool holds none, and a discard goes to all hosts.
+/// pool holds none, and a discard goes to all hosts. Sectors and blocks have 4096 bytes, so that it also mounts on a
+/// peer with a 4Kn disk.
 pub fn make(kind: Kind, device: &Path) -> Program {
     match kind {
         Kind::Xfs => Program::new("mkfs.xfs")
             .package("xfsprogs")
-            .args(["-f", "-K", "-q"])
+            .args(["-f", "-K", "-q", "-s", "size=4096"])
             .arg(device),
         Kind::Ext4 => Program::new("mkfs.ext4")
             .package("e2fsprogs")
+            .args(["-b", "4096"])
             // Nothing is left to be zeroed later by the kernel: it would be written on all hosts.
             .args([
                 "-F",
@@ -237,5 +239,20 @@ mod tests {
     fn a_device_that_is_not_there_is_no_empty_one() {
         let found = found_on(Path::new("/no/such/device"));
         assert!(found.is_err(), "{found:?}");
+    }
+
+    #[test]
+    fn new_file_systems_need_no_sector_smaller_than_4096_bytes() {
+        for (kind, mib) in [(Kind::Xfs, 300), (Kind::Ext4, 16)] {
+            let image = Image::new("4kn", mib);
+            if here(make(kind, &image.0).output()).is_some() {
+                let probe = Program::new("blkid").args(["-p", "-s", "BLOCK_SIZE", "-o", "value"]);
+                assert_eq!(
+                    probe.arg(&image.0).text().unwrap().trim(),
+                    "4096",
+                    "{kind:?}"
+                );
+            }
+        }
     }
 }

@@ -151,10 +151,16 @@ impl Host {
         let work = format!("checking the file system on {device}");
         let check = move || {
             file_system::check(kind, Path::new(&device)).map_err(|e| {
-                format!("{e}\nthe file system needs manual repair: `e2fsck {device}` on this host")
+                super::damage::of_check(
+                    &e,
+                    format!(
+                        "{e}\nthe file system needs manual repair: `e2fsck {device}` on this host"
+                    ),
+                )
             })
         };
-        self.bench.work(work, CHECK, check).await
+        let result = self.bench.work(work, CHECK, check).await;
+        self.damage.record(record.identity.name.as_str(), result)
     }
 
     /// Mounts the file system, makes the folder for containers in it and lets it fill its device.
@@ -169,7 +175,8 @@ impl Host {
         let file_system = record.identity.file_system;
         let work = format!("mounting {device}");
         let mount = move || mounts::mount(&device, file_system, &at);
-        self.bench.work(work, MOUNT, mount).await?;
+        let result = self.bench.work(work, MOUNT, mount).await;
+        self.damage.record(record.identity.name.as_str(), result)?;
         // It can be used all the same; the upkeep tries again, and tells.
         if let Err(why) = self.grow(record).await {
             eprintln!("hived: {why}");

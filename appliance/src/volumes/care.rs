@@ -79,7 +79,8 @@ pub async fn care(host: &Arc<Host>, name: &str, effort: &mut Effort, oldest: Ins
             effort.rests();
         }
         let room = room(host, &record, &seen).await;
-        let told = report::seen(&record, host.me(), &seen, &next, effort, room);
+        let mut told = report::seen(&record, host.me(), &seen, &next, effort, room);
+        told.trouble = told.trouble.or_else(|| host.damage.of(name));
         host.tell(name, told);
         let step = match next {
             Next::Do(step) => step,

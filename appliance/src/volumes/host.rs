@@ -59,6 +59,7 @@ pub struct Host {
     /// When LVM was last told to change something of a volume.
     pub(super) backings_changed: Mutex<BTreeMap<String, Instant>>,
     pub(super) labels: SeenTo,
+    pub(super) damage: super::damage::Damage,
     locks: Locks,
     nudged: Mutex<BTreeSet<String>>,
     pub(super) nudge: Notify,
@@ -107,6 +108,7 @@ impl Host {
             groups: Mutex::default(),
             backings_changed: Mutex::default(),
             labels: SeenTo::default(),
+            damage: Default::default(),
             locks: Locks::default(),
             nudged: Mutex::default(),
             nudge: Notify::new(),

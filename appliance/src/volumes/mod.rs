@@ -14,6 +14,7 @@ mod backing;
 mod bench;
 mod care;
 mod carried;
+mod damage;
 mod effort;
 pub mod fence;
 mod format;

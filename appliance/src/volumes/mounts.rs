@@ -75,8 +75,9 @@ pub fn mount(device: &str, file_system: FileSystem, at: &Path) -> Result<(), Str
     folders
         .create(at)
         .map_err(|e| format!("making {}: {e}", at.display()))?;
-    rustix::mount::mount(device, at, file_system.name(), MountFlags::empty(), None)
-        .map_err(|e| format!("mounting {device} at {}: {e}", at.display()))?;
+    rustix::mount::mount(device, at, file_system.name(), MountFlags::empty(), None).map_err(
+        |e| super::damage::of_mount(e, format!("mounting {device} at {}: {e}", at.display())),
+    )?;
     let folder = at.join(FOLDER);
     match fs::create_dir(&folder) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => {

@@ -66,7 +66,7 @@ fn whole(wanted: &MirroredDisk, scan: &Scan, group: &Group) -> Decision {
                 devices: devices(group),
             }),
             None => Decision::Wait(format!(
-                "volume group {name} has no thin pool {pool}, and it is not hive that was making it: make the pool with `lvcreate --type thin-pool --extents 95%FREE --chunksize 1024k --zero y --name {pool} {name}`, or remove the group with `vgremove {name}`"
+                "volume group {name} has no thin pool {pool}, and it is not hive that was making it: make the pool with `lvcreate --type thin-pool --extents 95%FREE --chunksize 128k --zero y --name {pool} {name}`, or remove the group with `vgremove {name}`"
             )),
         };
     }

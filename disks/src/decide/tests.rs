@@ -106,6 +106,36 @@ fn takes(path: &str, clear: Option<u64>) -> Decision {
 }
 
 #[test]
+fn an_ephemeral_cloud_disk_is_never_taken() {
+    let models = [
+        "Amazon EC2 NVMe Instance Storage",
+        "nvme_card",
+        "nvme_card12",
+        "EphemeralDisk",
+        "nvme_card-pd",
+    ];
+    for (model, name) in models
+        .into_iter()
+        .flat_map(|model| [(model, None), (model, Some("/dev/vdb"))])
+    {
+        let seen = Scan {
+            disks: vec![
+                boot(),
+                Disk {
+                    model: model.into(),
+                    ..empty("/dev/vdb", 10)
+                },
+            ],
+            groups: Vec::new(),
+            named: name.map(|path: &str| Named::Disk(path.into())),
+        };
+        let decision = decide(&wanted(name, Some(10)), &seen);
+        let is_refused = matches!(decision, Decision::Wait(why) if why.contains("ephemeral"));
+        assert_eq!(is_refused, model != "nvme_card-pd", "{model} {name:?}");
+    }
+}
+
+#[test]
 fn the_only_empty_disk_of_the_right_size_is_taken() {
     let seen = scan(vec![
         empty("/dev/vdc", 20),
@@ -494,7 +524,7 @@ fn a_group_that_hive_was_making_is_finished() {
     let device = || "/dev/vdb1".to_owned();
     let create = Decision::Do(Step::CreatePool {
         device: device(),
-        mib: 1008,
+        mib: 992,
         metadata_mib: 4,
     });
     assert_eq!(next(&[]), create);

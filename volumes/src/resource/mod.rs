@@ -81,7 +81,9 @@ fn nowhere(part: Part, addresses: &BTreeMap<String, IpAddr>) -> IpAddr {
 }
 
 /// The disk options of both kinds. Resync goes as fast as the disks can while nothing else is to be
-/// done; areas of 1 MiB that are all zero stay unallocated in a thin pool of 1 MiB pieces.
+/// done; zeroed areas stay unallocated in the thin pool. DRBD 8.4 does that only if the granularity fits in one
+/// request to the disk, often 128 KiB on NVMe. The kernel raises it to the chunk size of pools with larger chunks.
+/// `c-min-rate` is a host setting, in `global_common.conf`.
 const DISK: [&str; 8] = [
     "on-io-error detach",
     "disk-flushes yes",
@@ -90,11 +92,11 @@ const DISK: [&str; 8] = [
     "c-max-rate 1024000",
     "c-delay-target 1",
     "c-fill-target 1M",
-    "rs-discard-granularity 1048576",
+    "rs-discard-granularity 131072",
 ];
 
-/// The network options of both kinds. A peer that says nothing is given up after 4 s, or 3 s later
-/// when there was nothing to say; a host that knows no secret is not let in.
+/// The network options of both kinds. A peer that says nothing is given up within 6 s (`timeout` or
+/// `ping-int`, then `ping-timeout`); a host that knows no secret is not let in.
 fn net(secret: &str) -> Vec<String> {
     let fixed = [
         "protocol C",
@@ -103,6 +105,9 @@ fn net(secret: &str) -> Vec<String> {
         "sndbuf-size 1048576",
         "timeout 40",
         "ping-int 3",
+        "ping-timeout 20",
+        // Defaults to `ping-timeout`, and delays every connection.
+        "socket-check-timeout 5",
         "connect-int 3",
         "cram-hmac-alg sha256",
         // What online verify compares.

@@ -12,7 +12,7 @@ resource "db" {
 		c-max-rate 1024000;
 		c-delay-target 1;
 		c-fill-target 1M;
-		rs-discard-granularity 1048576;
+		rs-discard-granularity 131072;
 	}
 	net {
 		protocol C;
@@ -21,6 +21,8 @@ resource "db" {
 		sndbuf-size 1048576;
 		timeout 40;
 		ping-int 3;
+		ping-timeout 20;
+		socket-check-timeout 5;
 		connect-int 3;
 		cram-hmac-alg sha256;
 		verify-alg crc32c;

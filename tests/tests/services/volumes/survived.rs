@@ -42,7 +42,7 @@ pub const TOGETHER: &[Item<Stage>] = &[Item {
 /// How long the side that was cut off is listened to.
 const LISTENING: Duration = Duration::from_secs(10);
 /// By when a host that is cut off can't write any more, on a quick computer: DRBD gives up a peer that says nothing
-/// after 4 s, or 3 s later when there was nothing to say (`timeout` and `ping-int` of its configuration).
+/// within 6 s (`timeout` or `ping-int` of its configuration, then `ping-timeout`).
 const BOUND: u64 = 10;
 
 fn survive(stage: &Stage, failure: Failure) {
