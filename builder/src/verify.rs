@@ -1,5 +1,7 @@
 //! Where two images differ, for a person who wonders why a bake did not give the same bytes.
 
+pub mod root;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;

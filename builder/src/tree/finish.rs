@@ -168,8 +168,11 @@ fn take_microcode(root: &Path, out: &Path) -> Result<()> {
         let entries = fs::read_dir(&folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         let entries = entries.with_context(|| format!("listing {}", folder.display()))?;
         let mut files: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).collect();
-        // Signatures and notes may lie beside them.
-        files.retain(|file| file.extension().is_none_or(|ending| ending == "bin"));
+        // Signatures and notes may lie beside them. Debian names updates that are safe only at early boot `*.initramfs`.
+        files.retain(|file| {
+            file.extension()
+                .is_none_or(|ending| ending == "bin" || ending == "initramfs")
+        });
         files.sort();
         let mut all = Vec::new();
         for file in files.iter().filter(|file| file.is_file()) {
@@ -311,4 +314,31 @@ fn put(path: &Path, mode: u32, content: &[u8]) -> Result<()> {
     fs::write(path, content)
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(mode)))
         .with_context(|| format!("writing {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn microcode_for_early_loading_is_kept() {
+        let root = tempfile::tempdir().unwrap();
+        for (name, content) in [
+            ("06-3c-03.initramfs", b"a"),
+            ("06-8f-08", b"b"),
+            ("06-8f-08.asc", b"x"),
+        ] {
+            put(
+                &root.path().join("usr/lib/firmware/intel-ucode").join(name),
+                0o644,
+                content,
+            )
+            .unwrap();
+        }
+        take_microcode(root.path(), root.path()).unwrap();
+        assert_eq!(
+            fs::read(root.path().join("GenuineIntel.bin")).unwrap(),
+            b"ab"
+        );
+    }
 }
