@@ -103,6 +103,7 @@ async fn rounds(
     };
     let (mut shown, mut written) = (String::new(), true);
     let mut engine = None;
+    let clock = crate::time_sync::start(paths.clone());
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
@@ -119,6 +120,7 @@ async fn rounds(
             let mut status = round(&mut memory, &seen, &view).await?;
             let notices = report.iter().flat_map(volumes::report::notices);
             status.notices.extend(notices);
+            status.notices.extend(clock.borrow().clone());
             status.volumes = report;
             if !written || told.borrow().as_ref() != Some(&status) {
                 written = write(&paths.status, &status, written);

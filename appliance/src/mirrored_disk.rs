@@ -38,7 +38,11 @@ pub fn run(paths: &Paths) -> Result<(), String> {
     tell(paths, &mut told, &begun())?;
     let before = spares(&paths.spare_disks);
     loop {
-        let outcome = prepare(&wanted, &boot.disk, &before);
+        let selected = match observe::platform() {
+            Some(platform) => hive_disks::cloud::select(platform, &wanted, &boot.disk),
+            None => Ok(wanted.clone()),
+        };
+        let outcome = selected.and_then(|wanted| prepare(&wanted, &boot.disk, &before));
         tell(paths, &mut told, &report(&outcome))?;
         if let Ok(Outcome::Ready { spares, .. }) = outcome {
             if spares != before {

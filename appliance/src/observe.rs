@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use hive_inventory::cloud::{ETC_PLATFORM, Platform};
 use hive_inventory::follow::FollowReport;
 use hive_inventory::node::{BootReport, DiskReport};
 use hive_inventory::seed::Seed;
@@ -91,6 +92,11 @@ pub fn seed(path: &Path) -> Result<Option<Seed>, String> {
             .map(Some)
             .map_err(|e| format!("the seed {} can't be used: {e}", path.display())),
     }
+}
+
+/// The cloud that `hive-init` detected.
+pub(crate) fn platform() -> Option<Platform> {
+    Platform::from_id(&line(&Path::new("/etc").join(ETC_PLATFORM)))
 }
 
 /// The first line of a file; empty when there is none.

@@ -46,6 +46,16 @@ pub struct Paths {
 }
 
 impl Paths {
+    /// A file below `/etc`.
+    pub fn etc(&self, name: &str) -> PathBuf {
+        self.resources.with_file_name(name)
+    }
+
+    /// A file below `/run`.
+    pub fn run(&self, name: &str) -> PathBuf {
+        self.reload.with_file_name(name)
+    }
+
     /// Below `root`, which is `/` on a node.
     pub fn below(root: &Path) -> Self {
         let at = |path: &str| root.join(path.trim_start_matches('/'));

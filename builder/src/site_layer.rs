@@ -7,7 +7,9 @@
 mod account;
 mod authority;
 mod daemon;
+mod firewall;
 mod network;
+pub mod options;
 mod public_key;
 
 use hive_inventory::settings::HostSettings;

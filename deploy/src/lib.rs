@@ -12,6 +12,7 @@
 
 pub mod actual;
 pub mod apply;
+pub mod connectivity;
 pub mod convergence;
 pub mod desired;
 pub mod error;
@@ -19,6 +20,7 @@ pub mod from_site;
 pub mod images;
 pub mod managers;
 pub mod plan;
+pub mod reachability;
 pub mod rollback;
 mod shape;
 

@@ -8,9 +8,11 @@
 
 pub mod cloud;
 pub mod disk;
+pub mod firewall;
 pub mod follow;
 pub mod image;
 pub mod node;
+pub mod options;
 pub mod seed;
 pub mod settings;
 pub mod volumes;

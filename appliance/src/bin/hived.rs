@@ -19,6 +19,7 @@ hived found --without HOST… [--even-if-granted]
 hived recover            make this hive the site's swarm
 hived rejoin             let this hive into the swarm again
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
+hived docker-mtu         write the network's MTU into Docker's configuration (docker.service)
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
 hived volumes down       unmount them and take them down, as the host goes down
 hived fence-peer         may this host go on without its peer? (DRBD's handler)
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         ["status", "--json"] => status(&paths.status, true),
         ["status", "--follow"] => follow(&paths.status),
         ["disks"] => mirrored_disk::run(&paths),
+        ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["volumes", "up"] => power::up(&paths),
         ["volumes", "down"] => power::down(&paths),
         ["help" | "--help" | "-h"] => say(USAGE),

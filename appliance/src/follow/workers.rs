@@ -84,6 +84,11 @@ async fn work(
 }
 
 async fn carry_out(links: &Links, ip: IpAddr, order: &Order) -> Outcome {
+    if let (Order::Probe(_), Some(platform)) = (order, crate::observe::platform()) {
+        return Outcome::Probed(Err(format!(
+            "virtual IPs cannot move on {platform}; publish a port behind a load balancer instead"
+        )));
+    }
     match order {
         Order::Add(place) => {
             let added = links.add(place, ip).await;

@@ -9,6 +9,7 @@ use bollard::query_parameters::{ListNodesOptions, UpdateSwarmOptions};
 use super::act::{LONG, wait};
 use super::standing::AGREED;
 use super::{Engine, EngineError};
+use crate::docker_network;
 
 /// How long the certificates hold that the swarm gives to its nodes. Docker renews them when half to four fifths of
 /// that are over, but only while it runs. Of its own 90 days as few as 18 may be left when a whole stage is switched
@@ -82,7 +83,11 @@ impl Engine {
             ca_config: Some(certificates),
             ..SwarmSpec::default()
         };
+        // A recovered swarm keeps the pool that it has.
+        let pool = (!force_new_cluster).then(|| docker_network::address_pool(&self.paths));
         SwarmInitRequest {
+            default_addr_pool: pool.map(|pool| vec![pool.to_owned()]),
+            subnet_size: pool.map(|_| 24),
             listen_addr: Some(self.listen_address()),
             advertise_addr: Some(self.own.to_string()),
             data_path_port: self.options.data_path_port.map(u32::from),
@@ -116,7 +121,9 @@ mod tests {
         let expiry = told["Spec"]["CAConfig"]["NodeCertExpiry"].as_u64().unwrap();
         let left_at_least = Duration::from_nanos(expiry / 5);
         assert!(left_at_least > Duration::from_secs(365 * 24 * 3600));
+        assert!(told["DefaultAddrPool"][0].is_string());
         let told = serde_json::to_value(engine.init_request(true)).unwrap();
+        assert_eq!(told.get("DefaultAddrPool"), None);
         let certificates = serde_json::json!({"ForceRotate": 1});
         assert_eq!(told["Spec"], serde_json::json!({"CAConfig": certificates}));
     }

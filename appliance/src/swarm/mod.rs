@@ -42,6 +42,7 @@ const LONGEST_CALL: u64 = 120;
 /// The engine of this host.
 #[derive(Debug)]
 pub struct Engine {
+    paths: Paths,
     socket: PathBuf,
     /// Docker's, while it is in a swarm.
     certificate: PathBuf,
@@ -93,6 +94,7 @@ impl Engine {
     pub fn new(paths: &Paths, options: SwarmOptions, own: IpAddr, hives: &[Peer]) -> Self {
         let hives = hives.iter().map(|hive| (hive.host.clone(), hive.address));
         Self {
+            paths: paths.clone(),
             socket: paths.docker.clone(),
             certificate: paths.docker_certificate.clone(),
             options,

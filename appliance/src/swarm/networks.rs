@@ -11,6 +11,7 @@ use hive_inventory::seed::SwarmOptions;
 
 use super::act::wait;
 use super::{Engine, EngineError};
+use crate::docker_network::{MTU_OPTION, configured_mtu};
 
 /// Docker's name for the bridge between overlay networks and the host.
 const GATEWAY_BRIDGE: &str = "docker_gwbridge";
@@ -30,11 +31,16 @@ pub(super) async fn gateway_bridge(
     docker: &Docker,
     options: &SwarmOptions,
 ) -> Result<(), EngineError> {
-    let Some(subnet) = &options.gwbridge else {
+    // Docker does not apply its default network options when it creates this bridge itself.
+    let mtu = configured_mtu(&engine.paths);
+    if options.gwbridge.is_none() && mtu.is_none() {
         return Ok(());
-    };
-    let mut wanted = vec![subnet.as_str()];
-    wanted.extend(options.gwbridge_v6.as_deref());
+    }
+    let v6 = options
+        .gwbridge
+        .as_ref()
+        .and(options.gwbridge_v6.as_deref());
+    let wanted: Vec<&str> = options.gwbridge.as_deref().into_iter().chain(v6).collect();
     if let Some(there) = inspect(engine, docker, GATEWAY_BRIDGE).await? {
         if has_all(&there, &wanted) {
             return Ok(());
@@ -48,7 +54,9 @@ pub(super) async fn gateway_bridge(
             )
             .await?;
     }
-    let request = gateway_bridge_request(&wanted, options.gwbridge_v6.is_some());
+    let mut request = gateway_bridge_request(&wanted, v6.is_some());
+    let mtu = mtu.map(|mtu| (MTU_OPTION.to_owned(), mtu.to_string()));
+    request.options.get_or_insert_default().extend(mtu);
     let making = docker.create_network(request);
     engine
         .bounded("making docker_gwbridge", SETTLE, making)

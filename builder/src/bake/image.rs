@@ -145,6 +145,7 @@ pub fn write(
         "{ARG_ROOT_HASH}={} {ARG_ROOT_BLOCKS}={} {ARG_ROOT_SALT}={} {CMDLINE}",
         seal.root_hash, seal.data_blocks, seal.salt
     );
+    let cmdline = crate::site_layer::options::command_line(&cmdline, &steps.layer);
     // On the same file system as the final names, so that a rename is all that is left to do.
     let work = Scratch::after_sweep(&request.out, ".baking-")?;
     let esp_file = scratch_file(work.path(), "esp")?;

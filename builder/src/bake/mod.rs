@@ -27,7 +27,7 @@ use crate::tree::ground::Place;
 use crate::tree::unpack::PackageFile;
 use crate::{fetch, modules, tools, tree};
 use module_version::{is_asked_for, judge, loaded_version};
-pub use plan::{StepPlan, plan};
+pub use plan::{StepPlan, plan, plan_with};
 use record::Record;
 pub use request::{BakeReport, BakeRequest, Format, ImageFile};
 use steps::Steps;
@@ -42,6 +42,20 @@ pub fn bake(
     program: &Path,
     progress: &dyn Progress,
 ) -> Result<BakeReport> {
+    bake_with(request, &[], cache, program, progress)
+}
+
+/// [`bake`] with additional files in the site layer.
+///
+/// # Errors
+/// As [`bake`].
+pub fn bake_with(
+    request: &BakeRequest,
+    files: &[crate::site_layer::LayerFile],
+    cache: &Cache,
+    program: &Path,
+    progress: &dyn Progress,
+) -> Result<BakeReport> {
     let start = Instant::now();
     fs::create_dir_all(&request.out)
         .with_context(|| format!("making {}", request.out.display()))?;
@@ -49,7 +63,7 @@ pub fn bake(
     // Also those that no step reads today: a later change may need them, and the archive may not have them any more.
     let packages = packages::of(&lock, request);
     cache.uses(packages.iter().map(|package| package.sha256.as_str()));
-    let steps = Steps::of(request, &lock)?;
+    let steps = Steps::with_files(request, files, &lock)?;
     if let Some(mut record) =
         Record::load(&request.out).filter(|r| r.holds(&steps.image, &request.formats))
     {

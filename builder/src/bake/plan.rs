@@ -27,6 +27,18 @@ pub struct StepPlan {
 /// # Errors
 /// The site's files can't be read.
 pub fn plan(request: &BakeRequest, cache: &Cache) -> Result<Vec<StepPlan>> {
+    plan_with(request, &[], cache)
+}
+
+/// [`plan`] with additional files in the site layer.
+///
+/// # Errors
+/// As [`plan`].
+pub fn plan_with(
+    request: &BakeRequest,
+    files: &[crate::site_layer::LayerFile],
+    cache: &Cache,
+) -> Result<Vec<StepPlan>> {
     let before = Record::load(&request.out);
     let stale = relock::stale(request)?;
     let mut plans = vec![StepPlan {
@@ -50,7 +62,7 @@ pub fn plan(request: &BakeRequest, cache: &Cache) -> Result<Vec<StepPlan>> {
             .into_iter()
             .collect(),
     });
-    let steps = Steps::of(request, &lock)?;
+    let steps = Steps::with_files(request, files, &lock)?;
     let mut rebuilt_before = !stale.is_empty();
     for (name, inputs) in steps.cached() {
         let cached = !rebuilt_before && cache.lookup(name, inputs).is_some();

@@ -45,6 +45,15 @@ impl Steps {
     /// # Errors
     /// A file that the site names can't be read, or its settings make no valid site layer.
     pub fn of(request: &BakeRequest, lock: &Lock) -> Result<Self> {
+        Self::with_files(request, &[], lock)
+    }
+
+    /// [`Self::of`] with additional files in the site layer.
+    pub(super) fn with_files(
+        request: &BakeRequest,
+        files: &[site_layer::LayerFile],
+        lock: &Lock,
+    ) -> Result<Self> {
         let tools = package_inputs(Inputs::default().text("hive itself", CODE), lock, TOOLS);
         let modules = wanted::builds_modules(request, &LocalDebs::of(request)?).then(|| {
             package_inputs(
@@ -86,6 +95,7 @@ impl Steps {
         let keys = request.keys.as_ref();
         let layer = site_layer::render(&request.name, &request.stage, &request.settings, keys)
             .context("generating host configuration from the site's settings")?;
+        let layer = [&layer, files].concat();
         let mut image = Inputs::default()
             .text("hive itself", CODE)
             .text("root", root.key())

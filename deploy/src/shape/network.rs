@@ -24,6 +24,11 @@ pub fn network(wanted: &NetworkCreateRequest, actual: Option<&Network>) -> (Shap
         flag(&mut old, "internal", actual.internal);
         flag(&mut old, "ipv6", actual.enable_ipv6);
         options(&mut old, "driver_opts", actual.options.as_ref());
+        // Docker adds the host's default MTU to local networks.
+        let mtu = "driver_opts.com.docker.network.driver.mtu";
+        if actual.scope.as_deref() == Some("local") && !new.contains_key(mtu) {
+            old.remove(mtu);
+        }
     }
     let none = Ipam::default();
     let said = wanted.ipam.as_ref().unwrap_or(&none);

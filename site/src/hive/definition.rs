@@ -10,7 +10,16 @@ use crate::yaml::report::{Place, Report};
 use crate::yaml::spelling;
 use crate::yaml::tree::Node;
 
-const KEYS: &[&str] = &["plugin", "name", "stages", "mirror", "image", "drbd"];
+const KEYS: &[&str] = &[
+    "plugin",
+    "name",
+    "stages",
+    "mirror",
+    "image",
+    "drbd",
+    "firewall",
+    "network_mtu",
+];
 
 /// What one hive definition says.
 pub(crate) struct Definition {

@@ -13,8 +13,10 @@
 pub mod addresses;
 mod attributes;
 pub mod definition;
+mod firewall;
 pub mod hardware;
 pub mod host;
+mod host_options;
 mod host_ports;
 pub mod internal;
 pub mod kickstart;

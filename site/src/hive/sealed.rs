@@ -16,6 +16,8 @@ const IMAGE_KEYS: &[&str] = &[
     "security_mirror",
     "keyring",
     "kernel",
+    "kernel_arguments",
+    "console",
     "firmware",
     "docker",
     "packages",
@@ -24,7 +26,13 @@ const IMAGE_KEYS: &[&str] = &[
     "locale",
     "addon",
 ];
-const DRBD_KEYS: &[&str] = &["module", "debs", "accept_bad_version", "on_no_quorum"];
+const DRBD_KEYS: &[&str] = &[
+    "module",
+    "debs",
+    "accept_bad_version",
+    "on_no_quorum",
+    "resync_min_rate",
+];
 const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")];
 
 /// The settings as read so far, with the places that later checks point at.
@@ -185,7 +193,7 @@ fn over_option<T>(target: &mut Option<T>, value: Option<T>) {
 }
 
 /// One of a few words.
-fn choice<T: Copy>(
+pub(super) fn choice<T: Copy>(
     fields: &Fields<'_>,
     key: &str,
     words: &[(&str, T)],

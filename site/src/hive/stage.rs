@@ -125,6 +125,8 @@ pub struct Stage {
     pub drbd_download_url: Option<String>,
     /// What the sealed image is made of.
     pub image: ImageSettings,
+    /// Console, firewall and other host settings from the definition.
+    pub options: hive_inventory::options::HostOptions,
     /// Where the DRBD module comes from.
     pub drbd: DrbdSettings,
     /// What the variables of the site say about its hosts. `admin_keys` is empty: keys are files of

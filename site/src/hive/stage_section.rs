@@ -85,6 +85,7 @@ pub(crate) fn read(
         Some(provider) if provider.may_be_metal() => KernelFlavour::Generic,
         _ => KernelFlavour::Cloud,
     };
+    let options = super::host_options::read([around.top, &fields], cidr, report);
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
@@ -157,6 +158,7 @@ pub(crate) fn read(
         kernel_version,
         drbd_download_url,
         image,
+        options,
         drbd,
         settings: HostSettings::default(),
         hosts,

@@ -15,6 +15,11 @@ name: hive.example
 #   kernel: cloud          # for virtual machines; `generic` has the drivers of bare metal
 #   packages: [tcpdump]    # more packages from Debian
 
+# Published ports from 10000 up, including automatic ones, are reachable only from the stage's own network.
+firewall:
+  published_ports: below-10000
+  # allow: [{ports: [19100], from: [198.51.100.0/24]}]
+
 stages:
   # Up to three stages: `private` for trying things out, `staging`, `production`.
   private:

@@ -1,0 +1,87 @@
+//! The site layer files for [`HostOptions`].
+
+use hive_inventory::options::{ETC_NETWORK, HostOptions};
+
+use super::{LayerFile, firewall};
+
+const DRBD_COMMON: &str = include_str!("../../../images/node/tree/etc/drbd.d/global_common.conf");
+/// The site's part of the kernel command line. As a layer file it is an input of the image step.
+const KERNEL_ARGUMENTS: &str = "hive/kernel-arguments";
+const DEFAULT_CONSOLE: &str = "console=ttyS0,115200";
+
+/// Renders the files, for [`crate::bake::bake_with`].
+pub fn render(options: &HostOptions) -> Vec<LayerFile> {
+    let mut files = vec![LayerFile::text(
+        ETC_NETWORK,
+        serde_json::json!(options.network).to_string(),
+    )];
+    let console = options
+        .console
+        .iter()
+        .map(|console| format!("console={console}"));
+    let arguments: Vec<String> = console
+        .chain(options.kernel_arguments.iter().cloned())
+        .collect();
+    if !arguments.is_empty() {
+        files.push(LayerFile::text(KERNEL_ARGUMENTS, arguments.join(" ")));
+    }
+    if let Some(rate) = options.resync_min_rate {
+        files.push(LayerFile::text(
+            "drbd.d/global_common.conf",
+            DRBD_COMMON.replace("c-min-rate 20M", &format!("c-min-rate {rate}M")),
+        ));
+    }
+    files.extend(
+        firewall::rules(&options.firewall)
+            .map(|rules| LayerFile::text("hive/firewall.d/30-site.nft", rules)),
+    );
+    files
+}
+
+/// Appends the site's kernel arguments. Its console replaces the default, since the kernel uses only one serial port.
+pub(crate) fn command_line(base: &str, layer: &[LayerFile]) -> String {
+    let file = layer.iter().find(|file| file.path == KERNEL_ARGUMENTS);
+    let site = String::from_utf8_lossy(file.map_or(&[], |file| &file.content));
+    let has_console = site
+        .split(' ')
+        .any(|argument| argument.starts_with("console="));
+    let base = base
+        .split(' ')
+        .filter(|argument| !has_console || *argument != DEFAULT_CONSOLE);
+    base.chain(site.split_whitespace())
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_console_replaces_the_default_and_arguments_come_last() {
+        let base = "console=tty0 console=ttyS0,115200 panic=30";
+        let mut options = HostOptions::default();
+        assert_eq!(command_line(base, &render(&options)), base);
+        options.kernel_arguments = vec!["iommu=pt".into()];
+        assert_eq!(
+            command_line(base, &render(&options)),
+            format!("{base} iommu=pt")
+        );
+        options.console = Some("ttyS1,57600".into());
+        assert_eq!(
+            command_line(base, &render(&options)),
+            "console=tty0 panic=30 console=ttyS1,57600 iommu=pt"
+        );
+    }
+
+    #[test]
+    fn the_resync_rate_replaces_the_default() {
+        let mut options = HostOptions::default();
+        options.resync_min_rate = Some(75);
+        let text = String::from_utf8(render(&options).remove(1).content).unwrap();
+        assert!(
+            text.contains("c-min-rate 75M;") && !text.contains("20M"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,120 @@
+//! Reads [`HostOptions`]. A stage overrides the top level of the definition key by key.
+
+use hive_inventory::disk::{ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT};
+use hive_inventory::options::HostOptions;
+use ipnet::{IpNet, Ipv4Net};
+
+use super::firewall;
+use crate::yaml::fields::{self, Fields};
+use crate::yaml::report::Report;
+
+/// The kernel truncates its command line at 2048 bytes, and hive needs part of them.
+const MAX_ARGUMENT_BYTES: usize = 1024;
+
+pub(super) fn read(
+    levels: [&Fields<'_>; 2],
+    cidr: Option<Ipv4Net>,
+    report: &mut Report<'_>,
+) -> HostOptions {
+    let mut options = HostOptions::default();
+    options.firewall.private.extend(cidr.map(IpNet::V4));
+    for level in levels {
+        if let Some(image) = section(level, "image", report) {
+            options.console = console(&image, report).or(options.console);
+            options.kernel_arguments =
+                kernel_arguments(&image, report).unwrap_or(options.kernel_arguments);
+        }
+        if let Some(drbd) = section(level, "drbd", report) {
+            options.resync_min_rate = drbd
+                .whole("resync_min_rate", 1..=1000, report)
+                .or(options.resync_min_rate);
+        }
+        let mtu = level.whole("network_mtu", 1280..=1500, report);
+        options.network.mtu = mtu
+            .and_then(|mtu| mtu.try_into().ok())
+            .or(options.network.mtu);
+        firewall::overlay(&mut options.firewall, level, report);
+    }
+    let others = ["internal_cidr", "filestore_cidr"]
+        .map(|key| levels[1].entry(key)?.node.as_text()?.parse().ok());
+    options.network.reserved = [cidr]
+        .into_iter()
+        .chain(others)
+        .flatten()
+        .map(|network| network.to_string())
+        .collect();
+    options
+}
+
+/// A section whose keys `sealed` checks.
+fn section<'t>(level: &Fields<'t>, key: &str, report: &mut Report<'_>) -> Option<Fields<'t>> {
+    let entry = level.entry(key)?;
+    Fields::open_any(&entry.node, entry.place, format!("`{key}`"), report)
+}
+
+fn console(image: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {
+    let text = image.text("console", report)?;
+    let (device, mode) = text.split_once(',').unwrap_or((&text, "115200"));
+    let is_device = |kind: &str| {
+        device
+            .strip_prefix(kind)
+            .is_some_and(|n| n.parse::<u8>().is_ok())
+    };
+    let is_mode = mode.len() <= 12
+        && mode.starts_with(|c: char| c.is_ascii_digit())
+        && mode.bytes().all(|b| b.is_ascii_alphanumeric());
+    if is_device("ttyS") && is_mode {
+        return Some(format!("{device},{mode}"));
+    }
+    if (is_device("tty") || is_device("hvc")) && device == text {
+        return Some(text);
+    }
+    report.error(
+        image.entry("console")?.node.place,
+        format!("`{text}` is not a console"),
+        "write ttyS1, ttyS1,57600n8, hvc0 or tty0",
+    );
+    None
+}
+
+fn kernel_arguments(image: &Fields<'_>, report: &mut Report<'_>) -> Option<Vec<String>> {
+    let (mut arguments, mut bytes) = (Vec::new(), 0);
+    for node in image.list("kernel_arguments", report)? {
+        let text = fields::text(node, "kernel_arguments", report)?;
+        let name = text.split('=').next().unwrap_or_default();
+        bytes += text.len() + 1;
+        if bytes > MAX_ARGUMENT_BYTES {
+            report.error(
+                node.place,
+                format!("`kernel_arguments` exceeds {MAX_ARGUMENT_BYTES} bytes"),
+                "remove some arguments",
+            );
+            break;
+        } else if name.is_empty() || !text.bytes().all(|b| b.is_ascii_graphic() && b != b'"') {
+            report.error(
+                node.place,
+                format!("{text:?} is not a single kernel argument"),
+                "write one per item, in ASCII, without spaces or double quotes",
+            );
+        } else if [
+            ARG_ROOT_HASH,
+            ARG_ROOT_BLOCKS,
+            ARG_ROOT_SALT,
+            "hive.seed",
+            "root",
+            "init",
+            "rdinit",
+            "--",
+        ]
+        .contains(&name)
+        {
+            report.error(
+                node.place,
+                format!("the kernel argument `{name}` is reserved"),
+                "remove it",
+            );
+        }
+        arguments.push(text);
+    }
+    Some(arguments)
+}
