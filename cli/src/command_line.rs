@@ -89,6 +89,10 @@ pub enum Command {
     Rejoin(commands::decisions::Rejoin),
     /// Deploy, list and remove Compose stacks
     Stack(commands::stack::Stack),
+    /// Manage container images in the site registry
+    Images(commands::images::Images),
+    /// Carry packages and images to a disconnected machine
+    Bundle(commands::bundle::Bundle),
     /// List service tasks and their errors
     Ps(commands::ps::Ps),
     /// Show the logs of a service

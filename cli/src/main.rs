@@ -8,6 +8,7 @@ mod confirmation;
 mod deployment;
 mod desired;
 mod help;
+mod images;
 mod machines;
 mod mirrored;
 mod moment;

@@ -21,6 +21,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     // Its tests let DRBD's own programs read what it renders.
     ("hive-volumes", &["hive-system"]),
     ("hive-records", &["hive-volumes"]),
+    ("hive-registry", &["hive-builder", "hive-system"]),
     ("hive-system", &[]),
     ("hive-fat", &[]),
     ("hive-qemu", &["hive-system"]),
@@ -93,6 +94,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hive-compose",
             "hive-deploy",
             "hive-ui",
+            "hive-registry",
             "hive-records",
             "hive-volumes",
             "hive-system",

@@ -12,9 +12,9 @@ use serde::Serialize;
 use super::bake;
 use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::output;
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
+use crate::{images, output};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -74,6 +74,22 @@ impl Lock {
             let resolved = relock::relock(&request, &cache, self.update.as_deref(), &reporter);
             reporter.finish(&step, if resolved.is_ok() { "" } else { "failed" });
             resolved?;
+            let context = images::context(global, &folder, stage)?;
+            match images::services(&context).and_then(|services| images::specs(&context, &services))
+            {
+                Ok(specs) => drop(images::lock(
+                    &context,
+                    &specs,
+                    &cache,
+                    self.update.as_deref(),
+                )?),
+                // Service templates may need secrets that this machine does not have.
+                Err(error) => output::warn(&format!(
+                    "the container images of stage {} were not locked:\n{}",
+                    stage.name,
+                    error.text()
+                )),
+            }
         }
         if global.stage.is_none() {
             forget_old_stages(&folder)?;

@@ -6,6 +6,7 @@ pub mod build_images;
 pub mod build_infra;
 pub mod build_networks;
 pub mod build_volumes;
+pub mod bundle;
 pub mod cache;
 pub mod completion;
 pub mod cp;
@@ -13,6 +14,7 @@ pub mod decisions;
 pub mod deploy_services;
 pub mod doctor;
 pub mod exec;
+pub mod images;
 pub mod init;
 pub mod initialize_services;
 pub mod inventory;
@@ -74,6 +76,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Found(found) => found.run(&global),
         Command::Recover(recover) => recover.run(&global),
         Command::Rejoin(rejoin) => rejoin.run(&global),
+        Command::Images(images) => images.run(&global),
+        Command::Bundle(bundle) => bundle.run(&global),
         Command::Ps(ps) => ps.run(&global),
         Command::Logs(logs) => logs.run(&global),
         Command::Exec(exec) => exec.run(&global),

@@ -100,6 +100,7 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             if context.options.limit.is_empty() {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;
             }
+            crate::images::registry::set_up(context)?;
             return match json {
                 true => output::json("hosts", &site_status::reports(&hosts)),
                 false => output::data(&site_status::text(&hosts)),

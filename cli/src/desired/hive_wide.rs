@@ -108,7 +108,8 @@ impl<'e> Variables<'e> {
         }
     }
 
-    fn port(&self, name: &str) -> Result<Option<u16>> {
+    /// A port number.
+    pub fn port(&self, name: &str) -> Result<Option<u16>> {
         let Some(text) = self.text(name)? else {
             return Ok(None);
         };

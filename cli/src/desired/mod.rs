@@ -96,7 +96,8 @@ pub fn reach(stage: &Stage) -> Reach {
 fn reading(context: &Context<'_>, purpose: Purpose) -> Result<(Reading, Evaluation, String)> {
     let site = &context.folder.site;
     let read = |evaluation: Evaluation| {
-        let hive = hive_wide::of(context, &evaluation)?;
+        let mut hive = hive_wide::of(context, &evaluation)?;
+        crate::images::redirect(context, &mut hive)?;
         let none = || Bug(format!("stage {} no longer exists", context.stage.name));
         let reading = site.services(&evaluation, &hive).ok_or_else(none)??;
         Ok::<_, CommandError>((reading, evaluation, hive.registry))

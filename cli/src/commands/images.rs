@@ -1,0 +1,182 @@
+//! `hive images`: the site registry, and images for install media.
+
+use std::fs;
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use hive_builder::cache::{Cache, Scratch};
+use hive_builder::oci::archive;
+use hive_registry::{Name, preload};
+
+use crate::args::Global;
+use crate::cluster::{Cluster, json, session};
+use crate::error::{Result, Usage};
+use crate::images::sources::Sources;
+use crate::images::{self, registry};
+use crate::phases::Context;
+use crate::site_folder::SiteFolder;
+use crate::{context_folder, output};
+
+/// Arguments.
+#[derive(Debug, clap::Args)]
+pub struct Images {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// List the images in the site registry
+    Ls {
+        /// Print the list as JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Copy images to the site registry and print their references; needs no local Docker
+    Push {
+        /// OCI layout, `docker save` archive, or reference to an image in a registry
+        source: String,
+        /// Name in the site registry [default: the source's name without its registry]
+        #[arg(value_name = "NAME[:TAG]")]
+        name: Option<String>,
+    },
+    /// Delete untagged images that no service uses or can roll back to
+    Gc,
+    /// Add the stage's images to install media written from now on
+    Preload {
+        /// Stop adding images to install media
+        #[arg(long, conflicts_with_all = ["image", "images_from"])]
+        remove: bool,
+        #[command(flatten)]
+        sources: Sources,
+    },
+}
+
+impl Images {
+    /// Runs the subcommand.
+    ///
+    /// # Errors
+    /// An image cannot be read, or a registry is unreachable.
+    pub fn run(self, global: &Global) -> Result<ExitCode> {
+        let folder = SiteFolder::open(global)?;
+        let context = images::context(global, &folder, folder.stage(global)?)?;
+        match self.action {
+            Action::Ls { json } => list(&context, json),
+            Action::Push { source, name } => push(&context, &source, name.as_deref()),
+            Action::Gc => collect_garbage(&context),
+            Action::Preload { remove, sources } => preload(&context, &sources, remove),
+        }?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+fn list(context: &Context<'_>, json: bool) -> Result<()> {
+    let images = registry::connect(context)?.list()?;
+    if json {
+        return output::json("images", &images);
+    }
+    let rows = images.into_iter().map(|image| {
+        let size = image.size.map_or_else(|| "-".into(), output::size);
+        vec![image.reference, format!("{:.12}", image.digest.hex()), size]
+    });
+    output::data(&output::table(
+        &["IMAGE", "DIGEST", "SIZE"],
+        &rows.collect::<Vec<_>>(),
+    ))
+}
+
+fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
+    let prefix = format!("{}/", registry::address(context)?);
+    let name = name.map(|name| format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name)));
+    if let Some(name) = &name {
+        Name::parse(name).map_err(|error| Usage(error.to_string()))?;
+    }
+    let scratch = Cache::open(context.global.cache.as_deref())?.scratch("images")?;
+    // A mistyped file name must not be looked up in a public registry.
+    let is_path = Path::new(source).exists()
+        || source.starts_with(['.', '/'])
+        || [".tar", ".tgz", ".gz", ".xz", ".zst"]
+            .iter()
+            .any(|end| source.ends_with(end));
+    let mut images = match is_path {
+        true => archive::read(Path::new(source), scratch.path())?,
+        false => vec![(
+            vec![source.into()],
+            Sources::default()
+                .pull(context, source, scratch.path())?
+                .image,
+        )],
+    };
+    match (name, &mut images[..]) {
+        (Some(name), [(names, _)]) => *names = vec![name],
+        (Some(_), _) => {
+            return Err(Usage(format!(
+                "{source} has several images; omit NAME to push each under its own"
+            ))
+            .into());
+        }
+        (None, _) => {}
+    }
+    let mut targets = Vec::new();
+    for (names, image) in &images {
+        if names.is_empty() {
+            return Err(Usage(format!("an image in {source} has no name; add NAME[:TAG]")).into());
+        }
+        for name in names {
+            targets.push((Name::parse(name)?.short(), image));
+        }
+    }
+    let registry = registry::connect(context)?;
+    for (name, image) in targets {
+        registry::push(&registry, image, &name)?;
+        output::data(&format!("{prefix}{name}@{}\n", image.digest()))?;
+    }
+    Ok(())
+}
+
+fn collect_garbage(context: &Context<'_>) -> Result<()> {
+    let services = async {
+        let cluster = Cluster::connect(&context.private, context.stage).await?;
+        // bollard drops `PreviousSpec`.
+        let services = json::ask(cluster.manager().await.socket(), "GET /services", "").await;
+        Ok(services.context("listing the images that services use")?)
+    };
+    let services = session::run_part(services, || "interrupted; nothing was deleted".into())?;
+    let services = services
+        .as_array()
+        .context("Docker returned no service list")?;
+    let specs = services
+        .iter()
+        .flat_map(|service| [&service["Spec"], &service["PreviousSpec"]]);
+    let in_use = specs.filter_map(|spec| spec["TaskTemplate"]["ContainerSpec"]["Image"].as_str());
+    let freed = registry::collect_garbage(context, in_use.map(str::to_owned).collect())?;
+    output::say(&format!("freed {}", output::size(freed)));
+    Ok(())
+}
+
+fn preload(context: &Context<'_>, sources: &Sources, remove: bool) -> Result<()> {
+    let payload = context.private.path("payload");
+    context_folder::make_folder(&payload)?;
+    let scratch = Scratch::after_sweep(&context.private.path(""), ".preload-")?;
+    let (staged, target) = (scratch.path().join("new"), payload.join("images"));
+    let images = match remove {
+        true => Default::default(),
+        false => sources.for_hosts(context, scratch.path())?,
+    };
+    fs::create_dir(&staged)?;
+    preload::write(&images, &staged)?;
+    if target.exists() {
+        fs::rename(&target, scratch.path().join("old"))?;
+    }
+    if images.is_empty() {
+        output::say("new install media will carry no container images");
+        return Ok(());
+    }
+    fs::rename(&staged, &target)?;
+    output::say("new install media will carry these images:");
+    images.iter().try_for_each(|(reference, image)| {
+        let name = reference.split('@').next().unwrap_or(reference);
+        output::data(&format!("{name}@{}\n", image.digest))
+    })
+}

@@ -1,0 +1,64 @@
+//! The part of `build-images` that needs no Docker engine.
+
+use std::collections::BTreeSet;
+
+use hive_registry::Name;
+use hive_site::service::model::Services;
+
+use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
+use crate::error::Result;
+use crate::output;
+use crate::phases::Context;
+
+/// Pushes the images of an imported bundle and those that consist only of locked packages.
+/// Returns the services that need no further build.
+pub fn publish(context: &Context<'_>, services: &Services) -> Result<BTreeSet<String>> {
+    let (imported, address) = (imported(context)?, registry::address(context)?);
+    let limit = &context.options.limit;
+    let all = services.services.iter();
+    let selected: Vec<_> = all
+        .filter(|(name, _)| limit.is_empty() || limit.contains(name))
+        .collect();
+    let (mut done, mut specs, mut images) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for (name, service) in &selected {
+        let Some(build) = service.build_on(context.stage.name) else {
+            continue;
+        };
+        let reference = format!("{address}/{}", built_name(name));
+        if imported.references().any(|imported| *imported == reference) {
+            output::say(&format!("{name}: using the image from the imported bundle"));
+        } else if let Some(spec) = complete_spec(name, build) {
+            specs.push(spec);
+        } else {
+            continue;
+        }
+        done.insert((*name).clone());
+    }
+    for reference in imported.references() {
+        let target = mirrored(reference, &address)?;
+        if limit.is_empty()
+            || selected.iter().any(|(_, service)| {
+                [reference.as_str(), &target].contains(&service.image.reference())
+            })
+        {
+            images.push((Name::parse(&target)?.short(), imported.image(reference)?));
+        }
+    }
+    if context.options.check {
+        let built = specs.iter().map(|spec| built_name(&spec.name));
+        for name in built.chain(images.into_iter().map(|(name, _)| name)) {
+            output::say(&format!(
+                "{address}/{name}: would be pushed if it has changed"
+            ));
+        }
+    } else if !images.is_empty() || !specs.is_empty() {
+        let registry = registry::connect(context)?;
+        for spec in &specs {
+            images.push((built_name(&spec.name), from_lock(context, spec)?));
+        }
+        for (name, image) in &images {
+            registry::push(&registry, image, name)?;
+        }
+    }
+    Ok(done)
+}
