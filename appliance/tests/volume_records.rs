@@ -2,34 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[allow(dead_code)] // Other tests with engines use the rest.
-#[path = "engines/space.rs"]
-mod space;
-
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::Path;
-use std::time::Duration;
 
-use bollard::{API_DEFAULT_VERSION, Docker};
 use hive_appliance::paths::Paths;
 use hive_appliance::swarm::{Engine, Written};
 use hive_volumes::{Birth, Identity, State};
-use space::{Space, missing};
-use tokio::time::sleep;
-
-const ENGINE: &str = r#"
-ip link set lo up && ip address add 10.77.0.1/24 dev lo
-mount -t tmpfs none /run
-mkdir "$1/run"
-exec dockerd --data-root "$1/var/lib/docker" --exec-root "$1/exec" -H "unix://$1/run/docker.sock" --pidfile "$1/pid" \
-    --storage-driver vfs --iptables=false --ip6tables=false --bridge=none >"$1/log" 2>&1
-"#;
-
-fn start(folder: &Path) -> Space {
-    let folder = folder.to_str().unwrap();
-    let engine = ["sh", "-c", ENGINE, "engine", folder];
-    Space::start(&["-m", "-n", "-p", "--mount-proc"], &engine)
-}
 
 fn documents() -> (Identity, State) {
     let identity = include_str!("../../volumes/tests/golden/record-1.json");
@@ -42,22 +19,13 @@ fn documents() -> (Identity, State) {
 
 #[tokio::test]
 async fn changes_are_a_compare_and_swap() {
-    if let Some(why) = missing() {
+    if let Some(why) = hive_testkit::Engine::missing() {
         eprintln!("SKIPPED: {why}");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let _engine = start(folder.path());
+    let _engine = hive_testkit::Engine::start(folder.path());
     let paths = Paths::below(folder.path());
-    let path = paths.docker.display().to_string();
-    for _ in 0..300 {
-        if let Ok(docker) = Docker::connect_with_unix(&path, 60, API_DEFAULT_VERSION)
-            && docker.ping().await.is_ok()
-        {
-            break;
-        }
-        sleep(Duration::from_millis(200)).await;
-    }
     let own = IpAddr::V4(Ipv4Addr::new(10, 77, 0, 1));
     let engine = Engine::new(&paths, Default::default(), own, &[]);
     let refused = engine.volume_records().await.unwrap_err();

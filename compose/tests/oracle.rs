@@ -4,21 +4,18 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../deploy/tests/engine/mod.rs"]
-mod engine;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use engine::Engine;
 use hive_compose::{SourceFile, Surroundings, map};
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{self, Inputs};
 use hive_deploy::desired::{Desired, Owner};
 use hive_deploy::managers::{OnlyThis, Swarm};
 use hive_deploy::plan::{self, Action, Images, Plan, Request};
+use hive_testkit::Engine;
 use serde_json::Value;
 
 /// A folder without variables, as docker's command is started without them.
@@ -86,12 +83,12 @@ fn actions(plan: &Plan) -> Vec<String> {
 /// and without the stack's name.
 fn inspected(engine: &Engine, stack: &str) -> BTreeMap<String, Value> {
     let form = "{{.ID}} {{.Name}}";
-    let listed = engine.docker_says(&["network", "ls", "--no-trunc", "--format", form]);
+    let listed = engine.docker(&["network", "ls", "--no-trunc", "--format", form]);
     let networks = listed.lines().filter_map(|line| line.split_once(' '));
     let networks: Vec<(&str, &str)> = networks.collect();
     let mut found = BTreeMap::new();
     for (kind, id) in ids(engine, stack) {
-        let text = engine.docker_says(&[kind, "inspect", &id]);
+        let text = engine.docker(&[kind, "inspect", &id]);
         let text = networks
             .iter()
             .fold(text, |text, (id, name)| text.replace(id, name));
@@ -189,7 +186,7 @@ fn ids(engine: &Engine, stack: &str) -> Vec<(&'static str, String)> {
     let filter = format!("label=com.docker.stack.namespace={stack}");
     let mut found = Vec::new();
     for kind in ["service", "network", "secret", "config"] {
-        let ids = engine.docker_says(&[kind, "ls", "-q", "--filter", &filter]);
+        let ids = engine.docker(&[kind, "ls", "-q", "--filter", &filter]);
         found.extend(ids.lines().map(|id| (kind, id.to_owned())));
     }
     found
@@ -205,17 +202,17 @@ fn gone(engine: &Engine, stack: &str) {
 
 #[tokio::test]
 async fn what_dockers_command_makes_of_a_file_is_what_comes_from_here() {
-    if let Some(why) = engine::missing() {
+    if let Some(why) = Engine::missing() {
         eprintln!("SKIPPED: {why}");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let engine = Engine::start(folder.path());
+    let engine = Engine::swarm(folder.path());
     engine.load("tiny", "1");
-    engine.docker_says(&["network", "create", "-d", "overlay", "outsiders"]);
+    engine.docker(&["network", "create", "-d", "overlay", "outsiders"]);
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle");
     let secret = files.join("password.txt").display().to_string();
-    engine.docker_says(&["secret", "create", "theirs-alone", &secret]);
+    engine.docker(&["secret", "create", "theirs-alone", &secret]);
     let path = files.join("compose.yml");
     let text = std::fs::read_to_string(&path).unwrap();
 
@@ -229,7 +226,7 @@ async fn what_dockers_command_makes_of_a_file_is_what_comes_from_here() {
         &file,
         "bydocker",
     ];
-    engine.docker_says(&command);
+    engine.docker(&command);
     let theirs = inspected(&engine, "bydocker");
 
     // A stack of docker's command is taken over as it is.
@@ -242,7 +239,7 @@ async fn what_dockers_command_makes_of_a_file_is_what_comes_from_here() {
         .all(|step| step.kind != plan::Kind::Network || step.action == Action::Unchanged);
     assert!(networks_stay, "{plan:#?}");
     assert!(plan.blocked().next().is_none(), "{plan:#?}");
-    engine.docker_says(&["stack", "rm", "bydocker"]);
+    engine.docker(&["stack", "rm", "bydocker"]);
     gone(&engine, "bydocker");
 
     let wanted = desired("byhive", &files, &text);
@@ -312,8 +309,8 @@ async fn what_dockers_command_makes_of_a_file_is_what_comes_from_here() {
     };
     deploy(&engine, &nothing, &Request::everything().removing()).await;
     assert_eq!(ids(&engine, "byhive"), []);
-    engine.docker_says(&["network", "inspect", "outsiders"]);
-    engine.docker_says(&["secret", "inspect", "theirs-alone"]);
+    engine.docker(&["network", "inspect", "outsiders"]);
+    engine.docker(&["secret", "inspect", "theirs-alone"]);
 }
 
 fn actions_of(plan: &Plan, word: &str) -> Vec<String> {

@@ -3,14 +3,12 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
-mod engine;
 mod site;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use bollard::Docker;
-use engine::Engine;
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{self, Cause, Ended, Inputs, Outcome, Stopped};
 use hive_deploy::convergence::{self, Goal, Patience, Phase, ServiceState};
@@ -21,6 +19,7 @@ use hive_deploy::managers::{OnlyThis, Swarm};
 use hive_deploy::plan::{self, Action, Change, Images, Kind, Plan, Request};
 use hive_deploy::rollback::rollback;
 use hive_site::service::model::{Mode, Services};
+use hive_testkit::Engine;
 
 /// An operator with a connection.
 struct Operator {
@@ -130,12 +129,12 @@ fn unchanged(plan: &Plan) {
 
 #[tokio::test]
 async fn a_site_is_deployed_and_kept_as_its_files_say() {
-    if let Some(why) = engine::missing() {
+    if let Some(why) = Engine::missing() {
         eprintln!("SKIPPED: {why}");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let engine = Engine::start(folder.path());
+    let engine = Engine::swarm(folder.path());
     engine.load("tiny", "1");
     let mut operator = Operator::new(&engine);
     let mut site = site::five_services();
@@ -154,11 +153,11 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
     eprintln!("deployed, then unchanged: {:?}", again.counts());
 
     let check = "{{.Spec.TaskTemplate.ContainerSpec.Healthcheck.Interval}}";
-    let check = engine.docker_says(&["service", "inspect", "--format", check, "web"]);
+    let check = engine.docker(&["service", "inspect", "--format", check, "web"]);
     assert_eq!(check, "2s");
 
     // Drift by hand.
-    engine.docker_says(&[
+    engine.docker(&[
         "service",
         "update",
         "--detach",
@@ -178,7 +177,7 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
     unchanged(&operator.plan(&wanted, &everything).await.0);
 
     // Scaled by hand: kept where the files leave the number open.
-    engine.docker_says(&["service", "scale", "--detach", "api=2", "many=1"]);
+    engine.docker(&["service", "scale", "--detach", "api=2", "many=1"]);
     let (plan, states) = operator.deploy(&wanted, &services).await;
     assert_eq!(plan.touched_services(), ["many"]);
     all_converged(&states);
@@ -248,7 +247,7 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
     all_converged(&states);
 
     // A secret's new content has a new name; two contents later the first is gone.
-    let secrets = |engine: &Engine| engine.docker_says(&["secret", "ls", "-q"]).lines().count();
+    let secrets = |engine: &Engine| engine.docker(&["secret", "ls", "-q"]).lines().count();
     for (content, count) in [("second", 2), ("third", 2)] {
         let bytes = content.as_bytes().to_vec();
         contents.secrets.insert("password".into(), bytes);
@@ -267,7 +266,7 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
         .insert("A".into(), "new".into());
     let wanted = desired(&site, &contents);
     let (plan, images) = operator.plan(&wanted, &services).await;
-    engine.docker_says(&["service", "update", "--detach", "--force", "api"]);
+    engine.docker(&["service", "update", "--detach", "--force", "api"]);
     let ended = operator
         .apply(&wanted, &services, &plan, &images)
         .await
@@ -284,7 +283,7 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
         .insert("A".into(), "newer".into());
     let wanted = desired(&site, &contents);
     let (plan, images) = operator.plan(&wanted, &services).await;
-    engine.docker_says(&[
+    engine.docker(&[
         "service",
         "update",
         "--detach",
@@ -312,28 +311,28 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
     assert_eq!(ended[0].outcome, Outcome::FoundDone);
 
     // All goes, and nothing else.
-    engine.docker_says(&[
+    engine.docker(&[
         "service", "create", "--detach", "--name", "stranger", "tiny", "sleep", "9",
     ]);
     let removal = everything.clone().removing();
     operator.deploy(&wanted, &removal).await;
     assert_eq!(
-        engine.docker_says(&["service", "ls", "--format", "{{.Name}}"]),
+        engine.docker(&["service", "ls", "--format", "{{.Name}}"]),
         "stranger"
     );
     assert_eq!(secrets(&engine), 0);
-    assert_eq!(engine.docker_says(&["config", "ls", "-q"]), "");
+    assert_eq!(engine.docker(&["config", "ls", "-q"]), "");
     unchanged(&operator.plan(&wanted, &removal).await.0);
 }
 
 #[tokio::test]
 async fn fifty_services_are_planned_with_a_handful_of_requests() {
-    if let Some(why) = engine::missing() {
+    if let Some(why) = Engine::missing() {
         eprintln!("SKIPPED: {why}");
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let engine = Engine::start(folder.path());
+    let engine = Engine::swarm(folder.path());
     let mut operator = Operator::new(&engine);
     let mut site = site::five_services();
     let mut sample = site.services["api"].clone();

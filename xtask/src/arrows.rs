@@ -4,6 +4,9 @@ use serde_json::Value;
 
 use crate::step::{Result, cargo, read};
 
+/// Any crate may use this one as a dev-dependency.
+const TESTKIT: &str = "hive-testkit";
+
 /// What is not written here is not used.
 const ARROWS: &[(&str, &[&str])] = &[
     ("hive-inventory", &[]),
@@ -105,8 +108,15 @@ const ARROWS: &[(&str, &[&str])] = &[
     // They use the command as a person would; the FAT reader looks at what it wrote.
     (
         "hive-tests",
-        &["hive-inventory", "hive-system", "hive-qemu", "hive-fat"],
+        &[
+            "hive-inventory",
+            "hive-system",
+            "hive-qemu",
+            "hive-fat",
+            TESTKIT,
+        ],
     ),
+    (TESTKIT, &[]),
     ("xtask", &[]),
 ];
 
@@ -143,7 +153,11 @@ fn violations(metadata: &Value) -> Vec<String> {
             wrong.push(format!("{from} is in no arrow"));
             continue;
         };
-        for to in list(&package["dependencies"]).iter().map(name) {
+        for dependency in list(&package["dependencies"]) {
+            let to = name(&dependency);
+            if to == TESTKIT && dependency["kind"] == "dev" {
+                continue;
+            }
             if ours.contains(&to) && !allowed.contains(&to.as_str()) {
                 wrong.push(format!("{from} may not use {to}"));
             }

@@ -4,7 +4,6 @@
 //! nothing is left when the processes are gone.
 
 pub mod image;
-mod space;
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -22,10 +21,10 @@ use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Seed;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
+pub use hive_testkit::Switch;
+use hive_testkit::{Namespace, with_dockerd};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use space::Space;
-pub use space::missing;
 use tokio::runtime::Runtime;
 
 /// What a machine runs: its name, network and engine, then hived as its first process.
@@ -37,9 +36,7 @@ ip address add "$2/24" dev eth0
 ip link set eth0 up
 # As systemd would: both are started again half a second after they end. On a busy machine Docker gives its containerd up.
 while :; do
-    dockerd --data-root "$3/var/lib/docker" --exec-root "$3/run/docker" -H "unix://$3/run/docker.sock" \
-        --pidfile "$3/run/docker.pid" --storage-driver vfs --iptables=false --ip6tables=false --bridge=none \
-        >>"$3/dockerd.log" 2>&1
+    (exec_dockerd "$3" "$3/run")
     sleep 0.5
 done &
 [ -z "$5" ] || while :; do "$5" --below "$3" >>"$3/follow.log" 2>&1; sleep 0.5; done &
@@ -52,39 +49,9 @@ pub fn runtime() -> Runtime {
     runtime.enable_all().build().unwrap()
 }
 
-/// The network between machines.
-pub struct Switch(Space);
-
-impl Switch {
-    /// Switched on.
-    pub fn new() -> Self {
-        let switch = Self(Space::start(&["-n", "-p"], &["sleep", "infinity"]));
-        sleep(Duration::from_millis(300));
-        switch.ip(&["link", "add", "br0", "type", "bridge"]);
-        switch.ip(&["link", "set", "br0", "up"]);
-        switch
-    }
-
-    /// Gives the switch an address of its own, as a router at it would have.
-    pub fn gateway(&self, address: &str) {
-        self.ip(&["address", "add", address, "dev", "br0"]);
-    }
-
-    fn ip(&self, words: &[&str]) {
-        let told = self.try_ip(words);
-        assert_eq!(told, Ok(()), "ip {words:?}");
-    }
-
-    fn try_ip(&self, words: &[&str]) -> Result<(), String> {
-        let inner = self.0.inner().to_string();
-        let output = Command::new("nsenter")
-            .args(["-t", &inner, "-n", "ip"])
-            .args(words)
-            .output()
-            .unwrap();
-        let told = || String::from_utf8_lossy(&output.stderr).into_owned();
-        output.status.success().then_some(()).ok_or_else(told)
-    }
+/// The reason, if any, why these tests cannot run here.
+pub fn missing() -> Option<String> {
+    hive_testkit::missing(&["dockerd"])
 }
 
 /// A machine. Dropping it is a power cut.
@@ -93,7 +60,7 @@ pub struct Machine {
     name: String,
     address: Ipv4Addr,
     port: String,
-    power: Option<Space>,
+    power: Option<Namespace>,
     /// Whether `follow-swarm-service` runs on it.
     pub follows: bool,
 }
@@ -125,23 +92,21 @@ impl Machine {
             true => env!("CARGO_BIN_EXE_follow-swarm-service"),
             false => "",
         };
-        let space = Space::start(
+        let space = Namespace::start(
             &["-m", "-n", "-u", "-p", "--mount-proc"],
             &[
-                "sh", "-c", MACHINE, "machine", &short, &address, &folder, hived, follow,
+                "sh",
+                "-c",
+                &with_dockerd(MACHINE),
+                "machine",
+                &short,
+                &address,
+                &folder,
+                hived,
+                follow,
             ],
         );
-        // The namespaces are there once the process within runs.
-        sleep(Duration::from_millis(300));
-        let inner = space.inner().to_string();
-        let port = self.port.as_str();
-        let (peer, netns) = ("eth0", inner.as_str());
-        // The kernel takes down the cable of a machine that was cut off some time later.
-        drop(switch.try_ip(&["link", "delete", port]));
-        switch.ip(&[
-            "link", "add", port, "type", "veth", "peer", "name", peer, "netns", netns,
-        ]);
-        switch.ip(&["link", "set", port, "master", "br0", "up"]);
+        switch.connect(&self.port, &space);
         self.power = Some(space);
     }
 
@@ -156,7 +121,7 @@ impl Machine {
     /// Takes a TCP port from whoever listens there, in the moment in which it is free, and holds it for so long.
     /// Whether it was ever free within a minute.
     pub fn snatch(&self, port: u16, held: Duration) -> JoinHandle<bool> {
-        let inner = self.power.as_ref().unwrap().inner();
+        let inner = self.power.as_ref().unwrap().pid();
         let space = File::open(format!("/proc/{inner}/ns/net")).unwrap();
         spawn(move || {
             move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();

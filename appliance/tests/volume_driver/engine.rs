@@ -14,10 +14,7 @@ use tokio::runtime::Runtime;
 
 use super::host::Host;
 
-const DOCKERD: &str = r#"
-dockerd --data-root "$1/docker" --exec-root /run/docker -H "unix://$1/docker.sock" --pidfile /run/docker.pid \
-    --storage-driver vfs --iptables=false --ip6tables=false --bridge=none $2 >>"$1/dockerd.log" 2>&1 &
-"#;
+const DOCKERD: &str = r#"exec_dockerd "$1" /run -H "unix://$1/docker.sock" $2 &"#;
 
 const KILL: &str = r#"
 daemon=$(cat /run/docker.pid) && kill -9 "$daemon" && while kill -0 "$daemon"; do sleep 0.1; done
@@ -36,7 +33,8 @@ impl Engine {
     /// Starts dockerd on a host, with another option.
     pub fn start(host: &Arc<Host>, option: &str) -> Self {
         let (folder, runtime) = (host.folder.to_str().unwrap(), super::runtime());
-        let words = ["sh", "-c", DOCKERD, "engine", folder, option];
+        let script = hive_testkit::with_dockerd(DOCKERD);
+        let words = ["sh", "-c", &script, "engine", folder, option];
         assert!(host.space.within(&words).status.success());
         let socket = format!("{folder}/docker.sock");
         let connect = || {

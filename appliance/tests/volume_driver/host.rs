@@ -14,7 +14,7 @@ use hive_volumes::upkeep::{Here, Mount, Seen};
 use hive_volumes::{Record, VolumeName};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use crate::space::Space;
+use hive_testkit::Namespace;
 
 /// What a host begins with: docker's folder for sockets of drivers, and the volume's data.
 const BOOT: &str = r#"
@@ -27,7 +27,7 @@ while :; do sleep 0.1; done
 
 /// The host `p-hive0`.
 pub struct Host {
-    pub space: Space,
+    pub space: Namespace,
     pub folder: PathBuf,
     pub record: Record,
     primary: Mutex<bool>,
@@ -53,7 +53,7 @@ impl Host {
         fs::create_dir_all(folder.join("plugins")).unwrap();
         let words = ["sh", "-c", BOOT, "host", folder.to_str().unwrap()];
         let host = Arc::new(Self {
-            space: Space::start(&["-m", "-n", "-p", "--mount-proc"], &words),
+            space: Namespace::start(&["-m", "-n", "-p", "--mount-proc"], &words),
             folder: folder.to_owned(),
             record,
             primary: Mutex::default(),
@@ -94,7 +94,7 @@ impl Host {
 
     /// `MAJOR:MINOR` of what is mounted somewhere.
     fn device_at(&self, at: &Path) -> Option<String> {
-        let mounts = format!("/proc/{}/mountinfo", self.space.inner());
+        let mounts = format!("/proc/{}/mountinfo", self.space.pid());
         let mounts = fs::read_to_string(mounts).unwrap();
         let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
         let mut lines = mounts.lines().map(words);

@@ -6,8 +6,6 @@ mod engine;
 mod host;
 #[path = "../engines/image.rs"]
 mod image;
-#[path = "../engines/space.rs"]
-mod space;
 
 use std::sync::Arc;
 use std::thread::sleep;
@@ -46,7 +44,7 @@ fn host() -> Option<(TempDir, Arc<Host>, Hived)> {
             .is_none()
             .then(|| "no static busybox".into())
     };
-    if let Some(why) = space::missing().or_else(no_busybox) {
+    if let Some(why) = hive_testkit::missing(&["dockerd"]).or_else(no_busybox) {
         eprintln!("SKIPPED: {why}");
         return None;
     }

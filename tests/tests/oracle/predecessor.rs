@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -39,42 +38,8 @@ pub fn work() -> PathBuf {
 
 /// Installs it, unless that was done before.
 pub fn install() -> Result<Predecessor, String> {
-    // Tests run side by side.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _one = ONE_AT_A_TIME.lock();
-    let name = &hex(REQUIREMENTS.join("\n").as_bytes())[..12];
-    let folder = work().join(format!("venv-{name}"));
-    let python = folder.join("bin/python");
-    let done = folder.join("installed");
-    if !done.exists() {
-        run(Command::new("python3")
-            .args(["-m", "venv", "--clear"])
-            .arg(&folder))?;
-        run(Command::new(&python)
-            .args([
-                "-m",
-                "pip",
-                "install",
-                "--quiet",
-                "--disable-pip-version-check",
-            ])
-            .args(REQUIREMENTS))?;
-        fs::write(done, "").map_err(|e| e.to_string())?;
-    }
+    let python = hive_testkit::venv(REQUIREMENTS)?.join("bin/python");
     Ok(Predecessor { python })
-}
-
-fn run(command: &mut Command) -> Result<(), String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let output = command
-        .output()
-        .map_err(|error| format!("{program}: {error}"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let said = hive_tests::said(&output);
-    let last = said.lines().rfind(|line| !line.trim().is_empty());
-    Err(format!("{program}: {}", last.unwrap_or("failed")))
 }
 
 fn hex(bytes: &[u8]) -> String {

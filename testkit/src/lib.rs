@@ -1,0 +1,17 @@
+//! Fixtures shared by the tests of all crates. Product crates use this only as a dev-dependency.
+
+#![allow(clippy::unwrap_used, reason = "a fixture fails its test by panicking")]
+
+mod engine;
+mod namespace;
+mod prerequisites;
+mod python;
+mod switch;
+mod wait;
+
+pub use engine::{Engine, with_dockerd};
+pub use namespace::Namespace;
+pub use prerequisites::{missing, skip, which};
+pub use python::venv;
+pub use switch::Switch;
+pub use wait::wait;
