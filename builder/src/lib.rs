@@ -14,6 +14,7 @@ pub mod modules;
 pub mod namespace;
 pub mod node_programs;
 pub mod oci;
+pub mod prerequisites;
 pub mod progress;
 pub mod recipe;
 pub mod site_layer;

@@ -130,7 +130,27 @@ pub(crate) fn run_job(
     Ok(())
 }
 
-fn converse(child: &mut Child, task: &impl Serialize, progress: &dyn Progress) -> Result<()> {
+/// Checks that this user can create the namespaces and ID mappings of a bake.
+///
+/// # Errors
+/// They are unavailable; the error names what to enable.
+pub fn probe(program: &Path) -> Result<()> {
+    let mut command = Command::new(program);
+    command
+        .arg(SUBCOMMAND)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = command
+        .spawn()
+        .with_context(|| format!("starting {}", program.display()))?;
+    let outcome = handshake(&mut child);
+    drop(child.kill());
+    child.wait()?;
+    outcome.map(drop)
+}
+
+/// Waits until the child has entered its namespaces, maps its IDs and returns its output.
+fn handshake(child: &mut Child) -> Result<BufReader<std::process::ChildStdout>> {
     let mut lines = BufReader::new(
         child
             .stdout
@@ -145,6 +165,11 @@ fn converse(child: &mut Child, task: &impl Serialize, progress: &dyn Progress) -
     if !rustix::process::geteuid().is_root() {
         user_ids::map(child.id())?;
     }
+    Ok(lines)
+}
+
+fn converse(child: &mut Child, task: &impl Serialize, progress: &dyn Progress) -> Result<()> {
+    let mut lines = handshake(child)?;
     let mut stdin = child.stdin.take().context("the child has no input pipe")?;
     let mut line = serde_json::to_vec(task).context("writing the task")?;
     line.push(b'\n');

@@ -13,6 +13,14 @@ pub const IN_ROOT: [&str; 2] = ["hived", "follow-swarm-service"];
 /// This build carries none.
 pub fn get(name: &str) -> Result<&'static [u8]> {
     PROGRAMS.iter().find(|(n, _)| *n == name).map(|(_, bytes)| *bytes).with_context(|| {
-        format!("this build of `hive` carries no {name} and can't bake; build it with `cargo xtask build`")
+        format!("this build of `hive` does not contain the node binary {name} and cannot bake; install a release build with `cargo install --locked --path cli`, or run `cargo xtask build`")
     })
+}
+
+/// Checks that this build contains the node binaries.
+///
+/// # Errors
+/// It was built without them.
+pub fn check() -> Result<()> {
+    get("hive-init").map(drop)
 }

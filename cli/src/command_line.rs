@@ -25,7 +25,7 @@ Exit codes:
 
 /// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]
-#[command(name = "hive", version, after_help = AFTER_HELP, propagate_version = false)]
+#[command(name = "hive", version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIVE_COMMIT"), ")"), after_help = AFTER_HELP, propagate_version = false)]
 pub struct Args {
     /// What all commands take.
     #[command(flatten)]

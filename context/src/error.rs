@@ -15,9 +15,6 @@ use hive_site::{Diagnostics, UnknownStage};
 
 use crate::output;
 
-/// Where faults of hive are to be reported.
-const ISSUES: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/issues");
-
 /// What every command returns.
 pub type Result<T, E = CommandError> = std::result::Result<T, E>;
 
@@ -94,9 +91,10 @@ impl<E: Into<anyhow::Error>> From<E> for CommandError {
             );
         }
         if kind == Kind::Bug {
-            hints.push(format!(
-                "this is a fault of hive; please report it at {ISSUES}"
-            ));
+            hints.push(
+                "this is a bug in hive; please report it with the output of `hive --version`"
+                    .to_owned(),
+            );
         }
         Self { kind, error, hints }
     }

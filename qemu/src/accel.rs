@@ -1,6 +1,6 @@
 //! Which accelerator runs a machine, and which QEMU.
 //!
-//! The accelerator is never guessed: one that is silently another than yesterday's makes tests
+//! Only [`Accelerator::detect`] chooses an accelerator: one that is silently another than yesterday's makes tests
 //! that pass on one computer fail on the next for reasons nobody sees.
 
 use std::fmt;
@@ -42,6 +42,27 @@ impl Accelerator {
             Self::Tcg if version.major < 9 => "max,erms=off,fsrm=off",
             Self::Tcg => "max,erms=off,fsrm=off,fsrs=off",
             Self::Kvm => "host",
+        }
+    }
+
+    /// KVM if it passes [`Accelerator::probe`], otherwise emulation. The probe runs once per process.
+    pub fn detect() -> Self {
+        static DETECTED: std::sync::OnceLock<Accelerator> = std::sync::OnceLock::new();
+        *DETECTED.get_or_init(|| Self::Kvm.probe().map_or(Self::Tcg, |()| Self::Kvm))
+    }
+
+    /// Boots a minimal guest. Under nested virtualization `/dev/kvm` may open although guests hang.
+    ///
+    /// # Errors
+    /// The accelerator is unavailable, or the guest failed or timed out.
+    pub fn probe(self) -> Result<()> {
+        self.check()?;
+        match crate::speed::boots("qemu-system-x86_64", self)? {
+            true => Ok(()),
+            false => Err(Error::Accelerator {
+                accelerator: self.option(),
+                problem: "a test guest timed out".to_owned(),
+            }),
         }
     }
 

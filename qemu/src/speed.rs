@@ -58,10 +58,15 @@ fn boot_sector() -> [u8; 512] {
 
 /// Runs the loop under emulation and returns how long it took.
 pub(crate) fn measure(program: &str) -> Result<Duration> {
-    within(program, LIMIT)
+    within(program, Accelerator::Tcg, LIMIT)
 }
 
-fn within(program: &str, limit: Duration) -> Result<Duration> {
+/// Whether a guest completes the loop with this accelerator before the timeout.
+pub(crate) fn boots(program: &str, accelerator: Accelerator) -> Result<bool> {
+    Ok(within(program, accelerator, LIMIT)? < LIMIT)
+}
+
+fn within(program: &str, accelerator: Accelerator, limit: Duration) -> Result<Duration> {
     let version = Version::query(program)?;
     let image = std::env::temp_dir().join(format!("hive-qemu-speed-{}.raw", std::process::id()));
     drop(fs::remove_file(&image));
@@ -71,12 +76,18 @@ fn within(program: &str, limit: Duration) -> Result<Duration> {
         .write_all(&boot_sector())
         .and_then(|()| file.set_len(SIZE));
     written.map_err(Error::io("writing", &image))?;
-    let took = run(program, version, &image, limit);
+    let took = run(program, accelerator, version, &image, limit);
     drop(fs::remove_file(&image));
     took
 }
 
-fn run(program: &str, version: Version, image: &Path, limit: Duration) -> Result<Duration> {
+fn run(
+    program: &str,
+    accelerator: Accelerator,
+    version: Version,
+    image: &Path,
+    limit: Duration,
+) -> Result<Duration> {
     let program = qemu(program)
         .args([
             "-nodefaults",
@@ -87,8 +98,8 @@ fn run(program: &str, version: Version, image: &Path, limit: Duration) -> Result
             "none",
         ])
         .args(["-machine", "q35", "-m", "32", "-no-reboot"])
-        .args(["-accel", Accelerator::Tcg.option()])
-        .args(["-cpu", Accelerator::Tcg.cpu(version)])
+        .args(["-accel", accelerator.option()])
+        .args(["-cpu", accelerator.cpu(version)])
         .arg("-blockdev")
         .arg(blockdev("image", image, Format::Raw, false, true).to_string())
         .args(["-device", "ide-hd,drive=image,bootindex=1"])
@@ -138,7 +149,10 @@ mod tests {
             return;
         }
         let short = Duration::from_millis(1);
-        assert_eq!(within("qemu-system-x86_64", short).unwrap(), short);
+        assert_eq!(
+            within("qemu-system-x86_64", Accelerator::Tcg, short).unwrap(),
+            short
+        );
         let took = measure("qemu-system-x86_64").unwrap();
         println!("speed loop: {took:?}, reference {REFERENCE:?}");
         // Faster than any emulation could be would mean that it did not run.

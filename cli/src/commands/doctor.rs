@@ -23,9 +23,15 @@ const CONNECT: u64 = 10;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Without a subcommand, checks this machine and prints the fix for anything missing. Exits with status 1 if something essential is missing."
+)]
 pub struct Doctor {
+    /// Print the checks of this machine as JSON
+    #[arg(long)]
+    json: bool,
     #[command(subcommand)]
-    command: DoctorCommand,
+    command: Option<DoctorCommand>,
 }
 
 /// What is examined.
@@ -60,7 +66,13 @@ impl Doctor {
     /// # Errors
     /// The stage's ssh files can't be read, or a step failed.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let DoctorCommand::Volumes(volumes) = self.command;
+        let Some(command) = self.command else {
+            return super::doctor_local::run(global.cache.as_deref(), self.json);
+        };
+        if self.json {
+            return Err(crate::error::Usage("put --json after the subcommand".into()).into());
+        }
+        let DoctorCommand::Volumes(volumes) = command;
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let context = folder.context();

@@ -13,6 +13,7 @@ pub mod cp;
 pub mod decisions;
 pub mod deploy_services;
 pub mod doctor;
+mod doctor_local;
 pub mod exec;
 pub mod images;
 pub mod init;

@@ -1,0 +1,114 @@
+//! `hive doctor` without a subcommand: checks the operator's machine.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use hive_builder::{namespace, node_programs, prerequisites};
+use hive_qemu::{Accelerator, FirmwareSearch, Version};
+use hive_system::Program;
+use serde::Serialize;
+
+use crate::error::Result;
+use crate::output;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Status {
+    Ok,
+    /// Only some uses of hive need it.
+    Warning,
+    Error,
+}
+
+#[derive(Debug, Serialize)]
+struct Check {
+    name: &'static str,
+    needed_for: &'static str,
+    status: Status,
+    /// What was found, or the cause and the fix.
+    detail: String,
+}
+
+fn check(
+    name: &'static str,
+    needed_for: &'static str,
+    on_failure: Status,
+    probe: impl FnOnce() -> anyhow::Result<String>,
+) -> Check {
+    let (status, detail) = match probe() {
+        Ok(found) => (Status::Ok, found),
+        Err(error) => (on_failure, format!("{error:#}")),
+    };
+    Check {
+        name,
+        needed_for,
+        status,
+        detail,
+    }
+}
+
+fn installed(program: &str, package: &'static str, flag: &str) -> anyhow::Result<String> {
+    Program::new(program).package(package).arg(flag).output()?;
+    Ok("installed".into())
+}
+
+fn checks(cache: Option<&Path>) -> Vec<Check> {
+    use Status::{Error, Warning};
+    vec![
+        check("node binaries", "bake", Error, || {
+            node_programs::check().map(|()| "embedded".into())
+        }),
+        check("namespaces", "bake", Error, || {
+            namespace::probe(&namespace::this_program()?).map(|()| "available".into())
+        }),
+        check("cache", "bake", Error, || prerequisites::cache(cache)),
+        check("Debian mirror", "lock", Warning, prerequisites::mirror),
+        check("ssh", "managing hosts", Error, || {
+            installed("ssh", "openssh-client", "-V")
+        }),
+        check("QEMU", "local VMs", Warning, || {
+            Ok(Version::query("qemu-system-x86_64")?.to_string())
+        }),
+        check("qemu-img", "local VMs", Warning, || {
+            installed("qemu-img", "qemu-utils", "--version")
+        }),
+        check("UEFI firmware", "local VMs", Warning, || {
+            Ok(FirmwareSearch::default().find()?.code.display().to_string())
+        }),
+        check("KVM", "fast local VMs", Warning, || {
+            Ok(Accelerator::Kvm.probe().map(|()| "boots a guest".into())?)
+        }),
+        check("Ansible", "sites with roles", Warning, || {
+            installed("ansible-playbook", "ansible", "--version")
+        }),
+        check("Docker CLI", "sites with roles", Warning, || {
+            installed("docker", "docker.io", "--version")
+        }),
+    ]
+}
+
+/// Runs all checks. The exit code is 1 if something essential is missing.
+///
+/// # Errors
+/// Standard output cannot be written.
+pub fn run(cache: Option<&Path>, json: bool) -> Result<ExitCode> {
+    let checks = checks(cache);
+    match json {
+        true => output::json("checks", &checks)?,
+        false => output::data(&checks.iter().map(line).collect::<String>())?,
+    }
+    let failed = checks.iter().any(|check| check.status == Status::Error);
+    Ok(ExitCode::from(u8::from(failed)))
+}
+
+fn line(check: &Check) -> String {
+    let Check {
+        name, needed_for, ..
+    } = check;
+    let detail = check.detail.replace('\n', "\n         ");
+    match check.status {
+        Status::Ok => format!("ok       {name}: {detail}\n"),
+        Status::Warning => format!("warning  {name} (needed for {needed_for}): {detail}\n"),
+        Status::Error => format!("error    {name} (needed for {needed_for}): {detail}\n"),
+    }
+}
