@@ -1,24 +1,32 @@
 //! Puts the programs of the node into the builder, and a hash of the builder's own sources: the
 //! cache must never hand out what an older builder made.
 //!
-//! `cargo xtask build` makes them as static programs and names their folder in `HIVE_NODE_PROGRAMS`.
-//! Without it the builder works for everything but a bake, which says what is missing.
+//! `HIVE_NODE_PROGRAMS` names a directory with prebuilt node binaries. Without it a release build, such as
+//! `cargo install`, compiles them, and a debug build has none and refuses to bake.
+
+mod node_build;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs};
 
 use sha2::{Digest, Sha256};
 
-const PROGRAMS: [&str; 3] = ["hive-init", "hived", "follow-swarm-service"];
+use node_build::PROGRAMS;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=HIVE_NODE_PROGRAMS");
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let mut table = String::from("&[\n");
-    if let Some(dir) = env::var_os("HIVE_NODE_PROGRAMS").map(PathBuf::from) {
+    let prebuilt = env::var_os("HIVE_NODE_PROGRAMS").map(PathBuf::from);
+    let is_prebuilt = prebuilt.is_some();
+    let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
+    if let Some(dir) = prebuilt.or_else(|| is_release.then(|| build_node_binaries(&out))) {
         for name in PROGRAMS {
             let path = dir.join(name);
-            println!("cargo::rerun-if-changed={}", path.display());
+            if is_prebuilt {
+                println!("cargo::rerun-if-changed={}", path.display());
+            }
             assert!(
                 path.is_file(),
                 "HIVE_NODE_PROGRAMS has no {name}: {} is missing",
@@ -47,6 +55,34 @@ fn main() {
         .map(|b| format!("{b:02x}"))
         .collect();
     println!("cargo::rustc-env=HIVE_BUILDER_SOURCES={hex}");
+}
+
+/// Runs a nested cargo build and returns the directory with the binaries.
+fn build_node_binaries(out: &Path) -> PathBuf {
+    let workspace = fs::canonicalize("..").expect("the builder is in a workspace");
+    let mut cargo = Command::new(env::var_os("CARGO").expect("cargo sets CARGO"));
+    // These describe this package and would mislead the build scripts of the nested build.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_CFG_") || text.starts_with("CARGO_FEATURE_") {
+            cargo.env_remove(name);
+        }
+    }
+    let built = node_build::configure(&mut cargo, &workspace, &out.join("node"));
+    let status = cargo.status().expect("cargo can be started");
+    assert!(
+        status.success(),
+        "building the node binaries failed; HIVE_NODE_PROGRAMS can name prebuilt ones"
+    );
+    for name in PROGRAMS {
+        // A Makefile rule: the binary, then its sources, with spaces escaped.
+        let rule = fs::read_to_string(built.join(format!("{name}.d")))
+            .expect("cargo writes dep-info files");
+        for source in rule.replace("\\ ", "\0").split_whitespace().skip(1) {
+            println!("cargo::rerun-if-changed={}", source.replace('\0', " "));
+        }
+    }
+    built
 }
 
 fn sources(path: &Path, hash: &mut Sha256) {

@@ -56,6 +56,13 @@ pub fn bake_with(
     program: &Path,
     progress: &dyn Progress,
 ) -> Result<BakeReport> {
+    if let Err(missing) = crate::node_programs::check() {
+        // A lock that must not change is only read, so its errors can be reported first.
+        if request.locked {
+            relock::lock_for(request, cache, progress)?;
+        }
+        return Err(missing);
+    }
     let start = Instant::now();
     fs::create_dir_all(&request.out)
         .with_context(|| format!("making {}", request.out.display()))?;
