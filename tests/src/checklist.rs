@@ -57,9 +57,13 @@ pub struct Checklist {
 impl Checklist {
     /// An empty one. `HIVE_BOXES` names the only ones to run: `B3,C` is B3 and all of C.
     pub fn new() -> Self {
-        let only = std::env::var("HIVE_BOXES").ok();
+        Self::of(std::env::var("HIVE_BOXES").ok().as_deref())
+    }
+
+    /// An empty one that runs only these test cases, written as in `HIVE_BOXES`.
+    pub fn of(only: Option<&str>) -> Self {
         Self {
-            only,
+            only: only.map(str::to_owned),
             ..Self::default()
         }
     }
@@ -132,6 +136,11 @@ impl Checklist {
         println!("{passed} ok, {failed} failed, {skipped} skipped");
         let told: Vec<&str> = self.failed.iter().map(|text| beginning(text)).collect();
         assert!(told.is_empty(), "{}", told.join("\n\n"));
+        assert!(
+            passed > 0,
+            "no test case ran; the selection is {:?}",
+            self.only
+        );
     }
 
     /// Whether a box is among those to run.

@@ -4,6 +4,7 @@ use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::Command;
 
+use crate::emulator;
 use crate::step::{Result, program, read, run, shown, which};
 
 /// A thing that has to be there, and the package that has it.
@@ -60,9 +61,6 @@ pub const TO_RUN: &[Need] = &[
     program_of("ssh", "openssh-client", "logs in to hosts"),
 ];
 
-/// Packages of one source that only go together in one version.
-const SIBLINGS: &[(&str, &str)] = &[("qemu-system-x86", "qemu-utils")];
-
 /// For tests that look at our formats with other people's eyes.
 pub const TO_TEST: &[Need] = &[
     program_of("fsck.fat", "dosfstools", "checks FAT volumes"),
@@ -79,6 +77,9 @@ pub const TO_TEST: &[Need] = &[
     program_of("lvm", "lvm2", "volume groups on loop devices"),
     program_of("sfdisk", "fdisk", "partitions that are not ours"),
     program_of("mkfs.xfs", "xfsprogs", "a disk that is somebody's"),
+    program_of("drbdadm", "drbd-utils", "validates DRBD configuration"),
+    program_of("ping", "iputils-ping", "fills neighbor tables"),
+    program_of("iptables", "iptables", "emulates Docker's packet filter"),
     program_of("mdadm", "mdadm", "a member of somebody's RAID"),
     program_of("ip", "iproute2", "networks of their own"),
     program_of("nft", "nftables", "packet filters of virtual IPs"),
@@ -163,41 +164,10 @@ pub fn install(needs: &[&[Need]]) -> Result {
     run(&mut as_root("apt-get", &["update"])?)?;
     let mut command = as_root("apt-get", &["install", "--yes", "--no-install-recommends"])?;
     command.env("DEBIAN_FRONTEND", "noninteractive");
-    let strays = strays(&packages)?;
-    if !strays.is_empty() {
-        println!(
-            "Installed here in a version that does not go with the archive's: {}",
-            strays.join(", ")
-        );
-        command.arg("--allow-downgrades").args(&strays);
+    if packages.contains(&emulator::PACKAGE) && emulator::install_from_backports()? {
+        packages.retain(|package| !package.starts_with("qemu-"));
     }
     run(command.args(&packages))
-}
-
-/// Siblings of one source package that are installed in another version than the one to be installed
-/// next to them, as `name=version`. Each excludes the other's version (a `qemu-utils` of backports,
-/// with backports no longer among the sources), and apt does not step back unasked.
-fn strays(packages: &[&str]) -> Result<Vec<String>> {
-    let mut strays = Vec::new();
-    for &(package, sibling) in SIBLINGS {
-        if !packages.contains(&package) {
-            continue;
-        }
-        let wanted = policy(package, "Candidate:")?;
-        let installed = policy(sibling, "Installed:")?;
-        if installed != "(none)" && installed != wanted {
-            strays.push(format!("{sibling}={wanted}"));
-        }
-    }
-    Ok(strays)
-}
-
-/// A line of `apt-cache policy`.
-fn policy(package: &str, line: &str) -> Result<String> {
-    let mut ask = program("apt-cache", &["policy", package]);
-    let text = read(ask.env("LC_ALL", "C"))?;
-    let found = text.lines().find_map(|l| l.trim().strip_prefix(line));
-    Ok(found.map_or("(none)", str::trim).to_owned())
 }
 
 /// A command as root: as it is, or through sudo.

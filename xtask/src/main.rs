@@ -6,21 +6,30 @@ mod build;
 mod check;
 mod debian;
 mod demo;
+mod dist;
 mod docs;
+mod emulator;
+#[path = "../../builder/node_build.rs"]
+mod node_build;
+mod outcome;
 mod programs;
 mod slow_motion;
 mod step;
+mod suites;
 mod test;
 
 use std::process::ExitCode;
 
 const USAGE: &str = "\
 cargo xtask demo            install what is missing, build, bake the sample site and boot its three hosts
-cargo xtask test            all tests: unit, integration, then whole machines in QEMU
+cargo xtask test            run the tests that need no VM, then one bake and one VM boot
 cargo xtask check           what has to be clean before a push: format, lints, licences, tests, docs, arrows
 cargo xtask check --no-tests  the same without unit tests, which `test` runs too
 cargo xtask build           target/release/hive, with the programs of the node inside
-cargo xtask e2e [FILTER]    the tests with whole machines
+cargo xtask dist            build a Debian package and a tarball in target/dist
+cargo xtask e2e             list the suites of slow tests
+cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
+cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
 cargo xtask docs            write the generated reference; a test says when it is stale
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
@@ -39,7 +48,13 @@ fn main() -> ExitCode {
         ["check"] => check::run(true),
         ["check", "--no-tests"] => check::run(false),
         ["build"] => build::run().map(drop),
-        ["e2e", filter @ ..] => test::e2e(filter),
+        ["dist"] => dist::build(),
+        ["e2e"] => {
+            print!("{}", suites::list());
+            Ok(())
+        }
+        ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, ""),
+        ["e2e", suite, filter] | [suite @ "soak", filter] => test::e2e(suite, filter),
         ["docs"] => docs::run(),
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),

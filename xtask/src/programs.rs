@@ -1,14 +1,16 @@
 //! Test programs that cargo built, some of them at once. cargo itself runs one after the other.
 
 use std::collections::VecDeque;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, ExitStatus};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Instant;
 
 use serde_json::Value;
 
+use crate::outcome::Outcome;
 use crate::step::{self, Result};
 
 /// A program with tests.
@@ -49,11 +51,8 @@ fn program(line: &str) -> Option<Program> {
 ///
 /// # Errors
 /// Some failed: their names.
-pub fn run(
-    programs: Vec<Program>,
-    at_once: usize,
-    prepare: impl Fn(&mut Command) + Sync,
-) -> Result {
+pub fn run(programs: Vec<&Program>, at_once: usize, outcome: &mut Outcome) -> Result {
+    let outcome = Mutex::new(outcome);
     let waiting = Mutex::new(VecDeque::from(programs));
     let failed = Mutex::new(Vec::new());
     // A function of its own: what a loop's condition locks stays locked while the loop's body runs.
@@ -61,13 +60,19 @@ pub fn run(
     let work = || {
         while let Some(program) = next() {
             let since = Instant::now();
-            let result = program.run(&prepare);
-            let name = format!("{} {}", program.package, program.target);
-            let verdict = if result.is_ok() { "ok" } else { "FAILED" };
+            let (succeeded, output) = program.run();
+            let name = program.name();
+            let verdict = match (succeeded, locked(&outcome).add(&name, &output)) {
+                (false, _) => "FAILED",
+                (true, 0) if output.contains("running 0 tests") => continue,
+                (true, 0) => "skipped",
+                (true, _) => "ok",
+            };
             let seconds = since.elapsed().as_secs_f64();
             println!("{verdict:<7} {seconds:>7.1} s  {name}");
-            if let Err(output) = result {
-                println!("{output}");
+            if !succeeded {
+                let failures = output.find("\nfailures:\n").unwrap_or(0);
+                println!("{}", &output[failures..]);
                 locked(&failed).push(name);
             }
         }
@@ -85,31 +90,76 @@ pub fn run(
 }
 
 impl Program {
+    /// The package directory and the target.
+    pub fn name(&self) -> String {
+        format!("{} {}", self.package, self.target)
+    }
+
     /// As cargo runs it: in the folder of its package.
     pub fn command(&self) -> Command {
         let folder = step::root().join(&self.package);
         let mut command = Command::new(&self.file);
+        let path = std::env::var("PATH").unwrap_or_default();
         command
             .current_dir(&folder)
+            // File system tools are not in an ordinary user's PATH.
+            .env("PATH", format!("{path}:/usr/sbin:/sbin"))
+            .env("HIVE", step::target().join("debug/hive"))
+            // Tests behave the same on every machine unless KVM is requested.
+            .env(
+                "HIVE_ACCEL",
+                std::env::var("HIVE_ACCEL").as_deref().unwrap_or("tcg"),
+            )
             .env("CARGO_MANIFEST_DIR", &folder);
         command
     }
 
-    fn run(&self, prepare: impl Fn(&mut Command)) -> Result {
-        let mut command = self.command();
-        command.arg("--quiet");
-        prepare(&mut command);
-        match command.output() {
-            Ok(output) if output.status.success() => Ok(()),
-            Ok(output) => Err(said(&output)),
-            Err(error) => Err(format!("{} can't be started: {error}", self.file.display())),
+    /// Returns whether it succeeded, and its output.
+    fn run(&self) -> (bool, String) {
+        match self.command().arg("--show-output").output() {
+            Ok(output) => {
+                let [out, err] =
+                    [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+                (
+                    output.status.success(),
+                    format!("{out}{err}{}", output.status),
+                )
+            }
+            Err(error) => (
+                false,
+                format!("cannot start {}: {error}", self.file.display()),
+            ),
         }
     }
 }
 
-fn said(output: &Output) -> String {
-    let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    format!("{out}{err}it ended with {}", output.status)
+/// Runs a command, showing and collecting its standard output and standard error.
+pub fn tee(mut command: Command) -> io::Result<(ExitStatus, String)> {
+    eprintln!("$ {}", step::shown(&command));
+    let (reader, mut writer) = io::pipe()?;
+    command
+        .stdout(writer.try_clone()?)
+        .stderr(writer.try_clone()?);
+    let mut child = command.spawn()?;
+    // A leftover background process may keep the pipe open, so a marker ends the output.
+    const END: &str = "\0end of output";
+    let status = thread::spawn(move || {
+        let status = child.wait();
+        io::Write::write_all(&mut writer, format!("\n{END}\n").as_bytes()).and(status)
+    });
+    let mut output = String::new();
+    for line in BufReader::new(reader).split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        if line == END {
+            break;
+        }
+        println!("{line}");
+        output.extend([&line, "\n"]);
+    }
+    let status = status
+        .join()
+        .map_err(|_| io::Error::other("waiting for the command panicked"))?;
+    Ok((status?, output))
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
@@ -143,7 +193,7 @@ mod tests {
                 file,
             }
         });
-        let result = run(programs.into(), 2, |_| {});
+        let result = run(programs.iter().collect(), 2, &mut Outcome::default());
         fs::remove_dir_all(&folder).unwrap();
         result.unwrap();
     }

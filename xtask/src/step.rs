@@ -119,11 +119,6 @@ impl Parts {
         self.0.push((name.to_owned(), since.elapsed(), result));
     }
 
-    /// Whether everything went well so far.
-    pub fn all_well(&self) -> bool {
-        self.0.iter().all(|(_, _, result)| result.is_ok())
-    }
-
     /// The report: a line each, and an error when one failed.
     pub fn finish(self) -> Result {
         println!();

@@ -1,40 +1,72 @@
-//! `cargo xtask test`: every test there is, and how long each part took.
+//! `cargo xtask test`, `e2e` and `soak`: build the test programs, run a selection, report.
 
 use std::env;
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::build;
-use crate::debian;
+use crate::outcome::Outcome;
 use crate::programs::{self, Program};
-use crate::slow_motion;
 use crate::step::{self, Parts, Result, cargo};
+use crate::suites::{self, Selection};
+use crate::{build, debian, slow_motion};
 
-/// Everything.
+/// Packages whose tests start Docker engines or fill disks take longest, so they start first.
+const LONG: [&str; 6] = ["tests", "appliance", "cli", "deploy", "disks", "ui"];
+
+/// Test programs that run in parallel. They wait for engines most of the time.
+const AT_ONCE: usize = 4;
+
+/// The variable with an optional deadline (Unix time). Volume test cases that might not finish by then are skipped.
+pub const UNTIL: &str = "HIVE_UNTIL";
+
+/// Runs all tests that need no VM, then one bake and one boot.
 pub fn run() -> Result {
-    let mut parts = Parts::default();
-    parts.run("what tests need", install);
-    let mut tests = Tests::default();
+    with_programs(|parts, outcome, programs, node| {
+        parts.run("tests without VMs", || unit(programs, node, outcome));
+        parts.run("bake and boot", || {
+            selected(programs, &suites::FIRST_BOOT, "", outcome)
+        });
+    })
+}
+
+/// Runs the tests that need no VM.
+pub fn without_machines() -> Result {
+    with_programs(|parts, outcome, programs, node| {
+        parts.run("tests without VMs", || unit(programs, node, outcome));
+    })
+}
+
+/// Runs the tests of a suite whose names contain `filter`.
+pub fn e2e(suite: &str, filter: &str) -> Result {
+    let selections = suites::named(suite)?;
+    with_programs(|parts, outcome, programs, _| {
+        for tests in selections {
+            if names(programs, tests, filter).is_ok_and(|names| names.is_empty()) {
+                continue;
+            }
+            let title = format!("{} {}", tests.program, tests.filter);
+            parts.run(&title, || selected(programs, tests, filter, outcome));
+        }
+    })
+}
+
+/// Installs the prerequisites, builds the test programs, passes them to `run` and prints the summary.
+fn with_programs(run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &Path)) -> Result {
+    install()?;
+    let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
+    let mut products = None;
     parts.run("build", || {
-        tests = built(Some(&build::node_programs()?))?;
+        let node = build::node_programs()?;
+        products = Some((built(&node)?, node));
         Ok(())
     });
-    if parts.all_well() {
-        parts.run("unit and integration tests", || {
-            unit(tests.unit, tests.made)
-        });
-        match env::var_os(ONLY_THREE) {
-            None => parts.run("one machine each", || alone(&tests.alone, &[])),
-            Some(_) => println!("SKIPPED: one machine each, because of {ONLY_THREE}"),
-        }
-        match parts.all_well() {
-            true => parts.run("three machines", || together(&tests.together, &[])),
-            false => println!("SKIPPED: three machines, because of the failures above"),
-        }
+    if let Some((programs, node)) = products {
+        run(&mut parts, &mut outcome, &programs, &node);
     }
-    parts.finish()
+    let result = parts.finish();
+    outcome.print();
+    result.and(outcome.check(env::var_os("CI").is_some()))
 }
 
 fn install() -> Result {
@@ -46,149 +78,95 @@ fn install() -> Result {
     debian::subordinate_ids()
 }
 
-/// The variable that leaves the time to stories of three machines, where it is bounded.
-const ONLY_THREE: &str = "HIVE_ONLY_THREE";
-
-/// The package with stories.
-const STORIES: &str = "tests";
-
-/// Its targets with stories of one machine, or none, in their order.
-const ALONE: [&str; 4] = ["boot", "bake", "prober", "oracle"];
-
-/// The target whose stories run last: they repeat things as long as there is time.
-const LAST: &str = "services";
-
-/// Packages whose tests start Docker engines or fill disks take longest, so theirs begin first.
-const LONG: [&str; 5] = ["appliance", "cli", "deploy", "disks", "ui"];
-
-/// Programs with unit tests that run at once: they wait for engines most of the time.
-const AT_ONCE: usize = 4;
-
-/// Test programs by what they need.
-#[derive(Debug, Default)]
-struct Tests {
-    /// No machine.
-    unit: Vec<Program>,
-    /// A machine at a time, or none.
-    alone: Vec<Program>,
-    /// The whole computer, for several machines.
-    together: Vec<Program>,
-    /// The programs of the node that they were built with.
-    made: Option<PathBuf>,
-}
-
-/// Builds all tests, and the command with the programs of the node that lie in `made`.
+/// Builds all tests, and the CLI with the node binaries in `node`.
 ///
-/// One call of cargo does it: for some of the packages alone, the crates that they share would have other features and
-/// be compiled once more.
-fn built(made: Option<&Path>) -> Result<Tests> {
+/// This is one cargo invocation: for a subset of the packages, shared crates would get other features and be rebuilt.
+fn built(node: &Path) -> Result<Vec<Program>> {
     let json = "--message-format=json-render-diagnostics";
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run", json]);
-    build.envs(made.map(|made| (build::NODE_PROGRAMS, made)));
-    let all = programs::built(&mut build)?;
-    let (stories, mut unit): (Vec<_>, _) = all.into_iter().partition(|p| p.package == STORIES);
-    unit.sort_by_key(|program| !LONG.contains(&program.package.as_str()));
-    let place = |program: &Program| ALONE.iter().position(|target| program.target == *target);
-    let (mut alone, mut together): (Vec<_>, Vec<_>) = stories
-        .into_iter()
-        .partition(|program| place(program).is_some());
-    alone.sort_by_key(place);
-    together.sort_by_key(|program| program.target == LAST);
-    Ok(Tests {
-        unit,
-        alone,
-        together,
-        made: made.map(Path::to_owned),
-    })
+    programs::built(build.env(build::NODE_PROGRAMS, node))
 }
 
-/// Tests that need no machine, for who does not run the others.
-pub fn without_machines() -> Result {
-    unit(built(None)?.unit, None)
-}
-
-fn unit(programs: Vec<Program>, made: Option<PathBuf>) -> Result {
-    let tests = programs::run(programs, AT_ONCE, |command| {
-        with_tools(command);
-    });
+fn unit(programs: &[Program], node: &Path, outcome: &mut Outcome) -> Result {
+    let mut quick: Vec<&Program> = programs
+        .iter()
+        .filter(|p| !suites::is_suite_only(&p.name()))
+        .collect();
+    quick.sort_by_key(|program| (!LONG.contains(&program.package.as_str()), program.name()));
+    let tests = programs::run(quick, AT_ONCE, outcome);
     let mut docs = cargo(&["test", "--workspace", "--locked", "--doc", "--quiet"]);
-    // With other programs of the node the builder would be compiled once more.
-    docs.envs(made.map(|made| (build::NODE_PROGRAMS, made)));
-    tests.and(step::run(with_tools(&mut docs)))
+    // With other node binaries the builder would be rebuilt.
+    tests.and(step::run(docs.env(build::NODE_PROGRAMS, node)))
 }
 
-/// Tests with whole machines, of the command built now.
-pub fn e2e(words: &[&str]) -> Result {
-    install()?;
-    let tests = built(Some(&build::node_programs()?))?;
-    let alone = alone(&tests.alone, words);
-    alone.and(together(&tests.together, words))
+fn find<'a>(programs: &'a [Program], name: &str) -> Result<&'a Program> {
+    let found = programs.iter().find(|program| program.name() == name);
+    found.ok_or_else(|| format!("cargo built no test program `{name}`"))
 }
 
-/// The story of three hosts with this name, which measures and prints. What it measures runs on the hosts, so the
-/// command that tests have will do.
+/// The names of the selected tests that contain `filter`. A selection that is itself empty is an error.
+fn names(programs: &[Program], tests: &Selection, filter: &str) -> Result<Vec<String>> {
+    let mut list = find(programs, tests.program)?.command();
+    let list = step::read(list.args(["--list", tests.filter]))?;
+    let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
+    let mut names: Vec<String> = names.map(str::to_owned).collect();
+    if names.is_empty() {
+        return Err(format!(
+            "no test of `{}` matches `{}`",
+            tests.program, tests.filter
+        ));
+    }
+    names.retain(|name| name.contains(filter));
+    Ok(names)
+}
+
+/// Runs tests one at a time, because emulated hosts starve each other, and shows their output.
+fn selected(
+    programs: &[Program],
+    tests: &Selection,
+    filter: &str,
+    outcome: &mut Outcome,
+) -> Result {
+    let mut command = find(programs, tests.program)?.command();
+    command.args([
+        "--nocapture",
+        "--test-threads=1",
+        "--include-ignored",
+        "--exact",
+    ]);
+    command.args(names(programs, tests, filter)?);
+    let defaults = tests.environment.iter().copied();
+    command.envs(defaults.filter(|(name, _)| env::var_os(name).is_none()));
+    if tests.is_cluster {
+        command = slow_motion::fitting(command, until()?);
+    }
+    let (status, output) =
+        programs::tee(command).map_err(|e| format!("running {}: {e}", tests.program))?;
+    match (status.success(), outcome.add(tests.program, &output)) {
+        (false, _) => Err(format!("tests failed ({status})")),
+        (true, 0) => Err("all tests were skipped".into()),
+        (true, _) => Ok(()),
+    }
+}
+
+/// Runs the three-host benchmark with this name. The measured code runs on the hosts, so the debug CLI is enough.
 pub fn benchmark(name: &str, clocks: Clocks) -> Result {
     debian::install(&[debian::TO_RUN, debian::FOR_STORIES])?;
     debian::subordinate_ids()?;
-    let tests = built(Some(&build::node_programs()?))?;
-    let program = tests.together.iter().find(|p| p.target == LAST);
-    let program = program.ok_or_else(|| format!("cargo built no tests named {LAST}"))?;
-    let mut command = story(program, "1", &["--ignored", "--exact", name]);
+    let programs = built(&build::node_programs()?)?;
+    let mut command = find(&programs, suites::SERVICES.program)?.command();
+    command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
     step::run(&mut clocks(command, None))
 }
 
-/// Gives a command its clocks; the moment is that by which it has to have ended.
+/// Sets the clock of a command, given its deadline.
 pub type Clocks = fn(Command, Option<SystemTime>) -> Command;
 
-/// The clocks of this computer.
+/// Leaves the clock unscaled.
 pub fn real_time(command: Command, _: Option<SystemTime>) -> Command {
     command
 }
-
-fn alone(programs: &[Program], words: &[&str]) -> Result {
-    stories(programs, "2", words, real_time)
-}
-
-fn together(programs: &[Program], words: &[&str]) -> Result {
-    stories(programs, "1", words, slow_motion::fitting)
-}
-
-/// What the stories of a target take on a slow computer. Those that repeat things look at the time themselves, once
-/// their machines are a swarm.
-fn takes(target: &str) -> Duration {
-    let minutes = match target {
-        "boot" => 35,
-        LAST => 15,
-        "bake" | "prober" | "oracle" => 10,
-        _ => 0,
-    };
-    Duration::from_secs(minutes * 60)
-}
-
-/// Runs stories in front of everybody's eyes, so many at once; all run, whatever fails, but none that
-/// may not end before `HIVE_UNTIL`.
-fn stories(programs: &[Program], at_once: &str, words: &[&str], clocks: Clocks) -> Result {
-    let until = until()?;
-    let mut outcome = Ok(());
-    for program in programs {
-        let takes = takes(&program.target);
-        if until.is_some_and(|until| until < SystemTime::now() + takes) {
-            println!(
-                "SKIPPED: {STORIES} {}: it takes up to {} minutes, and {UNTIL} is nearer",
-                program.target,
-                takes.as_secs() / 60
-            );
-            continue;
-        }
-        let ran = step::run(&mut clocks(story(program, at_once, words), until));
-        outcome = outcome.and(ran);
-    }
-    outcome
-}
-
-/// The variable by which a machine says that its time is bounded: seconds since 1970, when all has to have ended.
-pub const UNTIL: &str = "HIVE_UNTIL";
 
 fn until() -> Result<Option<SystemTime>> {
     let Ok(text) = env::var(UNTIL) else {
@@ -196,25 +174,6 @@ fn until() -> Result<Option<SystemTime>> {
     };
     let seconds = text
         .parse()
-        .map_err(|e| format!("{UNTIL} is {text:?}, not seconds since 1970: {e}"))?;
+        .map_err(|e| format!("{UNTIL} is {text:?}, not a Unix time: {e}"))?;
     Ok(Some(UNIX_EPOCH + Duration::from_secs(seconds)))
-}
-
-/// A program with stories, with what it has to know: the command that was built with it, and how many run at once.
-/// Emulated machines make each other late.
-fn story(program: &Program, at_once: &str, words: &[&str]) -> Command {
-    let threads = env::var_os("RUST_TEST_THREADS").unwrap_or_else(|| OsString::from(at_once));
-    let mut command = program.command();
-    with_tools(&mut command)
-        .env("HIVE", step::target().join("debug/hive"))
-        .env("RUST_TEST_THREADS", threads)
-        .arg("--nocapture")
-        .args(words);
-    command
-}
-
-/// Tools for file systems are not in an ordinary user's path.
-fn with_tools(command: &mut Command) -> &mut Command {
-    let path = env::var("PATH").unwrap_or_default();
-    command.env("PATH", format!("{path}:/usr/sbin:/sbin"))
 }

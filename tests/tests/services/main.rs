@@ -18,6 +18,15 @@ use hive_tests::checklist::Checklist;
 use hive_tests::cluster::Cluster;
 
 #[test]
+#[ignore = "suite smoke"]
+fn smoke_test() {
+    let mut list = Checklist::of(Some("W1,W2,W4"));
+    volumes::run(&mut list, volumes::Size::Few, &volumes::SHORT, cluster());
+    list.end();
+}
+
+#[test]
+#[ignore = "suite volumes"]
 fn hosts_in_any_order_become_one_swarm_and_volumes_follow_their_services() {
     let mut list = Checklist::new();
     let cluster = Cluster::running().unwrap_or_else(|| {
@@ -33,7 +42,7 @@ fn hosts_in_any_order_become_one_swarm_and_volumes_follow_their_services() {
 }
 
 #[test]
-#[ignore = "takes half an hour"]
+#[ignore = "suite vip"]
 fn every_box_of_virtual_ips_holds() {
     let mut list = Checklist::new();
     vip::run(&mut list, &vip::ALL, cluster().with_boxes());
@@ -41,7 +50,7 @@ fn every_box_of_virtual_ips_holds() {
 }
 
 #[test]
-#[ignore = "takes most of a day"]
+#[ignore = "suite soak"]
 fn every_box_of_volumes_holds() {
     let mut list = Checklist::new();
     volumes::run(&mut list, volumes::Size::Full, &volumes::ALL, cluster());
@@ -49,7 +58,7 @@ fn every_box_of_volumes_holds() {
 }
 
 #[test]
-#[ignore = "takes most of an hour"]
+#[ignore = "suite services"]
 fn every_box_of_the_checklist_holds() {
     let cluster = cluster().with_boxes();
     let mut list = Checklist::new();

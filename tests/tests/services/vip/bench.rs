@@ -28,7 +28,7 @@ struct Measured {
 }
 
 #[test]
-#[ignore = "a benchmark; `cargo xtask bench vip` runs it"]
+#[ignore = "suite bench"]
 fn keepalived_beside_ours() {
     if std::env::var_os("HIVE_BENCH").is_none() {
         skipped("a benchmark; `cargo xtask bench vip` runs it");

@@ -37,7 +37,7 @@ struct Places {
 }
 
 #[test]
-#[ignore = "a benchmark; `cargo xtask bench volumes` runs it"]
+#[ignore = "suite bench"]
 fn beside_plain_drbd() {
     if std::env::var_os("HIVE_BENCH").is_none() {
         skipped("a benchmark; `cargo xtask bench volumes` runs it");

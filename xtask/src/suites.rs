@@ -1,0 +1,109 @@
+//! Which slow tests each named suite runs.
+
+use crate::step::Result;
+
+/// Tests of one program, ignored ones included.
+#[derive(Debug, Clone, Copy)]
+pub struct Selection {
+    /// The directory of the package and the test target, separated by a space.
+    pub program: &'static str,
+    /// A substring of the test names; empty selects all.
+    pub filter: &'static str,
+    /// Whether the tests run several VMs at once, which needs a scaled clock on a small machine.
+    pub is_cluster: bool,
+    /// Defaults for environment variables.
+    pub environment: &'static [(&'static str, &'static str)],
+}
+
+const fn all(program: &'static str) -> Selection {
+    Selection {
+        program,
+        filter: "",
+        is_cluster: false,
+        environment: &[],
+    }
+}
+
+impl Selection {
+    const fn only(self, filter: &'static str) -> Self {
+        Self { filter, ..self }
+    }
+
+    const fn cluster(self) -> Self {
+        Self {
+            is_cluster: true,
+            ..self
+        }
+    }
+
+    const fn with(self, environment: &'static [(&'static str, &'static str)]) -> Self {
+        Self {
+            environment,
+            ..self
+        }
+    }
+}
+
+/// The program with the three-host checklists and benchmarks.
+pub const SERVICES: Selection = all("tests services").cluster();
+const SMOKE: Selection = SERVICES.only("smoke_test");
+const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
+
+/// The bake and VM boot of `cargo xtask test`.
+pub const FIRST_BOOT: Selection =
+    all("tests boot").only("a_host_becomes_ready_and_keeps_only_its_state");
+
+/// Name, description and contents of each suite.
+#[rustfmt::skip]
+const SUITES: &[(&str, &str, &[Selection])] = &[
+    ("ci", "reproducibility, one tamper test and the smoke test", &[
+        all("tests bake").only("another_user_elsewhere_without_network"),
+        all("tests boot").only("altered::in_the_root_file_system"),
+        SMOKE,
+    ]),
+    ("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]),
+    ("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]),
+    ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
+    ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
+    ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),
+    ("vip", "three VMs: virtual IPs", &[all("tests prober"), SERVICES.only("every_box_of_virtual_ips")]),
+    ("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]),
+    ("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[
+        all("membership simulation").with(MANY_SEEDS),
+        all("membership model").with(&[("HIVE_MODEL", "2,1,0,0,0")]),
+        all("volumes lease").with(MANY_SEEDS),
+        all("volumes upkeep").with(&[("HIVE_SEEDS", "20000")]),
+        all("appliance follow_simulation").with(&[("HIVE_SEEDS", "2000")]),
+        SERVICES.only("every_box_of_volumes"),
+    ]),
+];
+
+/// The contents of a suite.
+pub fn named(name: &str) -> Result<&'static [Selection]> {
+    let found = SUITES.iter().find(|suite| suite.0 == name);
+    found
+        .map(|suite| suite.2)
+        .ok_or_else(|| format!("there is no suite `{name}`\n\n{}", list()))
+}
+
+/// One line per suite.
+pub fn list() -> String {
+    let lines = SUITES
+        .iter()
+        .map(|(name, about, _)| format!("{name:<12}{about}\n"));
+    lines.collect()
+}
+
+/// Whether a suite runs tests of this program. `bench` stands for `cargo xtask bench`.
+pub fn includes(suite: &str, program: &str) -> bool {
+    suite == "bench"
+        || named(suite).is_ok_and(|all| all.iter().any(|tests| tests.program == program))
+}
+
+/// Whether `cargo xtask test` leaves a whole program to the suites. Other programs mark their slow tests with
+/// `#[ignore = "suite NAME"]`, so every test is run by some command.
+pub fn is_suite_only(program: &str) -> bool {
+    let mut selections = SUITES.iter().flat_map(|suite| suite.2);
+    program.starts_with("tests ")
+        && selections.any(|tests| tests.program == program && tests.filter.is_empty())
+}
