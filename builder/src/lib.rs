@@ -10,6 +10,7 @@ pub mod drbd;
 pub mod fetch;
 pub mod format;
 pub mod lock;
+pub mod media;
 pub mod modules;
 pub mod namespace;
 pub mod node_programs;

@@ -84,6 +84,11 @@ pub fn tool_packages() -> Vec<String> {
     names(&text("tools/packages")).collect()
 }
 
+/// Packages of the tool root for install media.
+pub fn installer_packages() -> Vec<String> {
+    names(&text("tools/installer.packages")).collect()
+}
+
 /// The list of modules for the initrd.
 pub fn initrd_modules(kernel: KernelFlavour) -> String {
     text(&format!("initrd/modules.{}", flavour(kernel)))

@@ -46,6 +46,8 @@ pub enum Command {
     Bake(commands::bake::Bake),
     /// Write signed host identities (seeds) to an image or drive
     Seed(commands::seed::Seed),
+    /// Write the installer and seeds to a USB drive
+    Flash(commands::flash::Flash),
     /// Boot hosts locally in QEMU
     Run(commands::run::Run),
     /// Log in to a host or run a command on it

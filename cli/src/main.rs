@@ -9,6 +9,7 @@ mod deployment;
 mod desired;
 mod help;
 mod images;
+mod install_media;
 mod machines;
 mod mirrored;
 mod moment;

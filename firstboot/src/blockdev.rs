@@ -16,6 +16,21 @@ pub trait Disk {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Returns when everything written before is on the medium.
     fn flush(&self) -> io::Result<()>;
+    /// Flushes and drops cached data, so that later reads come from the medium.
+    fn flush_and_evict(&self) -> io::Result<()> {
+        self.flush()
+    }
+}
+
+/// [`Disk::flush_and_evict`] for a file.
+pub(crate) fn flush_and_evict(file: &File) -> io::Result<()> {
+    file.sync_all()?;
+    Ok(rustix::fs::fadvise(
+        file,
+        0,
+        None,
+        rustix::fs::Advice::DontNeed,
+    )?)
 }
 
 /// A block device or an image file.
@@ -58,6 +73,10 @@ impl Disk for FileDisk {
 
     fn flush(&self) -> io::Result<()> {
         self.file.sync_all()
+    }
+
+    fn flush_and_evict(&self) -> io::Result<()> {
+        flush_and_evict(&self.file)
     }
 }
 

@@ -129,7 +129,7 @@ fn patience(cmdline: &str) -> Patience {
 }
 
 /// The public half of the site's seed key, from the site layer at `etc`.
-fn seed_key(etc: &Path) -> Result<VerifyingKey, KeyFault> {
+pub(crate) fn seed_key(etc: &Path) -> Result<VerifyingKey, KeyFault> {
     let text = fs::read_to_string(etc.join(ETC_SEED_KEY)).map_err(|e| match e.kind() {
         std::io::ErrorKind::NotFound => KeyFault::Absent,
         _ => KeyFault::Damaged(e.to_string()),

@@ -12,6 +12,8 @@
 //!   is this machine's: [`hardware`]), [`seed_wait`] (for a stick or a person: [`seed_menu`],
 //!   [`keyboard`]) and [`seed_copy`]; [`etc_layer`] turns the seed into files
 //! - the end: [`handover`], [`switch_root`]
+//!
+//! On install media it runs [`install`] instead.
 
 pub mod block_scan;
 pub mod blockdev;
@@ -27,6 +29,7 @@ pub mod guid;
 pub mod handover;
 pub mod hardware;
 pub mod identity;
+pub mod install;
 pub mod kernel_partitions;
 pub mod keyboard;
 pub mod last_words;

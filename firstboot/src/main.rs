@@ -37,6 +37,9 @@ fn main() {
     let cmdline = fs::read_to_string("/proc/cmdline").unwrap_or_default();
     let panic = cmdline::seconds(&cmdline, cmdline::ARG_PANIC, cmdline::PANIC_SECONDS);
     last_words::prepare(panic);
+    if mounted.is_ok() && hive_firstboot::install::is_installer() {
+        hive_firstboot::install::run(&console, &cmdline);
+    }
     match mounted.and_then(|()| boot(&console, &cmdline)) {
         Err(failure) => last_words::stop(&console, &failure, panic),
     }
@@ -87,6 +90,7 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
         Some(seed) if seed.ssh_host_key.is_some() => None,
         _ => state.host_key(&programs)?,
     };
+    let first_boot = first_boot || state.is_unused();
     let machine_id = state.machine_id()?;
     drop(programs);
     files.extend(etc_layer::machine_files(cmdline, &machine_id));

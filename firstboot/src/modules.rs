@@ -80,9 +80,17 @@ impl Drivers {
         if self.aliases.is_empty() {
             return false;
         }
-        let devices = modalias::devices();
+        self.load_matching(&modalias::devices(), console)
+    }
+
+    /// Loads the modules for an alias that no device announces, such as a file system's.
+    pub fn load_alias(&mut self, alias: &str, console: &Console) {
+        self.load_matching(&BTreeSet::from([alias.to_owned()]), console);
+    }
+
+    fn load_matching(&mut self, devices: &BTreeSet<String>, console: &Console) -> bool {
         let mut new = false;
-        for path in modalias::wanted(&self.aliases, &devices) {
+        for path in modalias::wanted(&self.aliases, devices) {
             if !self.tried.insert(path.to_owned()) {
                 continue;
             }

@@ -149,6 +149,11 @@ impl State {
             .explain("cannot write /var to the disk", FULL)
     }
 
+    /// Whether no boot has used it yet, as after an installation.
+    pub fn is_unused(&self) -> bool {
+        !self.own(MACHINE_ID).exists()
+    }
+
     /// The machine's id, 32 hex digits: made at the first boot, the same ever after.
     pub fn machine_id(&self) -> Result<String, Failure> {
         let valid = |id: &str| id.len() == 32 && id.bytes().all(|b| b.is_ascii_hexdigit());

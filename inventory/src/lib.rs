@@ -11,6 +11,7 @@ pub mod disk;
 pub mod firewall;
 pub mod follow;
 pub mod image;
+pub mod install;
 pub mod node;
 pub mod options;
 pub mod seed;

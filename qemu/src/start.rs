@@ -28,6 +28,14 @@ impl Vm {
     /// # Errors
     /// Something it needs is missing or taken, it runs already, or QEMU refuses.
     pub fn start(config: VmConfig) -> Result<Self> {
+        Self::start_with_arguments(config, &[])
+    }
+
+    /// Starts a machine with extra QEMU arguments, which apply to this start only.
+    ///
+    /// # Errors
+    /// As [`Vm::start`].
+    pub fn start_with_arguments(config: VmConfig, arguments: &[String]) -> Result<Self> {
         let mut config = config.absolute()?;
         config.check()?;
         config.accelerator.check()?;
@@ -50,7 +58,7 @@ impl Vm {
         let code = lay_out_firmware(&config, saved.as_ref())?;
         lay_out_files(&config)?;
         let held = choose_ports(&mut config)?;
-        let program = program(&config, version, code.as_deref());
+        let program = program(&config, version, code.as_deref()).args(arguments);
         drop(held);
 
         // Started again, it shall boot: its disks are no longer those of the saved state.

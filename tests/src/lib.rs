@@ -18,6 +18,7 @@ pub mod drbd_packages;
 pub mod followed;
 mod host;
 pub mod image;
+pub mod install;
 mod login;
 pub mod prober;
 pub mod qemu_arguments;

@@ -19,7 +19,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-compose", &["hive-deploy", "hive-site"]),
     ("hive-ui", &[]),
     ("hive-membership", &["hive-inventory"]),
-    ("hive-disks", &["hive-inventory", "hive-system"]),
+    ("hive-disks", &["hive-gpt", "hive-inventory", "hive-system"]),
     ("hive-links", &["hive-system"]),
     // Its tests let DRBD's own programs read what it renders.
     ("hive-volumes", &["hive-system"]),
@@ -27,6 +27,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-registry", &["hive-builder", "hive-system"]),
     ("hive-system", &[]),
     ("hive-fat", &[]),
+    ("hive-gpt", &[]),
     ("hive-qemu", &["hive-system"]),
     ("hive-context", &["hive-site"]),
     (
@@ -42,6 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "hive-seeds",
         &[
+            "hive-gpt",
             "hive-builder",
             "hive-context",
             "hive-inventory",
@@ -65,7 +67,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "hive-firstboot",
-        &["hive-inventory", "hive-system", "hive-fat"],
+        &["hive-gpt", "hive-inventory", "hive-system", "hive-fat"],
     ),
     (
         "hive-appliance",
@@ -82,7 +84,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "hive-builder",
-        &["hive-inventory", "hive-system", "hive-fat"],
+        &["hive-gpt", "hive-inventory", "hive-system", "hive-fat"],
     ),
     (
         "hive",
@@ -109,6 +111,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "hive-tests",
         &[
+            "hive-gpt",
             "hive-inventory",
             "hive-system",
             "hive-qemu",

@@ -65,6 +65,7 @@ pub const TO_RUN: &[Need] = &[
 pub const TO_TEST: &[Need] = &[
     program_of("fsck.fat", "dosfstools", "checks FAT volumes"),
     program_of("veritysetup", "cryptsetup-bin", "checks dm-verity trees"),
+    program_of("debugfs", "e2fsprogs", "reads installed disks"),
     program_of("sgdisk", "gdisk", "checks partition tables"),
     program_of("mkfs.erofs", "erofs-utils", "makes file systems to look at"),
     program_of("cpio", "cpio", "reads initrds"),

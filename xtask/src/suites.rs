@@ -63,6 +63,8 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]),
     ("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]),
+    ("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")]),
+    ("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),

@@ -208,6 +208,7 @@ pub fn write(
     drop(fs::remove_file(
         request.out.join(super::record::RECORD_FILE),
     ));
+    crate::media::remove_all(&request.out)?;
     if !formats.contains(&Format::Qcow2) {
         let old = format!("{NAME}.{}", Format::Qcow2.ending());
         drop(fs::remove_file(request.out.join(old)));
@@ -276,6 +277,11 @@ fn os_release(request: &BakeRequest, image: &BakedImage) -> String {
 struct Boot {
     loader: Vec<u8>,
     stub: Vec<u8>,
+}
+
+/// systemd's UKI stub from the boot packages.
+pub(crate) fn stub(packages: &[PackageFile]) -> Result<Vec<u8>> {
+    Ok(boot_files(packages)?.stub)
 }
 
 fn boot_files(packages: &[PackageFile]) -> Result<Boot> {

@@ -10,6 +10,8 @@ use crate::tree::unpack::PackageFile;
 
 /// The set of the tool root, shared by all stages.
 pub const TOOLS: &str = "tools";
+/// The set of the tools for install media, shared by all stages.
+pub const INSTALLER: &str = "installer";
 
 /// Name of a stage's package set: `host`, `kernel`, `boot` or `modules`.
 pub fn set(stage: &str, part: &str) -> String {

@@ -90,6 +90,37 @@ pub fn relock(
     update: Option<&[String]>,
     progress: &dyn Progress,
 ) -> Result<(Lock, Vec<Change>)> {
+    resolve(request, cache, update, false, progress)
+}
+
+/// The lock with the tools for install media, which are added if they are missing.
+pub(crate) fn lock_for_media(
+    request: &BakeRequest,
+    cache: &Cache,
+    progress: &dyn Progress,
+) -> Result<Lock> {
+    let lock = Lock::load(&request.site)?.unwrap_or_default();
+    if wanted::installer(request).stands_in(&lock, &request.site) {
+        return Ok(lock);
+    }
+    if request.locked || request.offline {
+        bail!(
+            "hive.lock lacks the tools for install media; bake the media once without --locked and --offline, and commit hive.lock"
+        );
+    }
+    progress.begin(STEP, super::packages::INSTALLER);
+    let (lock, _) = resolve(request, cache, None, true, progress)?;
+    progress.end(STEP);
+    Ok(lock)
+}
+
+fn resolve(
+    request: &BakeRequest,
+    cache: &Cache,
+    update: Option<&[String]>,
+    media: bool,
+    progress: &dyn Progress,
+) -> Result<(Lock, Vec<Change>)> {
     let _turn = Lock::turn(&request.site)?;
     let before = Lock::load(&request.site)?.unwrap_or_default();
     let lock = Lock {
@@ -110,6 +141,14 @@ pub fn relock(
             Some(added) if update.is_none() => relock.extend(wanted, &added),
             _ => relock.bring_up(wanted)?,
         }
+    }
+    if media || relock.before.request(super::packages::INSTALLER).is_some() {
+        relock.bring_up(wanted::installer(request))?;
+    } else if request.image.kernel == hive_inventory::image::KernelFlavour::Generic
+        && let Err(error) = relock.bring_up(wanted::installer(request))
+    {
+        // Physical machines are likely to need install media, but their image does not.
+        progress.warn(&format!("cannot lock the tools for install media: {error}"));
     }
     if let Some(modules) = wanted::modules(request, &relock.lock)? {
         relock.bring_up(modules)?;

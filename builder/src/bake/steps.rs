@@ -135,6 +135,15 @@ impl Steps {
     }
 }
 
+/// The inputs of the tool root for install media.
+pub(crate) fn installer_tools(lock: &Lock) -> Inputs {
+    package_inputs(
+        Inputs::default().text("hive itself", CODE),
+        lock,
+        super::packages::INSTALLER,
+    )
+}
+
 fn package_inputs(mut inputs: Inputs, lock: &Lock, set: &str) -> Inputs {
     let part = set.rsplit('.').next().unwrap_or(set);
     for package in lock.set(set) {

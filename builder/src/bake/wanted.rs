@@ -79,26 +79,7 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
             "`drbd.module: linbit` needs LINBIT's archive: name it `linbit` under `archives:` in the stage's `image:`, with its address, suite, component and key"
         );
     }
-    let tools = Wanted {
-        set: LockedSet {
-            name: TOOLS.into(),
-            suite: tools::SUITE.into(),
-            request: recipe::tool_packages(),
-        },
-        request: Request {
-            names: recipe::tool_packages(),
-            essential: false,
-            only: Vec::new(),
-        },
-        image: ImageSettings {
-            suite: tools::SUITE.into(),
-            mirror: image.mirror.clone(),
-            security_mirror: image.security_mirror.clone(),
-            keyring: image.keyring.clone(),
-            ..ImageSettings::default()
-        },
-        debs: Vec::new(),
-    };
+    let tools = tool_set(image, TOOLS, recipe::tool_packages());
     let host_debs: Vec<String> = image.debs.iter().chain(&local.host).cloned().collect();
     let mut host = of_stage(request, "host", recipe::packages(image), &host_debs)?;
     host.request.essential = true;
@@ -116,6 +97,38 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
     let mut boot = of_stage(request, "boot", recipe::boot_packages(), &[])?;
     boot.request.only = recipe::boot_packages();
     Ok(vec![tools, host, kernel, boot])
+}
+
+/// The tools for install media. A lock without them is still good for other bakes.
+pub(super) fn installer(request: &BakeRequest) -> Wanted {
+    tool_set(
+        &request.image,
+        super::packages::INSTALLER,
+        recipe::installer_packages(),
+    )
+}
+
+fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
+    Wanted {
+        set: LockedSet {
+            name: name.into(),
+            suite: tools::SUITE.into(),
+            request: names.clone(),
+        },
+        request: Request {
+            names,
+            essential: false,
+            only: Vec::new(),
+        },
+        image: ImageSettings {
+            suite: tools::SUITE.into(),
+            mirror: image.mirror.clone(),
+            security_mirror: image.security_mirror.clone(),
+            keyring: image.keyring.clone(),
+            ..ImageSettings::default()
+        },
+        debs: Vec::new(),
+    }
 }
 
 /// The set that builds the stage's modules, once the lock knows the kernel; `None` where nothing is built.

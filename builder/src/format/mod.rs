@@ -9,6 +9,7 @@ pub mod disk;
 pub mod esp;
 pub mod guid;
 pub mod initrd;
+pub mod iso;
 pub mod modules;
 pub mod seed_volume;
 pub mod uki;

@@ -146,6 +146,17 @@ pub fn assemble(parts: &Parts<'_>) -> Result<Vec<u8>, UkiError> {
     Ok(image)
 }
 
+/// The content of a section of an image.
+pub fn section<'a>(image: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    let header = Header::read("image", image).ok()?;
+    let index = header.names(image).ok()?.iter().position(|n| n == name)?;
+    let entry = header.entries(image).nth(index)?;
+    let length = get(entry, 8)?.min(get(entry, 16)?);
+    image
+        .get(get(entry, 20)? as usize..)?
+        .get(..length as usize)
+}
+
 /// Where the headers of a PE file are.
 struct Header {
     what: &'static str,

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use hive_builder::bake::{self, BakeReport, BakeRequest, Format, StepPlan};
 use hive_builder::cache::Cache;
+use hive_builder::media::{self, Media, MediaFormat};
 use hive_builder::verify;
 use hive_site::Stage;
 
@@ -14,6 +15,7 @@ use crate::admin_key::AdminKey;
 use crate::args::Global;
 use crate::context_folder::make_folder;
 use crate::error::Result;
+use crate::install_media;
 use crate::output;
 use crate::progress::{Reporter, seconds};
 use crate::site_folder::SiteFolder;
@@ -36,9 +38,9 @@ pub struct Bake {
     /// Fail rather than use the network
     #[arg(long)]
     offline: bool,
-    /// Image formats, comma-separated; raw is always written
+    /// Image formats, comma-separated: raw, qcow2, iso (installer), pxe (network installer); raw is always written
     #[arg(long, value_name = "FORMAT", value_delimiter = ',', value_parser = format, default_value = "raw")]
-    format: Vec<Format>,
+    format: Vec<Output>,
     /// Omit the stage's public admin key from the image, so that only a seed grants login
     #[arg(long, conflicts_with = "verify")]
     no_admin_key: bool,
@@ -50,12 +52,30 @@ pub struct Bake {
     json: bool,
 }
 
-fn format(word: &str) -> Result<Format, String> {
+/// A value of `--format`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Output {
+    Disk(Format),
+    Media(MediaFormat),
+}
+
+/// The result for `--json`.
+#[derive(serde::Serialize)]
+struct Baked<'a> {
+    #[serde(flatten)]
+    report: &'a BakeReport,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    media: Vec<Media>,
+}
+
+fn format(word: &str) -> Result<Output, String> {
     match word {
-        "raw" => Ok(Format::Raw),
-        "qcow2" => Ok(Format::Qcow2),
+        "raw" => Ok(Output::Disk(Format::Raw)),
+        "qcow2" => Ok(Output::Disk(Format::Qcow2)),
+        "iso" => Ok(Output::Media(MediaFormat::Iso)),
+        "pxe" => Ok(Output::Media(MediaFormat::Pxe)),
         other => Err(format!(
-            "hive writes no `{other}`; formats are raw and qcow2"
+            "unknown format `{other}`; formats are raw, qcow2, iso and pxe"
         )),
     }
 }
@@ -72,7 +92,14 @@ impl Bake {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let cache = Cache::open(global.cache.as_deref())?;
-        let mut request = request(&folder, stage, self.format.clone())?;
+        let (mut disks, mut installers) = (Vec::new(), Vec::new());
+        for output in &self.format {
+            match *output {
+                Output::Disk(format) => disks.push(format),
+                Output::Media(format) => installers.push(format),
+            }
+        }
+        let mut request = request(&folder, stage, disks)?;
         request.locked = self.locked;
         request.offline = self.offline;
         if self.plan {
@@ -81,7 +108,16 @@ impl Bake {
                 request.settings.admin_keys = vec![key];
             }
             request.keys = site_keys::find_public(&context)?;
-            let plan = bake::plan(&request, &cache)?;
+            let mut plan = bake::plan(&request, &cache)?;
+            let baked = plan.last().is_some_and(|step| step.cached);
+            for format in installers {
+                let wanted = install_media::request(&folder, stage, &request, format);
+                plan.push(StepPlan {
+                    step: format.name().into(),
+                    cached: baked && media::is_current(&wanted)?,
+                    because: Vec::new(),
+                });
+            }
             if self.json {
                 output::json("plan", &plan)?;
             } else {
@@ -101,12 +137,23 @@ impl Bake {
         }
         let program = std::env::current_exe().context("finding the path of this program")?;
         make_folder(&request.out).with_context(|| format!("making {}", request.out.display()))?;
-        let report = bake::bake(&request, &cache, &program, &Reporter::new())?;
+        let mut report = bake::bake(&request, &cache, &program, &Reporter::new())?;
+        let media = installers
+            .into_iter()
+            .map(|format| {
+                install_media::bake(&folder, stage, &request, format, &mut report, &cache)
+            })
+            .collect::<Result<Vec<_>>>()?;
         if self.json {
-            output::json("bake", &report)?;
+            let report = &report;
+            output::json("bake", &Baked { report, media })?;
         } else {
             output::say(&summary(&report, stage));
             output::data(&files_text(&report))?;
+            for file in media {
+                let (path, size) = (file.path.display(), output::size(file.size));
+                output::data(&format!("{path}  {size}  sha256:{}\n", file.sha256))?;
+            }
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -133,7 +133,8 @@ fn forget_old_stages(folder: &SiteFolder) -> Result<()> {
     let before = lock.clone();
     lock.retain_sets(|set| {
         let stage = set.split('.').next().unwrap_or(set);
-        set == packages::TOOLS || folder.site.stages.keys().any(|known| known.name() == stage)
+        [packages::TOOLS, packages::INSTALLER].contains(&set)
+            || folder.site.stages.keys().any(|known| known.name() == stage)
     });
     if lock != before {
         lock.save(&folder.root)?;

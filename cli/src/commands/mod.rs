@@ -15,6 +15,7 @@ pub mod deploy_services;
 pub mod doctor;
 mod doctor_local;
 pub mod exec;
+pub mod flash;
 pub mod images;
 pub mod init;
 pub mod initialize_services;
@@ -59,6 +60,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Lock(lock) => lock.run(&global),
         Command::Bake(bake) => bake.run(&global),
         Command::Seed(seed) => seed.run(&global),
+        Command::Flash(flash) => flash.run(&global),
         Command::Run(run) => run.run(&global),
         Command::Ssh(ssh) => ssh.run(&global),
         Command::Status(status) => status.run(&global),

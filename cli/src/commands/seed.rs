@@ -32,7 +32,7 @@ pub struct Seed {
     /// All hosts of the stage
     #[arg(long, conflicts_with = "hosts")]
     all: bool,
-    /// Write the seeds into a baked image
+    /// Write the seeds into a copy of a baked image or ISO
     #[arg(long, value_name = "IMAGE", group = "target")]
     into: Option<PathBuf>,
     /// Write the seeds to a drive that has a HIVE-SEED partition or file system

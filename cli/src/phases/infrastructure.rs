@@ -19,6 +19,7 @@ pub fn build(context: &Context<'_>) -> Result<()> {
     match context.stage.provider {
         Provider::Qemu => qemu(context),
         Provider::Prepared => prepared(context),
+        Provider::Kickstart => super::kickstart::build(context),
         other => Err(elsewhere(context, other)),
     }
 }
@@ -86,7 +87,7 @@ fn qemu(context: &Context<'_>) -> Result<()> {
 }
 
 /// The hosts that `-l` names, or all.
-fn limited<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
+pub(super) fn limited<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
     let stage = context.stage;
     if context.options.limit.is_empty() {
         return Ok(stage.hosts().iter().collect());
@@ -144,13 +145,8 @@ fn elsewhere(context: &Context<'_>, provider: Provider) -> CommandError {
     let what = format!(
         "this version of hive makes no machines at {provider}, which stage {name} belongs to"
     );
-    let instead = match provider {
-        Provider::Kickstart => format!(
-            "install them with the media of `hive -s {name} bake` and the seeds of `hive -s {name} seed`, then go on with `hive -s {name} all -S setup-hosts`"
-        ),
-        _ => format!(
-            "make them there from the image of `hive -s {name} bake` and the seeds of `hive -s {name} seed`, then go on with `hive -s {name} all -S setup-hosts`. `.hive/{name}/ssh_config` leads to their private addresses: where those are out of reach, write others there, and remove the file's first line, upon which it stays as it is. `hive -s {name} run` tries the same image here"
-        ),
-    };
+    let instead = format!(
+        "make them there from the image of `hive -s {name} bake` and the seeds of `hive -s {name} seed`, then go on with `hive -s {name} all -S setup-hosts`. `.hive/{name}/ssh_config` leads to their private addresses: where those are out of reach, write others there, and remove the file's first line, upon which it stays as it is. `hive -s {name} run` tries the same image here"
+    );
     not_here(what, instead)
 }

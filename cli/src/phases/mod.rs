@@ -10,6 +10,7 @@
 
 pub mod elsewhere;
 pub mod infrastructure;
+mod kickstart;
 pub mod table;
 
 use std::process::ExitCode;

@@ -47,6 +47,7 @@ fn whole(wanted: &MirroredDisk, scan: &Scan, group: &Group) -> Decision {
         scan.disks
             .iter()
             .any(|disk| disk.boot && carrier.disks.contains(&disk.path))
+            && partition(scan, &carrier.path).is_none()
     });
     if let Some(carrier) = on_boot {
         return Decision::Wait(format!(
@@ -124,10 +125,10 @@ fn making(wanted: &MirroredDisk, scan: &Scan, group: &Group, has_pool: bool) -> 
     }
 }
 
-/// The partition of ours that the kernel has at this path, off the boot disk.
+/// The partition of ours that the kernel has at this path.
 fn partition<'a>(scan: &'a Scan, path: &str) -> Option<&'a Part> {
-    let disks = scan.disks.iter().filter(|disk| !disk.boot);
-    disks
+    scan.disks
+        .iter()
         .filter_map(|disk| match &disk.content {
             Content::Table(view) => Some(&view.partitions),
             _ => None,

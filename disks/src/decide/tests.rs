@@ -450,6 +450,27 @@ fn with_groups(groups: Vec<Group>) -> Scan {
 }
 
 #[test]
+fn the_installers_partition_on_the_boot_disk_is_used() {
+    let single = |disk: Disk, groups| Scan {
+        disks: vec![Disk { boot: true, ..disk }],
+        groups,
+        named: None,
+    };
+    let fresh = disk("/dev/vdb", 10, table(vec![part(1, true)], full()));
+    let next = decide(&wanted(None, None), &single(fresh, Vec::new()));
+    assert!(
+        matches!(next, Decision::Do(Step::CreatePhysical { .. })),
+        "{next:?}"
+    );
+    let mut used = with_groups(vec![group(&[], &[("drbdpool", "thin-pool")])]);
+    let next = decide(
+        &wanted(None, None),
+        &single(used.disks.remove(1), used.groups),
+    );
+    assert!(matches!(next, Decision::Ready { .. }), "{next:?}");
+}
+
+#[test]
 fn a_whole_group_is_left_as_it_is() {
     let volumes = [("drbdpool", "thin-pool"), ("db", "thin")];
     let seen = with_groups(vec![group(&[], &volumes)]);

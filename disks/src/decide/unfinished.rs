@@ -10,7 +10,8 @@ pub(super) fn look(wanted: &MirroredDisk, scan: &Scan) -> Option<Decision> {
     let disks: Vec<&Disk> = scan
         .disks
         .iter()
-        .filter(|disk| !disk.boot && (is_begun(disk) || ours(disk).is_some()))
+        // Only the installer partitions the boot disk.
+        .filter(|disk| (!disk.boot && is_begun(disk)) || ours(disk).is_some())
         // A person's choice is about that disk alone.
         .filter(|disk| match &scan.named {
             Some(Named::Disk(path)) => disk.path == *path,

@@ -8,15 +8,16 @@ mod codec;
 pub mod state;
 pub mod target;
 
-use crate::guid::{self, Guid};
+pub use hive_gpt::Partition;
+use hive_gpt::mirrored::{NAME, is_ours};
+
+use crate::guid::Guid;
 
 /// Bytes that are looked at on either end of a disk. Tables lie there, and so do the signatures of
 /// most things, also those of a partition that once began at the first MiB.
 pub const EDGE: usize = 2 << 20;
 /// Disks below this size are not looked at: their ends would touch, and they are of no use.
 pub const MINIMUM: u64 = 64 << 20;
-/// Name of the partition that hive makes.
-pub const NAME: &str = "hive-mirrored";
 /// Partitions begin and end at multiples of it.
 const ALIGNMENT: u64 = 1 << 20;
 
@@ -66,35 +67,6 @@ pub fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().all(|b| *b == 0)
 }
 
-/// A partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Partition {
-    /// Number as the kernel counts, from 1.
-    pub number: u32,
-    /// What it is for.
-    pub kind: Guid,
-    /// Its own identity, the PARTUUID.
-    pub guid: Guid,
-    /// First sector.
-    pub first: u64,
-    /// Last sector, inclusive.
-    pub last: u64,
-    /// Its name.
-    pub name: String,
-}
-
-impl Partition {
-    /// Whether hive made it: type, name, and the GUID that hive derives from the disk's and from
-    /// where the partition begins. No other tool arrives at that GUID.
-    pub fn is_ours(&self, disk: Guid) -> bool {
-        self.kind == guid::LVM && self.name == NAME && self.guid == own_guid(disk, self.first)
-    }
-}
-
-fn own_guid(disk: Guid, first: u64) -> Guid {
-    Guid::derived(&[NAME.as_bytes(), &disk.0, &first.to_le_bytes()])
-}
-
 /// A table, as one of its valid copies has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
@@ -127,6 +99,6 @@ struct Places {
 impl Table {
     /// The partition that hive made, if there is one.
     pub fn ours(&self) -> Option<&Partition> {
-        self.partitions.iter().find(|p| p.is_ours(self.disk))
+        self.partitions.iter().find(|p| is_ours(p, self.disk))
     }
 }

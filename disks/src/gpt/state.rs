@@ -148,7 +148,7 @@ mod tests {
             name: "theirs".into(),
             ..target.ours
         };
-        table.array[..128].copy_from_slice(&codec::entry(&theirs));
+        theirs.encode_into(&mut table.array);
         let image = target::image(&edges, &table, &table.array);
         put_all(&mut edges, &image);
         edges

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{ALIGNMENT, Edges, MINIMUM, NAME, Partition, Places, Table, codec, own_guid};
-use crate::guid::{self, Guid};
+use hive_gpt::{ENTRY_BYTES, Header, mirrored, seal};
+
+use super::{ALIGNMENT, Edges, MINIMUM, NAME, Partition, Places, Table, codec};
+use crate::guid::Guid;
 
 /// Sectors by number.
 pub type Image = BTreeMap<u64, Vec<u8>>;
@@ -48,7 +50,7 @@ pub fn fresh(edges: &Edges, identity: &[&[u8]]) -> Result<Target, NoRoom> {
         first_usable: usable.0,
         last_usable: usable.1,
         partitions: Vec::new(),
-        header: codec::new_header(edges.sector, disk, usable, ENTRIES),
+        header: Header::template(edges.sector, disk, usable, ENTRIES),
         array: vec![0; (array_sectors * edges.sector) as usize],
         entries: ENTRIES,
         places: Places {
@@ -58,7 +60,8 @@ pub fn fresh(edges: &Edges, identity: &[&[u8]]) -> Result<Target, NoRoom> {
         },
     };
     let mut target = added(edges, &empty)?;
-    let mbr = codec::protective_mbr(edges.sector, edges.sectors);
+    let mut mbr = vec![0; edges.sector as usize];
+    hive_gpt::protect(&mut mbr, edges.sectors);
     target.image.insert(0, mbr);
     Ok(target)
 }
@@ -82,16 +85,9 @@ pub fn added(edges: &Edges, table: &Table) -> Result<Target, NoRoom> {
     let slot = (0..table.entries)
         .find(|slot| super::is_zero(&table.array[span(*slot)]))
         .ok_or(NoRoom::Entry)?;
-    let ours = Partition {
-        number: slot + 1,
-        kind: guid::LVM,
-        guid: own_guid(table.disk, first),
-        first,
-        last: end - 1,
-        name: NAME.to_owned(),
-    };
+    let ours = mirrored::partition(table.disk, slot + 1, first, end - 1);
     let mut array = table.array.clone();
-    array[span(slot)].copy_from_slice(&codec::entry(&ours));
+    ours.encode_into(&mut array);
     Ok(Target {
         image: image(edges, table, &array),
         ours,
@@ -110,8 +106,8 @@ pub(super) fn without(edges: &Edges, table: &Table, ours: &Partition) -> (Table,
 /// Both copies of a table, as sectors.
 pub(super) fn image(edges: &Edges, table: &Table, array: &[u8]) -> Image {
     let at = table.places;
-    let head = codec::seal(&table.header, 1, at.tail_header, at.head_array, array);
-    let tail = codec::seal(&table.header, at.tail_header, 1, at.tail_array, array);
+    let head = seal(&table.header, 1, at.tail_header, at.head_array, array);
+    let tail = seal(&table.header, at.tail_header, 1, at.tail_array, array);
     let mut image = Image::from([(1, head), (at.tail_header, tail)]);
     for (sector, n) in array.chunks_exact(edges.sector as usize).zip(0..) {
         image.insert(at.head_array + n, sector.to_vec());
@@ -121,8 +117,8 @@ pub(super) fn image(edges: &Edges, table: &Table, array: &[u8]) -> Image {
 }
 
 fn span(slot: u32) -> std::ops::Range<usize> {
-    let start = slot as usize * codec::ENTRY_BYTES;
-    start..start + codec::ENTRY_BYTES
+    let start = slot as usize * ENTRY_BYTES;
+    start..start + ENTRY_BYTES
 }
 
 impl Target {

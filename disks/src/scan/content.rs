@@ -111,7 +111,7 @@ fn part(
         Some(_) => Device::Stale,
         None => Device::Unknown,
     };
-    let ours = partition.is_ours(table.disk);
+    let ours = hive_gpt::mirrored::is_ours(partition, table.disk);
     let inside = start + bytes <= block.bytes;
     // Through its own device where there is one: the kernel caches the disk and the partition apart,
     // and what was written through one of them may not be seen through the other.

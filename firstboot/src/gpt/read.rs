@@ -2,10 +2,10 @@
 
 use std::io;
 
+use hive_gpt::{ENTRY_BYTES, Header};
 use hive_inventory::disk::SECTOR;
 
-use super::codec::{self, Header};
-use super::{ARRAY_SECTORS, HEAD_SECTORS, Partition, TAIL_SECTORS, Table};
+use super::{ARRAY_SECTORS, ENTRIES, HEAD_SECTORS, Partition, TAIL_SECTORS, Table};
 use crate::blockdev::Disk;
 
 /// A table, and how its two copies are.
@@ -73,7 +73,10 @@ fn copy_at(disk: &dyn Disk, own: u64, sectors: u64) -> io::Result<Option<Table>>
     }
     let mut sector = [0; SECTOR as usize];
     disk.read_at(own * SECTOR, &mut sector)?;
-    let Some(header) = codec::header(&sector, own) else {
+    let supported = |h: &Header| {
+        (h.own, h.entries as usize, h.entry_bytes as usize) == (own, ENTRIES, ENTRY_BYTES)
+    };
+    let Some(header) = Header::decode(&sector).ok().filter(supported) else {
         return Ok(None);
     };
     let end = header.array_at.checked_add(ARRAY_SECTORS);
@@ -82,13 +85,10 @@ fn copy_at(disk: &dyn Disk, own: u64, sectors: u64) -> io::Result<Option<Table>>
     }
     let mut array = vec![0; (ARRAY_SECTORS * SECTOR) as usize];
     disk.read_at(header.array_at * SECTOR, &mut array)?;
-    if crc32fast::hash(&array) != header.array_sum {
-        return Ok(None);
-    }
-    Ok(Some(table(&header, &array)))
+    Ok(header.partitions(&array).ok().map(|p| table(&header, p)))
 }
 
-fn table(header: &Header, array: &[u8]) -> Table {
+fn table(header: &Header, partitions: Vec<Partition>) -> Table {
     Table {
         disk: header.disk,
         first_usable: header.first_usable,
@@ -99,7 +99,7 @@ fn table(header: &Header, array: &[u8]) -> Table {
         } else {
             header.own
         },
-        partitions: codec::partitions(array),
+        partitions,
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use hive_gpt::{ENTRY_BYTES, Header};
 use hive_inventory::disk::SECTOR;
 
-use super::codec::{self, Header};
-use super::{ARRAY_SECTORS, Table};
+use super::{ARRAY_SECTORS, ENTRIES, Table};
 use crate::blockdev::Disk;
 
 /// Makes `table` the disk's table.
@@ -14,31 +14,42 @@ use crate::blockdev::Disk;
 /// the first. A cut leaves the old first copy, or a torn first and the new second copy. The moment
 /// from which the new table counts is the one in which the first copy stops being the old one.
 pub fn write(disk: &dyn Disk, table: &Table) -> io::Result<()> {
-    let array = codec::array(table);
-    let array_sum = crc32fast::hash(&array);
-    let header = |own, other, array_at| {
-        codec::header_sector(&Header {
-            own,
-            other,
-            first_usable: table.first_usable,
-            last_usable: table.last_usable,
-            disk: table.disk,
-            array_at,
-            array_sum,
-        })
-    };
-    let backup_array = table.backup_at - ARRAY_SECTORS;
-    disk.write_at(backup_array * SECTOR, &array)?;
-    disk.write_at(
-        table.backup_at * SECTOR,
-        &header(table.backup_at, 1, backup_array),
+    write_copy(
+        disk,
+        table,
+        table.backup_at,
+        1,
+        table.backup_at - ARRAY_SECTORS,
     )?;
-    disk.flush()?;
-    disk.write_at(2 * SECTOR, &array)?;
-    disk.write_at(SECTOR, &header(1, table.backup_at, 2))?;
-    disk.flush()?;
+    write_primary(disk, table)?;
     // Kernels look at this sector's partition type, not at its size: it may come last.
     disk.write_at(0, &protective_mbr(disk)?)?;
+    disk.flush()
+}
+
+/// Writes the first copy alone.
+pub(crate) fn write_primary(disk: &dyn Disk, table: &Table) -> io::Result<()> {
+    write_copy(disk, table, 1, table.backup_at, 2)
+}
+
+fn write_copy(
+    disk: &dyn Disk,
+    table: &Table,
+    own: u64,
+    other: u64,
+    array_at: u64,
+) -> io::Result<()> {
+    let mut array = vec![0; ENTRIES * ENTRY_BYTES];
+    for partition in &table.partitions {
+        partition.encode_into(&mut array);
+    }
+    let usable = (table.first_usable, table.last_usable);
+    let template = Header::template(SECTOR, table.disk, usable, ENTRIES as u32);
+    disk.write_at(array_at * SECTOR, &array)?;
+    disk.write_at(
+        own * SECTOR,
+        &hive_gpt::seal(&template, own, other, array_at, &array),
+    )?;
     disk.flush()
 }
 
@@ -46,11 +57,6 @@ pub fn write(disk: &dyn Disk, table: &Table) -> io::Result<()> {
 fn protective_mbr(disk: &dyn Disk) -> io::Result<[u8; SECTOR as usize]> {
     let mut s = [0; SECTOR as usize];
     disk.read_at(0, &mut s)?;
-    let sectors = u32::try_from(disk.size() / SECTOR - 1).unwrap_or(u32::MAX);
-    s[446..510].fill(0);
-    s[446..454].copy_from_slice(&[0, 0x00, 0x02, 0x00, 0xEE, 0xFF, 0xFF, 0xFF]);
-    s[454..458].copy_from_slice(&1u32.to_le_bytes());
-    s[458..462].copy_from_slice(&sectors.to_le_bytes());
-    s[510..].copy_from_slice(&[0x55, 0xAA]);
+    hive_gpt::protect(&mut s, disk.size() / SECTOR);
     Ok(s)
 }

@@ -17,7 +17,7 @@ mod firmware;
 mod volumes;
 
 pub(crate) use firmware::oem_values;
-pub(crate) use volumes::is_seed_file;
+pub(crate) use volumes::{is_seed_file, seeds_on};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -85,7 +85,7 @@ pub(crate) fn is_seed_file(name: &str) -> bool {
 }
 
 /// The seed documents on a volume, by name. With `by_label`, volumes with another label are none of ours.
-fn seeds_on<T: Read + Seek>(medium: T, by_label: bool) -> Vec<Document> {
+pub(crate) fn seeds_on<T: Read + Seek>(medium: T, by_label: bool) -> Vec<Document> {
     let mut volume = match Volume::open(medium) {
         Ok(volume) => volume,
         // A partition never formatted holds no seed, whatever its name is.

@@ -30,7 +30,11 @@ pub fn into_image(context: &ContextFolder, image: &Path, documents: &[Document])
         return Err(CommandError::from(error).hint("use `--device` for disks and USB drives"));
     }
     let golden = context.images().canonicalize().ok();
-    if golden.is_some_and(|golden| path.parent() == Some(&golden)) {
+    if golden.is_some_and(|golden| {
+        [golden.join("pxe"), golden]
+            .iter()
+            .any(|dir| path.parent() == Some(dir))
+    }) {
         let error = anyhow!("it is the golden image, the same for every host").context(doing());
         return Err(CommandError::from(error).hint(format!(
             "copy it first: `cp --sparse=always {} HOST.img`, then `--into HOST.img`",

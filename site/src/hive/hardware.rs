@@ -2,13 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use hive_inventory::install::HostInstall;
 use hive_inventory::seed::MachineMatch;
 
 use super::host::Host;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 
-const KEYS: &[&str] = &["mac", "serial", "uuid", "mirrored_disk"];
+const KEYS: &[&str] = &[
+    "mac",
+    "serial",
+    "uuid",
+    "mirrored_disk",
+    "target",
+    "overwrite",
+];
 
 /// A machine as a person describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,7 +28,12 @@ pub struct Hardware {
 }
 
 /// Reads the section and gives every host its entry; an entry for nobody is an error.
-pub(crate) fn read(fields: &Fields<'_>, hosts: &mut [Host], report: &mut Report<'_>) {
+pub(crate) fn read(
+    fields: &Fields<'_>,
+    hosts: &mut [Host],
+    installs: &mut [HostInstall],
+    report: &mut Report<'_>,
+) {
     let Some(entry) = fields.entry("machines") else {
         return;
     };
@@ -46,6 +59,7 @@ pub(crate) fn read(fields: &Fields<'_>, hosts: &mut [Host], report: &mut Report<
             continue;
         };
         host.hardware = read_machine(&keys, report);
+        super::install::overlay(&mut installs[host.index], &keys, report);
         let wanted = &host.hardware.recognised_by;
         for (key, value) in [
             ("mac", &wanted.mac),

@@ -2,12 +2,21 @@
 
 use std::net::Ipv4Addr;
 
+use hive_inventory::install::{HostInstall, Target};
+
 use super::network;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node};
 
-const KEYS: &[&str] = &["iso_src", "iso_dest", "media_usb", "target", "networks"];
+const KEYS: &[&str] = &[
+    "iso_src",
+    "iso_dest",
+    "media_usb",
+    "target",
+    "overwrite",
+    "networks",
+];
 const NETWORK_KEYS: &[&str] = &[
     "interface",
     "vlanid",
@@ -21,7 +30,7 @@ const NETWORK_KEYS: &[&str] = &[
 /// `kickstart_config` of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kickstart {
-    /// The installer's medium: an ISO file or a device.
+    /// hive-builder's source ISO, which is ignored. Empty if not given.
     pub iso_src: String,
     /// Where ours is written: an ISO file or a device.
     pub iso_dest: String,
@@ -56,16 +65,20 @@ pub struct KickstartNetwork {
 pub(crate) fn read(
     entry: &Entry,
     hosts: Option<usize>,
+    install: &mut HostInstall,
     report: &mut Report<'_>,
 ) -> Option<Kickstart> {
     let fields = Fields::open(&entry.node, entry.place, "`kickstart_config`", KEYS, report)?;
-    let iso_src = fields.required("iso_src", "debian.iso", report);
+    let iso_src = fields.text("iso_src", report).unwrap_or_default();
     let iso_dest = fields.required("iso_dest", "/dev/sdb", report);
     let networks = fields.required("networks", "[{interface: eno1}]", report);
     let media_usb = fields.flag("media_usb", report).unwrap_or(false);
-    let target = fields
-        .text("target", report)
-        .unwrap_or_else(|| "sda".into());
+    install.target = Target::PreferSda;
+    super::install::overlay(install, &fields, report);
+    let target = match &install.target {
+        Target::Named(name) => name.clone(),
+        _ => "sda".into(),
+    };
     let networks = networks
         .and_then(|_| fields.list("networks", report))
         .unwrap_or_default()
@@ -73,7 +86,7 @@ pub(crate) fn read(
         .filter_map(|node| read_network(node, hosts, report))
         .collect();
     Some(Kickstart {
-        iso_src: iso_src.and_then(|e| fields::text(&e.node, "iso_src", report))?,
+        iso_src,
         iso_dest: iso_dest.and_then(|e| fields::text(&e.node, "iso_dest", report))?,
         media_usb,
         target,

@@ -18,6 +18,7 @@ pub mod hardware;
 pub mod host;
 mod host_options;
 mod host_ports;
+mod install;
 pub mod internal;
 pub mod kickstart;
 mod layout;

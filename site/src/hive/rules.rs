@@ -87,7 +87,7 @@ pub(crate) fn provider_needs(
     if provider == Provider::Kickstart {
         fields.required(
             "kickstart_config",
-            "{iso_src: debian.iso, iso_dest: /dev/sdb, networks: [{interface: eno1, ips: [192.168.0.4, 192.168.0.5], netmask: 255.255.255.0, gateway: 192.168.0.1}]}",
+            "{iso_dest: /dev/sdb, networks: [{interface: eno1, ips: [192.168.0.4, 192.168.0.5], netmask: 255.255.255.0, gateway: 192.168.0.1}]}",
             report,
         );
     }

@@ -133,6 +133,8 @@ pub struct Stage {
     /// the operator, and nothing here opens files.
     pub settings: HostSettings,
     pub(crate) hosts: Vec<Host>,
+    /// By host index.
+    pub(crate) installs: Vec<hive_inventory::install::HostInstall>,
 }
 
 impl Stage {

@@ -54,9 +54,15 @@ pub(crate) fn read(
     let internal_cidr_v6 = network::field_v6(&fields, "internal_cidr_v6", report);
     let filestore_cidr = attributes::filestore(&fields, report);
     let image_name = attributes::image_name(&fields, report);
-    let kickstart = fields
-        .entry("kickstart_config")
-        .and_then(|entry| kickstart::read(entry, layout.as_ref().map(|l| l.count), report));
+    let mut install = hive_inventory::install::HostInstall::default();
+    let kickstart = fields.entry("kickstart_config").and_then(|entry| {
+        kickstart::read(
+            entry,
+            layout.as_ref().map(|l| l.count),
+            &mut install,
+            report,
+        )
+    });
     let shared_repository = attributes::shared_repository(&fields, report);
     let mirrored_disk_gb = fields.whole("mirrored_disk_size", 1..=64 << 10, report);
     let mirrored_disk_encrypted = fields.flag("mirrored_disk_encrypted", report);
@@ -124,7 +130,8 @@ pub(crate) fn read(
         host.may_manage = host.is_hive() && managers.is_none_or(|n| (index as u64) < n);
         hosts.push(host);
     }
-    hardware::read(&fields, &mut hosts, report);
+    let mut installs = vec![install; hosts.len()];
+    hardware::read(&fields, &mut hosts, &mut installs, report);
     let waiting = Waiting {
         mirrored_disk_gb,
         mirrored_disk_encrypted: mirrored_disk_encrypted.unwrap_or(false),
@@ -162,6 +169,7 @@ pub(crate) fn read(
         drbd,
         settings: HostSettings::default(),
         hosts,
+        installs,
     };
     Some((stage, waiting))
 }

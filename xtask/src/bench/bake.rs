@@ -27,6 +27,12 @@ pub fn run() -> Result {
     let nothing = site.timed(&["bake", "--offline"])?;
     site.append("group_vars/all.yml", "hive_timezone: Asia/Tokyo")?;
     let config = site.timed(&["bake", "--offline"])?;
+    // The first run locks and fetches xorriso.
+    step::run(&mut site.hive(&["bake", "--format", "iso"]))?;
+    let iso = site.image("hive.iso");
+    let iso_size = length(&iso)?;
+    fs::remove_file(&iso).map_err(|e| format!("removing {}: {e}", iso.display()))?;
+    let iso_time = site.timed(&["bake", "--offline", "--format", "iso"])?;
     let raw = site.image("hive.raw");
     let raw_size = length(&raw)?;
     let used = allocated(&raw)?;
@@ -60,6 +66,7 @@ pub fn run() -> Result {
     row("  cold, all packages in the cache, no network", cold);
     row("  nothing changed", nothing);
     row("  only configuration changed", config);
+    row("  the ISO on top of a cached image (target 5 s)", iso_time);
     row("  one package added (lock, download and bake)", one_more);
     println!("the same packages, from this disk, without an initrd");
     row("  mmdebstrap", together.saturating_sub(erofs));
@@ -68,6 +75,11 @@ pub fn run() -> Result {
     println!("image");
     size("  hive.raw", raw_size);
     size("  hive.raw, blocks in use", used);
+    let ratio = iso_size as f64 / raw_size as f64;
+    size(
+        &format!("  hive.iso, {ratio:.2} times hive.raw (target 1.1)"),
+        iso_size,
+    );
     size("  hive.raw through zstd -19", compressed);
     size(
         "  mmdebstrap's root (no boot loader, no verity)",

@@ -1,0 +1,276 @@
+//! Install media, derived from a baked raw image.
+//!
+//! [`bake`] writes them, [`flash`] copies an ISO with seeds to a file or a drive, and [`drives`]
+//! decides which drives may be overwritten.
+
+mod content;
+pub mod drives;
+pub mod flash;
+mod payload;
+mod record;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use hive_fat::Volume;
+use hive_inventory::disk::{MIB, NAME_SEED};
+use hive_inventory::install::{HostInstall, MEDIA_SEEDS, MediaFile};
+use serde::{Deserialize, Serialize};
+
+use crate::bake::{BakeReport, BakeRequest, Format, packages, relock, steps};
+use crate::cache::{Cache, Inputs, Scratch, sha256_file};
+use crate::chroot::ToolTask;
+use crate::format::{esp, guid, iso, seed_volume};
+use crate::namespace::{self, Task};
+use crate::progress::Progress;
+use crate::{fetch, tools};
+use payload::PayloadFile;
+
+/// The file that firmware loads in a network boot.
+const BOOT_FILE: &str = "installer.efi";
+
+/// A kind of install media.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum MediaFormat {
+    /// A hybrid ISO for CDs, virtual media and USB drives.
+    Iso,
+    /// A directory for a TFTP or HTTP server.
+    Pxe,
+}
+
+impl MediaFormat {
+    /// Its name, which is also the name of its bake step.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Iso => "iso",
+            Self::Pxe => "pxe",
+        }
+    }
+
+    /// The file or directory in the images directory.
+    fn output(self) -> &'static str {
+        match self {
+            Self::Iso => "hive.iso",
+            Self::Pxe => "pxe",
+        }
+    }
+
+    fn main_file(self, out: &Path) -> PathBuf {
+        match self {
+            Self::Iso => out.join(self.output()),
+            Self::Pxe => out.join(self.output()).join(BOOT_FILE),
+        }
+    }
+}
+
+/// What goes on the media besides the image.
+#[derive(Debug, Clone)]
+pub struct MediaRequest<'a> {
+    /// The request for the image.
+    pub bake: &'a BakeRequest,
+    /// The kind of media.
+    pub format: MediaFormat,
+    /// Install settings by full host name.
+    pub hosts: BTreeMap<String, HostInstall>,
+    /// A directory whose files are copied to every installed host. It need not exist.
+    pub payload: PathBuf,
+}
+
+/// Finished media.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Media {
+    /// The kind of media.
+    pub format: MediaFormat,
+    /// The ISO, or the boot file in the network boot directory.
+    pub path: PathBuf,
+    /// Size of that file in bytes.
+    pub size: u64,
+    /// Its SHA-256.
+    pub sha256: String,
+}
+
+/// Whether the media match the last baked image and the request. Changes nothing.
+pub fn is_current(request: &MediaRequest<'_>) -> Result<bool> {
+    let (Some(baked), Some(lock)) = (
+        crate::bake::record::Record::load(&request.bake.out),
+        crate::lock::Lock::load(&request.bake.site)?,
+    ) else {
+        return Ok(false);
+    };
+    let key = key(
+        request,
+        &baked.image.image_version,
+        &steps::installer_tools(&lock),
+        &payload::list(&request.payload)?,
+    )?;
+    Ok(record::current(&request.bake.out, request.format, &key).is_some())
+}
+
+/// Writes media for the image in `report` unless they are up to date, and adds the step to it.
+pub fn bake(
+    request: &MediaRequest<'_>,
+    report: &mut BakeReport,
+    cache: &Cache,
+    program: &Path,
+    progress: &dyn Progress,
+) -> Result<Media> {
+    let start = std::time::Instant::now();
+    let (bake, format) = (request.bake, request.format);
+    let payload = payload::list(&request.payload)?;
+    let lock = relock::lock_for_media(bake, cache, progress)?;
+    let boot = packages::set(&bake.stage, "boot");
+    let needed = [lock.set(packages::INSTALLER), lock.set(&boot)].concat();
+    cache.uses(needed.iter().map(|package| package.sha256.as_str()));
+    let tool_inputs = steps::installer_tools(&lock);
+    let key = key(request, &report.image_version, &tool_inputs, &payload)?;
+    if let Some(media) = record::current(&bake.out, format, &key) {
+        return Ok(media);
+    }
+    fetch::fetch(
+        cache,
+        &bake.site,
+        || packages::archives(bake),
+        &needed,
+        bake.offline,
+        progress,
+    )?;
+    progress.begin(format.name(), "");
+    let tools = cache
+        .step(packages::INSTALLER, &tool_inputs, |out| {
+            tools::make(
+                &packages::files(cache, &lock, packages::INSTALLER),
+                out,
+                progress,
+            )
+        })?
+        .join(tools::ROOT);
+
+    let scratch = Scratch::after_sweep(&bake.out, ".baking-")?;
+    let work = scratch.path();
+    let tree = work.join(MediaFormat::Pxe.output());
+    let raw = report
+        .files
+        .iter()
+        .find(|file| file.format == Format::Raw)
+        .context("the bake has no raw image")?;
+    let parts = content::Parts {
+        raw: &raw.path,
+        stub: &crate::bake::image::stub(&packages::files(cache, &lock, &boot))?,
+        busybox: fs::read(tools.join("usr/bin/busybox")).context("reading busybox")?,
+        hosts: request.hosts.clone(),
+        payload: payload.iter().map(|item| item.file.clone()).collect(),
+    };
+    let installer =
+        content::write(&tree, parts).context("collecting the files of the installer")?;
+    match format {
+        MediaFormat::Iso => {
+            let task = iso_task(work, tools, &installer, &payload).context("preparing the ISO")?;
+            namespace::run(program, &Task::Tool(task), progress)
+                .context("writing the ISO (xorriso)")?;
+            let file = File::options()
+                .read(true)
+                .write(true)
+                .open(format.main_file(work))?;
+            iso::name_partitions(&file, key.as_bytes()).context("naming the ISO's partitions")?;
+        }
+        MediaFormat::Pxe => {
+            pxe(&tree, &installer, &payload).context("writing the network boot files")?
+        }
+    }
+    let media = record::publish(work, &bake.out, format, key)?;
+    progress.end(format.name());
+    report.rebuilt.push(format.name().to_owned());
+    report.seconds += start.elapsed().as_secs_f64();
+    Ok(media)
+}
+
+/// Removes media from the images directory, so that none outlive the image they install.
+pub(crate) fn remove_all(out: &Path) -> Result<()> {
+    [MediaFormat::Iso, MediaFormat::Pxe]
+        .into_iter()
+        .try_for_each(|format| record::remove(out, format))
+}
+
+fn key(
+    request: &MediaRequest<'_>,
+    image: &str,
+    tools: &Inputs,
+    payload: &[PayloadFile],
+) -> Result<String> {
+    let inputs = tools
+        .clone()
+        .text("image", image)
+        .text("hosts", serde_json::to_string(&request.hosts)?);
+    Ok(payload
+        .iter()
+        .fold(inputs, |inputs, item| {
+            inputs.text(&item.file.path, &item.file.sha256)
+        })
+        .key())
+}
+
+fn iso_task(
+    work: &Path,
+    tools: PathBuf,
+    installer: &[u8],
+    payload: &[PayloadFile],
+) -> Result<ToolTask> {
+    let size = (installer.len() as u64 + 2 * MIB).next_multiple_of(MIB);
+    let mut volume = Volume::open(fat(&work.join("esp"), size, "HIVE-BOOT")?)?;
+    volume.add_file(esp::BOOT_LOADER, installer)?;
+    volume.finish()?;
+    seed_volume::write(&content::create(&work.join("seed"))?, None)?;
+    let tree = MediaFormat::Pxe.output();
+    let mut binds = vec![(work.to_owned(), "out".to_owned())];
+    // Mounted over empty files, which saves a copy of gigabytes.
+    for PayloadFile { source, file } in payload {
+        content::create(&work.join(tree).join(&file.path))?;
+        binds.push((source.clone(), format!("out/{tree}/{}", file.path)));
+    }
+    let command = iso::command(
+        &format!("/out/{tree}"),
+        "/out/esp",
+        "/out/seed",
+        &format!("/out/{}", MediaFormat::Iso.output()),
+    );
+    Ok(ToolTask {
+        tools,
+        binds,
+        command,
+    })
+}
+
+fn pxe(tree: &Path, installer: &[u8], payload: &[PayloadFile]) -> Result<()> {
+    fs::write(tree.join(BOOT_FILE), installer)?;
+    // Enough for hundreds of seeds, and quick over TFTP.
+    fat(&tree.join(MEDIA_SEEDS), 4 * MIB, NAME_SEED)?;
+    for PayloadFile { source, file } in payload {
+        let size = std::io::copy(
+            &mut File::open(source)?,
+            &mut content::create(&tree.join(&file.path))?,
+        )?;
+        ensure!(
+            size == file.size,
+            "{} changed during the bake",
+            source.display()
+        );
+    }
+    Ok(())
+}
+
+fn fat(path: &Path, size: u64, label: &str) -> Result<File> {
+    let mut file = content::create(path)?;
+    file.set_len(size)?;
+    hive_fat::format(&mut file, size, guid::volume_id(label, b""), label)?;
+    Ok(file)
+}
+
+fn describe(file: &Path, path: String) -> Result<MediaFile> {
+    let (sha256, size) =
+        sha256_file(file).with_context(|| format!("reading {}", file.display()))?;
+    Ok(MediaFile { path, size, sha256 })
+}

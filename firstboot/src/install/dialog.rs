@@ -1,0 +1,240 @@
+//! Waiting for devices and for the operator.
+
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use hive_inventory::disk::{INITRD_SITE_ETC, NAME_ESP};
+use hive_inventory::image::BakedImage;
+use hive_inventory::seed::Seed;
+
+use super::choice::{self, Request};
+use super::drives::{self, Drive, Holds};
+use super::layout::Layout;
+use super::media::Media;
+use super::{boot_entry, network};
+use crate::console::Console;
+use crate::failure::{Explain, Failure};
+use crate::gpt::Partition;
+use crate::keyboard::Keyboards;
+use crate::modules::Drivers;
+use crate::seed_choice::{Chosen, Reader, Verdict, decide};
+use crate::seed_menu::{Answer, understand};
+use crate::seed_source::{self, Class, Source};
+use crate::{block_scan, cmdline, etc_layer, hardware, identity};
+
+const POLL: Duration = Duration::from_secs(1);
+/// Controllers report disks one by one; the list counts once it has not changed for this long.
+const SETTLE: Duration = Duration::from_secs(5);
+/// How long to wait for a disk that the firmware has a hive entry for.
+const INSTALLED_DISK: Duration = Duration::from_secs(30);
+/// How long the operator has to ask for a reinstallation.
+const REINSTALL: Duration = Duration::from_secs(20);
+
+/// The console and the devices seen so far.
+pub struct Dialog<'a> {
+    console: &'a Console,
+    drivers: Drivers,
+    keyboards: Keyboards,
+    names: Vec<String>,
+    drives: Vec<Drive>,
+    shown: String,
+}
+
+impl<'a> Dialog<'a> {
+    pub fn new(console: &'a Console, drivers: Drivers) -> Self {
+        Self {
+            console,
+            drivers,
+            keyboards: Keyboards::open(),
+            names: Vec::new(),
+            drives: Vec::new(),
+            shown: String::new(),
+        }
+    }
+
+    /// Loads drivers and, if devices have changed, rescans the disks once they settle.
+    fn refresh(&mut self) {
+        let mut changed = None;
+        loop {
+            let loaded = self.drivers.load_for_devices(self.console);
+            let names = drives::names();
+            if loaded || names != self.names {
+                self.names = names;
+                changed = Some(Instant::now());
+                continue;
+            }
+            match changed {
+                None => return,
+                Some(at) if at.elapsed() >= SETTLE => break,
+                Some(_) => sleep(POLL),
+            }
+        }
+        self.drives = drives::scan(&self.names);
+    }
+
+    /// Shows a prompt unless it is already on the screen, and polls for a line. Enter repeats the
+    /// prompt, for consoles that were attached late.
+    fn ask(&mut self, prompt: &str) -> Option<String> {
+        if self.shown != prompt {
+            self.console.warn(prompt);
+            self.shown = prompt.to_owned();
+        }
+        let lines = self.keyboards.lines(POLL);
+        if !lines.is_empty() {
+            self.shown.clear();
+        }
+        lines.into_iter().find(|line| !line.trim().is_empty())
+    }
+
+    /// The name and ESP of a disk on which hive is installed.
+    pub fn installed(&mut self) -> Option<(String, Partition)> {
+        let variables = Path::new(boot_entry::VARIABLES);
+        let entry = boot_entry::existing(variables);
+        let since = Instant::now();
+        loop {
+            self.refresh();
+            let found = self
+                .drives
+                .iter()
+                .filter(|drive| drive.holds == Holds::System)
+                .filter_map(|drive| {
+                    Some((
+                        drive.name.clone(),
+                        drive.table.as_ref()?.named(NAME_ESP)?.clone(),
+                    ))
+                })
+                // Of several systems, the one that was installed last.
+                .max_by_key(|(_, esp)| {
+                    entry.is_some_and(|number| boot_entry::boots(variables, number, esp))
+                });
+            if found.is_some() || entry.is_none() || since.elapsed() >= INSTALLED_DISK {
+                return found;
+            }
+            self.ask("the firmware has a boot entry for hive; waiting for its disk");
+        }
+    }
+
+    pub fn wants_reinstall(&mut self, disk: &str) -> bool {
+        let prompt = format!(
+            "hive is already installed on {disk} and boots in {} s\nto install again, type `reinstall` and Enter",
+            REINSTALL.as_secs()
+        );
+        let since = Instant::now();
+        while since.elapsed() < REINSTALL {
+            if self
+                .ask(&prompt)
+                .is_some_and(|line| line.trim() == "reinstall")
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Waits for the media that belong to this manifest.
+    pub fn media(&mut self, manifest: &[u8], url: Option<&str>) -> Media {
+        loop {
+            self.refresh();
+            match Media::local(manifest).map_or_else(|| network::find(manifest, url), Ok) {
+                Ok(media) => return media,
+                Err(error) => self.ask(&format!(
+                    "waiting for the install media: no drive holds an intact copy; network: {error}"
+                )),
+            };
+        }
+    }
+
+    /// Selects the host by the machine's hardware, else from the menu.
+    pub fn host(
+        &mut self,
+        media: &Media,
+        image: &BakedImage,
+        cmdline: &str,
+    ) -> Result<Box<Chosen>, Failure> {
+        let on_media = Source {
+            class: Class::OtherDisk,
+            name: "the install media".into(),
+            documents: media.seeds().explain(
+                "cannot read the seeds on the install media",
+                "write the media again",
+            )?,
+        };
+        let site = etc_layer::site_layer();
+        let reader = Reader {
+            key: &identity::seed_key(Path::new(INITRD_SITE_ETC)),
+            image,
+            usable: &|seed: &Seed| {
+                etc_layer::render(Some(seed), &site)
+                    .map(drop)
+                    .map_err(|error| error.to_string())
+            },
+        };
+        let mut named = cmdline::value(cmdline, cmdline::ARG_HOST).map(str::to_owned);
+        loop {
+            self.refresh();
+            // The seed of a system that is being replaced may be outdated.
+            let mut disks = block_scan::disks().unwrap_or_default();
+            disks.retain(|disk| {
+                self.drives
+                    .iter()
+                    .any(|d| d.name == disk.name && d.holds == Holds::Data)
+            });
+            let mut sources = seed_source::search(cmdline, "", &disks);
+            if !on_media.documents.is_empty() {
+                sources.push(on_media.clone());
+            }
+            match decide(
+                &sources,
+                &reader,
+                &hardware::machine(Path::new("/sys")),
+                named.as_deref(),
+            ) {
+                Verdict::Chosen(chosen) => {
+                    self.console.warn(&chosen.notices.join("\n"));
+                    return Ok(chosen);
+                }
+                Verdict::Missing => {
+                    self.ask("the media have no seeds; add them with `hive seed --all --into`, or plug in a HIVE-SEED drive");
+                }
+                Verdict::Fault(fault) => match understand(
+                    &self.ask(&fault.table()).unwrap_or_default(),
+                    &fault.candidates,
+                ) {
+                    Answer::Host(host) => named = Some(host),
+                    Answer::Unclear(why) => self.console.warn(&why),
+                    Answer::Nothing => {}
+                },
+            }
+        }
+    }
+
+    /// Selects the system disk. A reinstallation always needs the operator.
+    pub fn target(&mut self, request: &Request<'_>, reinstall: bool) -> (Drive, Layout) {
+        let mut most = 0;
+        loop {
+            self.refresh();
+            // Removing a disk must not turn another one into the only candidate.
+            most = self.drives.len().max(most);
+            let why = match choice::unattended(request, &self.drives) {
+                Ok((drive, layout)) if !reinstall && self.drives.len() == most => {
+                    return (drive.clone(), layout);
+                }
+                Ok(_) => "the disks have changed".to_owned(),
+                Err(why) => why,
+            };
+            let prompt = format!(
+                "{why}\n{}type the name of an empty disk, or `erase NAME` to overwrite one, and Enter",
+                choice::table(request, &self.drives)
+            );
+            match self
+                .ask(&prompt)
+                .map(|line| choice::typed(&line, request, &self.drives))
+            {
+                Some(Ok((drive, layout))) => return (drive.clone(), layout),
+                Some(Err(why)) => self.console.warn(&why),
+                None => {}
+            }
+        }
+    }
+}

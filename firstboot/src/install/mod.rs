@@ -1,0 +1,131 @@
+//! The installer: what `hive-init` runs when its initrd contains an install manifest.
+//!
+//! [`run`] lists the steps. `drives` inspects the disks, `choice` and `layout` decide without I/O,
+//! `dialog` asks the operator, `media` and `network` supply files, `write` and `state` fill the
+//! target, and `boot_entry` registers it with the firmware.
+
+mod boot_entry;
+mod choice;
+mod dialog;
+mod drives;
+mod layout;
+mod media;
+mod network;
+mod state;
+#[cfg(test)]
+mod tests;
+mod write;
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use hive_inventory::disk::INITRD_CMDLINE;
+use hive_inventory::install::{INITRD_MANIFEST, Manifest};
+use rustix::system::{RebootCommand, reboot};
+
+use crate::blockdev::FileDisk;
+use crate::console::Console;
+use crate::failure::{Explain, Failure};
+use crate::keyboard::Keyboards;
+use crate::modules::Drivers;
+use crate::{cmdline, mounts, sealed_image};
+use choice::Request;
+use dialog::Dialog;
+
+const REBAKE: &str = "bake the install media again";
+const CHECK_DISK: &str = "check the disk and its cable, then run the installer again";
+
+/// Whether this initrd is an installer's.
+pub fn is_installer() -> bool {
+    Path::new(INITRD_MANIFEST).exists()
+}
+
+/// Installs and powers off. An error stays on the console until the operator presses Enter.
+pub fn run(console: &Console, cmdline: &str) -> ! {
+    let end = install(console, cmdline).unwrap_or_else(|failure| {
+        console.fail(&format!(
+            "installation failed: {}\nnext step: {}\npress Enter to restart",
+            failure.story(),
+            failure.next()
+        ));
+        let mut keyboards = Keyboards::open();
+        while keyboards.lines(Duration::from_secs(3600)).is_empty() {}
+        RebootCommand::Restart
+    });
+    rustix::fs::sync();
+    let _ = reboot(end);
+    std::process::exit(1)
+}
+
+fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
+    let image = sealed_image::baked_image()?;
+    // Network boot loaders replace the command line, so the root hash comes from the initrd alone.
+    let sealed = fs::read_to_string(INITRD_CMDLINE)
+        .explain("cannot read the sealed command line", REBAKE)?;
+    let root = sealed_image::sealed_root(&sealed, &image)?;
+    let text = fs::read(INITRD_MANIFEST).explain("cannot read the manifest", REBAKE)?;
+    let manifest: Manifest =
+        serde_json::from_slice(&text).explain("cannot parse the manifest", REBAKE)?;
+    console.warn(&format!(
+        "installer for site {}, stage {}, image {}",
+        image.site, image.stage, image.image_version
+    ));
+    let mut drivers = Drivers::load_listed(console)?;
+    drivers.load_alias("fs-iso9660", console);
+    mounts::efi_variables();
+
+    let mut dialog = Dialog::new(console, drivers);
+    let installed = dialog.installed();
+    if let Some((name, esp)) = &installed
+        && !dialog.wants_reinstall(name)
+    {
+        boot_entry::register(Path::new(boot_entry::VARIABLES), esp, false).explain(
+            format!("cannot tell the firmware to boot from {name}"),
+            "remove the install media",
+        )?;
+        return Ok(RebootCommand::Restart);
+    }
+    let media = dialog.media(&text, cmdline::value(cmdline, network::ARG_MEDIA));
+    let chosen = dialog.host(&media, &image, cmdline)?;
+    let host = &chosen.seed.host;
+    let settings = manifest.hosts.get(host).ok_or_else(|| {
+        Failure::new(
+            format!("{host} was added to the inventory after the media were baked"),
+            REBAKE,
+        )
+    })?;
+    let request = Request {
+        manifest: &manifest,
+        root: sealed_image::root_guid(&root)?,
+        settings,
+        mirrored: chosen.seed.disks.mirrored.as_ref(),
+    };
+    let (drive, layout) = dialog.target(&request, installed.is_some());
+
+    let name = &drive.name;
+    console.warn(&format!("installing {host} on {name}"));
+    let disk =
+        FileDisk::read_write(&drive.path()).explain(format!("cannot open {name}"), CHECK_DISK)?;
+    let writer = write::Writer {
+        media: &media,
+        manifest: &manifest,
+        console,
+    };
+    if !choice::is_free(&drive) {
+        writer.check_media()?;
+    }
+    writer.install(&disk, &layout, &chosen.text, || {
+        state::create(name, &layout, &root, &writer)
+    })?;
+    if let Err(error) = boot_entry::register(Path::new(boot_entry::VARIABLES), &layout.esp, true) {
+        console.warn(&format!(
+            "cannot create a UEFI boot entry ({error}); select {name} in the firmware setup"
+        ));
+        std::thread::sleep(Duration::from_secs(30));
+    }
+    console.warn(&format!(
+        "{host} is installed on {name}; powering off. Remove the media and power on"
+    ));
+    Ok(RebootCommand::PowerOff)
+}
