@@ -107,6 +107,8 @@ async fn rounds(
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
+        let for_layers = paths.clone();
+        let layers = spawn_blocking(move || crate::layers::notices(&for_layers)).await?;
         engine = seen.docker.as_ref().ok().cloned();
         let next = Instant::now()
             + match memory.ready_since {
@@ -121,6 +123,7 @@ async fn rounds(
             let notices = report.iter().flat_map(volumes::report::notices);
             status.notices.extend(notices);
             status.notices.extend(clock.borrow().clone());
+            status.notices.extend_from_slice(&layers);
             status.volumes = report;
             if !written || told.borrow().as_ref() != Some(&status) {
                 written = write(&paths.status, &status, written);

@@ -56,6 +56,11 @@ pub enum Command {
     Status(commands::status::Status),
     /// Show which hosts hold virtual IPs and HIVE_MARK labels
     Vips(commands::vips::Vips),
+    /// List or revert the changes of addon roles to /etc
+    #[command(subcommand)]
+    Addons(commands::addons::Addons),
+    /// Forward the operator's HTTP proxy to the hosts
+    Proxy,
     /// Show mirrored volumes and the state of their replicas
     Volumes(commands::volumes::Volumes),
     /// Diagnose problems and show how to fix them
@@ -68,7 +73,7 @@ pub enum Command {
     /// Wait until all hosts are ready and form one swarm
     #[command(name = "setup-hosts")]
     SetupHosts(commands::setup_hosts::SetupHosts),
-    /// Build container images from Ansible roles
+    /// Build the services' images and push them to the registry
     #[command(name = "build-images")]
     BuildImages(commands::build_images::BuildImages),
     /// Create or grow the services' volumes

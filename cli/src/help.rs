@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str); 7] = [
         "all build-infra setup-hosts build-images build-volumes build-networks \
          deploy-services initialize-services",
     ),
-    ("Hosts", "run ssh status volumes vips ui"),
+    ("Hosts", "run ssh status volumes vips ui addons proxy"),
     ("Services", "stack ps logs exec cp rollback rebalance"),
     ("Recovery", "doctor backup restore found recover rejoin"),
     (

@@ -19,7 +19,10 @@ pub fn of(variables: &Variables) -> Result<Outside> {
     };
     Ok(Outside {
         stage: Some(variables.stage()),
-        surroundings: Arc::new(OnDisk::new(variables.root())),
+        surroundings: Arc::new(
+            OnDisk::new(variables.root())
+                .with_vault_password_file(variables.text("vault_password_file")),
+        ),
         injected: injected(variables)
             .with_kept(kept)
             .with_first_hive(first_hive(variables)),

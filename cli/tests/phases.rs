@@ -118,10 +118,7 @@ fn all_stops_at_the_first_failure_and_says_how_to_go_on() {
     );
     let text = site.hive(&["all", "-S", "build-images"]);
     assert!(text.starts_with("exit 1\n"), "{text}");
-    assert!(
-        text.contains("these services' are built by roles: web\n"),
-        "{text}"
-    );
+    assert!(text.contains("building images for web\n"), "{text}");
     assert!(
         text.contains("hint: after fixing this, resume with `hive -s private all -S build-images`"),
         "{text}"
@@ -159,7 +156,9 @@ fn what_is_not_here_says_so_and_what_to_do_instead() {
         &site,
         "  web:\n    image: nginx\n    initialize_roles: [users]\n",
     );
+    site.hive(&["set", "ansible_playbook", "not-installed"]);
     let text = site.hive(&["initialize-services"]);
+    assert!(text.contains("apt install ansible"), "{text}");
     assert!(
         text.starts_with("exit 1\n") && text.contains("have initialize_roles: web\n"),
         "{text}"

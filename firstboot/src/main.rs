@@ -100,6 +100,7 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
         &machine_id,
         own_key.as_deref(),
     ))?;
+    notices.extend(hive_layers::Store::new(mounts::SYSROOT).restore());
     notices.append(&mut identity.notices);
     for notice in &notices {
         console.warn(notice);

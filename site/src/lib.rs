@@ -18,6 +18,7 @@ mod neighbours;
 pub mod sample;
 pub mod service;
 mod variables;
+mod vault;
 pub mod yaml;
 
 use std::collections::BTreeMap;
@@ -220,6 +221,7 @@ pub fn parse(files: &[SourceFile]) -> Result<Parsed, Diagnostics> {
 pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Diagnostics> {
     let mut order: Vec<SourceFile> = files.to_vec();
     order.sort_by(|a, b| a.path.cmp(&b.path));
+    vault::decrypt(&mut order, outside.surroundings.as_ref())?;
     let own = order.len();
     order.push(world::defaults_file());
     let mut report = Report::new(&order);

@@ -38,7 +38,7 @@ pub enum ErrorKind {
     Operation,
     /// A variable needs itself; its name. Only [`Variables`](crate::Variables) can notice.
     Loop(String),
-    /// A value is encrypted (ansible-vault), which is not supported.
+    /// A value is encrypted (ansible-vault) and cannot be decrypted.
     Encrypted,
     /// Anything that the variables' owner reports.
     Variable(String),

@@ -20,6 +20,8 @@ mod python;
 mod spelling;
 mod surroundings;
 mod variables;
+pub mod vault;
+mod vault_passwords;
 mod yaml;
 
 use std::sync::Arc;

@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::SystemTime;
+
+use crate::vault_passwords;
 
 /// The door of lookups to the world. Paths are as the template wrote them, relative ones are
 /// relative to the site's folder.
@@ -43,6 +45,11 @@ pub trait Surroundings: Send + Sync {
         Err(io::ErrorKind::NotFound.into())
     }
 
+    /// The passwords to try on texts that ansible-vault encrypted.
+    fn vault_passwords(&self) -> io::Result<Vec<Vec<u8>>> {
+        Ok(Vec::new())
+    }
+
     /// The time.
     fn now(&self) -> SystemTime {
         SystemTime::now()
@@ -50,9 +57,19 @@ pub trait Surroundings: Send + Sync {
 }
 
 /// A site's folder on disk and the environment of this process.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct OnDisk {
     folder: PathBuf,
+    vault_password_file: Option<String>,
+    vault_passwords: OnceLock<Result<Vec<Vec<u8>>, String>>,
+}
+
+impl std::fmt::Debug for OnDisk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("OnDisk")
+            .field("folder", &self.folder)
+            .finish_non_exhaustive()
+    }
 }
 
 impl OnDisk {
@@ -60,7 +77,16 @@ impl OnDisk {
     pub fn new(folder: impl Into<PathBuf>) -> OnDisk {
         OnDisk {
             folder: folder.into(),
+            vault_password_file: None,
+            vault_passwords: OnceLock::new(),
         }
+    }
+
+    /// Sets the file or script that provides the vault password. It is read on first use.
+    #[must_use]
+    pub fn with_vault_password_file(mut self, path: Option<&str>) -> Self {
+        self.vault_password_file = path.map(str::to_owned);
+        self
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -75,6 +101,21 @@ impl OnDisk {
 }
 
 impl Surroundings for OnDisk {
+    fn vault_passwords(&self) -> io::Result<Vec<Vec<u8>>> {
+        let read = |(label, path): &(String, String)| {
+            vault_passwords::read(label, &self.path(path))
+                .map_err(|error| format!("the password file {path} cannot be read: {error}"))
+        };
+        let configured = self.vault_password_file.as_deref();
+        let passwords = self.vault_passwords.get_or_init(|| {
+            vault_passwords::sources(configured)
+                .iter()
+                .map(read)
+                .collect()
+        });
+        passwords.clone().map_err(io::Error::other)
+    }
+
     fn read_file(&self, path: &str) -> io::Result<Vec<u8>> {
         std::fs::read(self.path(path))
     }

@@ -122,7 +122,7 @@ fn each_mistake_has_its_message_its_place_and_a_way_out() {
         ),
         (
             "{{ lookup('file', 'vaulted') }}",
-            "the lookup `file`: the file `vaulted` is encrypted with ansible-vault, which is not supported",
+            "the lookup `file`: the file `vaulted` is encrypted by ansible-vault, but no vault password is set",
             "lookup",
             "ansible-vault decrypt",
         ),

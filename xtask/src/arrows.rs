@@ -26,6 +26,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-records", &["hive-volumes"]),
     ("hive-registry", &["hive-builder", "hive-system"]),
     ("hive-system", &[]),
+    ("hive-layers", &[]),
+    (
+        "hive-roles",
+        &[
+            "hive-context",
+            "hive-deploy",
+            "hive-layers",
+            "hive-site",
+            "hive-ssh",
+            "hive-system",
+        ],
+    ),
     ("hive-fat", &[]),
     ("hive-gpt", &[]),
     ("hive-qemu", &["hive-system"]),
@@ -67,11 +79,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "hive-firstboot",
-        &["hive-gpt", "hive-inventory", "hive-system", "hive-fat"],
+        &[
+            "hive-gpt",
+            "hive-inventory",
+            "hive-layers",
+            "hive-system",
+            "hive-fat",
+        ],
     ),
     (
         "hive-appliance",
         &[
+            "hive-layers",
             "hive-inventory",
             "hive-membership",
             "hive-disks",
@@ -84,11 +103,19 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "hive-builder",
-        &["hive-gpt", "hive-inventory", "hive-system", "hive-fat"],
+        &[
+            "hive-gpt",
+            "hive-inventory",
+            "hive-layers",
+            "hive-system",
+            "hive-fat",
+        ],
     ),
     (
         "hive",
         &[
+            "hive-layers",
+            "hive-roles",
             "hive-inventory",
             "hive-templates",
             "hive-site",

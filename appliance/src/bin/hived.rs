@@ -18,6 +18,9 @@ hived found --without HOST… [--even-if-granted]
                          found the swarm though these hives are silent
 hived recover            make this hive the site's swarm
 hived rejoin             let this hive into the swarm again
+hived layer list         print the persistent layers of /etc as JSON
+hived layer begin NAME | commit NAME [REVISION] | reset NAME
+                         record or revert the layer `addon` or `settings`
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
 hived docker-mtu         write the network's MTU into Docker's configuration (docker.service)
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
@@ -43,6 +46,9 @@ fn main() -> ExitCode {
         ["status"] => status(&paths.status, false),
         ["status", "--json"] => status(&paths.status, true),
         ["status", "--follow"] => follow(&paths.status),
+        ["layer", arguments @ ..] => hive_appliance::layers::run(&paths, arguments)
+            .map_err(|e| e.to_string())
+            .and_then(|text| say(&text)),
         ["disks"] => mirrored_disk::run(&paths),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["volumes", "up"] => power::up(&paths),

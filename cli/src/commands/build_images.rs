@@ -5,18 +5,22 @@ use std::process::ExitCode;
 use super::phase_options::{Check, ServiceLimit};
 use crate::args::Global;
 use crate::error::Result;
-use crate::phases::{self, Options, elsewhere};
+use crate::phases::{self, Options};
+use crate::roles;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "This version builds no images. A stage that needs none passes; else the services are named, and what to do instead."
+    after_help = "Images whose inputs are unchanged are skipped. Roles need Ansible and the Docker CLI on this machine."
 )]
 pub struct BuildImages {
     #[command(flatten)]
     limit: ServiceLimit,
     #[command(flatten)]
     check: Check,
+    /// Pull base images and rerun roles and Dockerfiles even if nothing changed
+    #[arg(long)]
+    force: bool,
 }
 
 impl BuildImages {
@@ -30,6 +34,8 @@ impl BuildImages {
             limit: self.limit.names,
             ..Options::default()
         };
-        phases::run(global, "build-images", options, elsewhere::build_images)
+        phases::run(global, "build-images", options, |context| {
+            roles::build::run(context, self.force)
+        })
     }
 }

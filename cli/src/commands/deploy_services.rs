@@ -123,6 +123,7 @@ fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
             output::warn(&told);
         }
     }
+    let _tunnels = crate::roles::proxy::forward(context)?;
     let account = Account::default();
     let mut report = Report {
         stage: context.stage.name.to_string(),

@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use super::phase_options::{Check, ServiceLimit};
 use crate::args::Global;
 use crate::error::Result;
-use crate::phases::{self, Options, elsewhere};
+use crate::phases::{self, Options};
+use crate::roles;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "This version applies no roles inside containers. A stage that needs none passes; else the services are named, and what to do instead."
+    after_help = "Applies initialize_roles in the first running task of each service. Needs Ansible and the Docker CLI on this machine."
 )]
 pub struct InitializeServices {
     #[command(flatten)]
@@ -34,7 +35,7 @@ impl InitializeServices {
             global,
             "initialize-services",
             options,
-            elsewhere::initialize_services,
+            roles::initialize::phase,
         )
     }
 }

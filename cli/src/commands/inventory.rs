@@ -26,6 +26,9 @@ pub struct Inventory {
     /// Print YAML
     #[arg(long, conflicts_with = "json")]
     yaml: bool,
+    /// Write an inventory and ansible.cfg for your own playbooks, and print the path for ANSIBLE_CONFIG
+    #[arg(long, conflicts_with_all = ["host", "evaluated", "json", "yaml"])]
+    ansible: bool,
 }
 
 impl Inventory {
@@ -37,6 +40,13 @@ impl Inventory {
         let mut folder = SiteFolder::open(global)?;
         folder.stage(global)?;
         let evaluation = outside::numbered(&folder.site, &mut folder.variables)?;
+        if self.ansible {
+            folder.context().made()?;
+            let ansible = crate::roles::ansible(&folder, &folder.variables);
+            ansible.write(&evaluation)?;
+            output::data(&format!("{}\n", ansible.config_file().display()))?;
+            return Ok(ExitCode::SUCCESS);
+        }
         let document = match (&self.host, self.evaluated) {
             (None, false) => Some(expanded::inventory(&evaluation)),
             (None, true) => Some(expanded::evaluated(&evaluation)),

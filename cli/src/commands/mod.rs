@@ -1,5 +1,6 @@
 //! One file per command; [`run`] leads to it.
 
+pub mod addons;
 pub mod all;
 pub mod bake;
 pub mod build_images;
@@ -25,6 +26,7 @@ pub mod lock;
 pub mod logs;
 pub mod manual;
 pub mod phase_options;
+pub mod proxy;
 pub mod ps;
 pub mod rebalance;
 pub mod rollback;
@@ -65,6 +67,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Ssh(ssh) => ssh.run(&global),
         Command::Status(status) => status.run(&global),
         Command::Vips(vips) => vips.run(&global),
+        Command::Addons(addons) => addons.run(&global),
+        Command::Proxy => proxy::run(&global),
         Command::Volumes(volumes) => volumes.run(&global),
         Command::Doctor(doctor) => doctor.run(&global),
         Command::All(all) => all.run(&global),

@@ -4,6 +4,8 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use hive_roles::hosts::addons;
+
 use super::phase_options::{Check, HostLimit};
 use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
@@ -13,8 +15,6 @@ use crate::site_status::{self, HostStatus};
 
 /// How long hosts are listened to before what is missing is judged again though none of them said anything.
 const PAUSE: Duration = Duration::from_secs(2);
-/// Roles by which hive-builder installs a site's own things on hosts in this phase.
-const HOST_ROLES: [&str; 2] = ["addon", "addon2"];
 /// How long a stage may take, in seconds.
 const PATIENCE: u64 = 900;
 
@@ -36,7 +36,7 @@ pub struct SetupHosts {
     limit: HostLimit,
     #[command(flatten)]
     check: Check,
-    /// Ignored; accepted for compatibility with hive-builder
+    /// Apply only these roles: addon, addon2
     #[arg(short = 'T', long, value_name = "STEPS", value_delimiter = ',')]
     tags: Vec<String>,
 }
@@ -47,9 +47,13 @@ impl SetupHosts {
     /// # Errors
     /// The hosts were not all joined and healthy in time; the error says what was missing last.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        if !self.tags.is_empty() {
+        if self
+            .tags
+            .iter()
+            .any(|tag| !addons::ROLES.contains(&tag.as_str()))
+        {
             output::warn(
-                "-T has no effect: nothing is installed on baked hosts, so there are no steps to choose from",
+                "-T has no effect for steps other than addon and addon2: they are part of the image",
             );
         }
         let options = Options {
@@ -75,13 +79,6 @@ impl SetupHosts {
 
 fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
     let stage = context.stage;
-    for role in HOST_ROLES {
-        if context.folder.root.join("roles").join(role).is_dir() {
-            output::warn(&format!(
-                "roles/{role} has no effect: nothing is installed on hosts that run. Put what it installs into the image, by `packages:` and `addon:` under `image:`"
-            ));
-        }
-    }
     for name in &context.options.limit {
         if stage.host(name).is_none() {
             return Err(Usage(format!("stage {} has no host `{name}`", stage.name)).into());
@@ -101,6 +98,7 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;
             }
             crate::images::registry::set_up(context)?;
+            crate::roles::hosts::apply(context, &hosts)?;
             return match json {
                 true => output::json("hosts", &site_status::reports(&hosts)),
                 false => output::data(&site_status::text(&hosts)),

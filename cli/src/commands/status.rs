@@ -8,9 +8,10 @@ use hive_site::Stage;
 use crate::args::Global;
 use crate::error::Result;
 use crate::mirrored::reports;
-use crate::output;
+use crate::phases::Context;
 use crate::site_folder::SiteFolder;
 use crate::site_status::{self, HostStatus, volumes};
+use crate::{output, roles};
 
 /// How long `--watch` listens before it judges again though no host said anything.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -43,10 +44,11 @@ impl Status {
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
         loop {
-            let hosts = match &mut following {
+            let mut hosts = match &mut following {
                 Some(following) => following.hosts(),
                 None => site_status::ask(&context, stage)?,
             };
+            roles::hosts::note_pending(&Context::outside_phase(global, &folder)?, &mut hosts);
             let content = site_status::missing(stage, &hosts).is_empty();
             if content {
                 site_status::remember_swarm(&context, stage, &hosts)?;

@@ -62,14 +62,9 @@ pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<HiveWide> {
     if let Some(attachable) = variables.truth("hive_network_attachable")? {
         hive.network_attachable = attachable;
     }
-    if variables.text("hive_http_proxy")?.is_some() {
-        // The predecessor leads hosts to it through the operator's computer; services that were told of that way would
-        // reach nothing.
-        output::warn(
-            "the variable http_proxy has no effect yet: give services that need a proxy its address in `environment`",
-        );
-    }
     hive.proxies = package_indexes(&variables)?;
+    hive.proxies
+        .extend(crate::roles::proxy::for_services(context, evaluation)?);
     hive.tag_mapping = tag_mapping(&context.private.path(TAG_MAPPING))?;
     hive.roles = roles(context);
     Ok(hive)
@@ -86,6 +81,11 @@ impl<'e> Variables<'e> {
         let hosts = context.stage.hosts();
         let first = hosts.iter().find(|host| host.is_first_hive());
         let host = first.or(hosts.first()).map_or("", |h| h.name.as_str());
+        Self { evaluation, host }
+    }
+
+    /// The variables of another host.
+    pub fn of_host(evaluation: &'e Evaluation, host: &'e str) -> Self {
         Self { evaluation, host }
     }
 
@@ -119,7 +119,7 @@ impl<'e> Variables<'e> {
         }
     }
 
-    fn truth(&self, name: &str) -> Result<Option<bool>> {
+    pub fn truth(&self, name: &str) -> Result<Option<bool>> {
         let Some(value) = self.value(name)? else {
             return Ok(None);
         };
@@ -225,8 +225,9 @@ mod tests {
         assert_eq!(variables.truth("hive_tls_logging").unwrap(), Some(true));
         let hive = of(&context, &evaluation).unwrap();
         assert_eq!(hive.tls_logging, None);
-        let told: Vec<&String> = hive.proxies.keys().collect();
-        assert_eq!(told, ["PIP_INDEX_URL"]);
+        assert_eq!(hive.proxies["PIP_INDEX_URL"], "http://pip.test");
+        assert_eq!(hive.proxies["HTTP_PROXY"], "http://192.168.77.4:3128");
+        assert_eq!(hive.proxies.len(), 7);
     }
 
     #[test]

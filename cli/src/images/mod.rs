@@ -17,7 +17,7 @@ use hive_site::service::{HiveWide, ImageBase};
 use crate::args::Global;
 use crate::commands::bake;
 use crate::desired::hive_wide;
-use crate::error::{Bug, Result};
+use crate::error::Result;
 use crate::outside;
 use crate::phases::{Context, Options};
 use crate::progress::Reporter;
@@ -46,14 +46,14 @@ pub fn context<'a>(
     })
 }
 
-/// Reads the services without [`redirect`].
+/// Reads the services' images without [`redirect`].
 pub fn services(context: &Context<'_>) -> Result<Services> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let hive = hive_wide::of(context, &evaluation)?;
-    let reading = context.folder.site.services(&evaluation, &hive);
-    Ok(reading
-        .ok_or_else(|| Bug("the stage is missing from its site".into()))??
-        .services)
+    Ok(context
+        .folder
+        .site
+        .services_for_roles(context.stage, &evaluation, &hive)?)
 }
 
 /// Points references to the images of an imported bundle at the site registry.

@@ -3,12 +3,10 @@
 //! | file | what it holds |
 //! |---|---|
 //! | `infrastructure.rs` | build-infra |
-//! | `elsewhere.rs` | phases that are not part of this program yet |
 //!
 //! The other phases lie with their commands. A phase is a function of a [`Context`]; what is around it
 //! (the lines that say START and END, `hive_phase`, the memory of how far a stage has come) is here.
 
-pub mod elsewhere;
 pub mod infrastructure;
 mod kickstart;
 pub mod table;
@@ -41,6 +39,23 @@ pub struct Context<'a> {
     pub variables: Variables,
     /// What the phase was started with.
     pub options: Options,
+}
+
+impl<'a> Context<'a> {
+    /// The context of a command that is not a phase.
+    ///
+    /// # Errors
+    /// The site lacks the stage.
+    pub fn outside_phase(global: &'a Global, folder: &'a SiteFolder) -> Result<Self> {
+        Ok(Self {
+            global,
+            folder,
+            stage: folder.stage(global)?,
+            private: folder.context(),
+            variables: folder.variables.clone(),
+            options: Options::default(),
+        })
+    }
 }
 
 /// What phases can be started with; each takes some of it.

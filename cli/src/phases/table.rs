@@ -1,14 +1,14 @@
 //! The phases in the order in which `hive all` runs them.
 
-use super::{Context, Options, elsewhere, go_on, index, infrastructure, run_in};
+use super::{Context, Options, go_on, index, infrastructure, run_in};
 use crate::args::Global;
 use crate::commands::build_networks::BuildNetworks;
 use crate::commands::build_volumes::BuildVolumes;
 use crate::commands::deploy_services::DeployServices;
 use crate::commands::setup_hosts::SetupHosts;
 use crate::error::Result;
-use crate::output;
 use crate::site_folder::SiteFolder;
+use crate::{output, roles};
 
 /// What a phase does when nothing but the stage is said.
 pub type Work = fn(&Context<'_>) -> Result<()>;
@@ -34,7 +34,7 @@ pub static TABLE: [Phase; 7] = [
     },
     Phase {
         name: "build-images",
-        work: Some(elsewhere::build_images),
+        work: Some(roles::build::phase),
     },
     Phase {
         name: "build-volumes",
@@ -50,7 +50,7 @@ pub static TABLE: [Phase; 7] = [
     },
     Phase {
         name: "initialize-services",
-        work: Some(elsewhere::initialize_services),
+        work: Some(roles::initialize::phase),
     },
 ];
 

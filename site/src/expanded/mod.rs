@@ -1,6 +1,8 @@
 //! The expanded inventory: every group, every name in it, every variable, as one document in the shape
 //! that inventory programs agree on (`ansible-inventory --list`).
 
+pub mod ansible;
+
 use std::collections::BTreeMap;
 
 use minijinja::value::ValueKind;

@@ -39,9 +39,6 @@ pub(crate) struct Variables {
     hosts: BTreeMap<String, Vec<Entry>>,
 }
 
-/// How much of an encrypted file is shown.
-const VAULT_LENGTH: usize = "$ANSIBLE_VAULT".len();
-
 /// Endings of variable files.
 const ENDINGS: [&str; 3] = [".yml", ".yaml", ".json"];
 
@@ -127,22 +124,6 @@ impl Variables {
         scope: Scope<'_>,
         report: &mut Report<'_>,
     ) {
-        let source = &sources[file];
-        if scalar::is_encrypted(&source.text) {
-            let place = Place {
-                file,
-                line: 1,
-                column: 1,
-                length: VAULT_LENGTH,
-            };
-            // Without them, defaults would count in place of what is secret.
-            report.error(
-                place,
-                "the file is encrypted by ansible-vault",
-                "hive reads no ansible-vault; decrypt it, or keep what is secret in files that `lookup('file', …)` reads",
-            );
-            return;
-        }
         let Some(node) = tree::read(sources, file, true, report) else {
             return;
         };

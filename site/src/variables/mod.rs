@@ -13,6 +13,7 @@
 
 pub mod evaluation;
 mod facts;
+mod for_roles;
 pub mod for_services;
 pub mod groups;
 pub mod host_settings;

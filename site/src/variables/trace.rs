@@ -84,9 +84,6 @@ pub(crate) fn advice(error: &Error) -> String {
             )
         }
         ErrorKind::Syntax => "mend the template at this place".into(),
-        ErrorKind::Encrypted => {
-            "hive reads no ansible-vault; write the value itself, or keep it in a file outside version control and use lookup('file', …)".into()
-        }
         _ => "correct the template at this place".into(),
     }
 }

@@ -62,11 +62,11 @@ const TOLERANT: &[&str] = &["default", "d", "mandatory", "type_debug"];
 const ABSENT: &[(&str, &str)] = &[
     (
         "vault",
-        "ansible-vault is not supported; use `lookup('password', …)` or a secret",
+        "use a `!vault` value, or `lookup('file', …)` on an encrypted file",
     ),
     (
         "unvault",
-        "ansible-vault is not supported; use `lookup('password', …)` or a secret",
+        "use a `!vault` value, or `lookup('file', …)` on an encrypted file",
     ),
     ("fileglob", "use `lookup('fileglob', …)`"),
 ];

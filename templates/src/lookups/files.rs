@@ -38,12 +38,12 @@ fn read(evaluator: &Evaluator<'_>, path: &str, folder: &str) -> Result<String, E
             format!("the file `{place}` is not UTF-8 text"),
         )
     })?;
-    if text.starts_with("$ANSIBLE_VAULT;") {
-        return Err(Error::new(
-            ErrorKind::Encrypted,
-            format!("the file `{place}` is encrypted with ansible-vault, which is not supported"),
-        )
-        .with_next_step("decrypt it with `ansible-vault decrypt`"));
+    if crate::vault::is_encrypted(&text) {
+        return crate::vault::decrypt(
+            &format!("the file `{place}`"),
+            &text,
+            evaluator.surroundings.as_ref(),
+        );
     }
     Ok(text)
 }

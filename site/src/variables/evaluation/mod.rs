@@ -128,6 +128,11 @@ impl Evaluation {
         &self.inner.injected.kept
     }
 
+    /// A host's variables that contain allocated ports or device IDs.
+    pub(crate) fn numbered(&self, host: &str) -> &[Entry] {
+        self.inner.numbered.get(host).map_or(&[], Vec::as_slice)
+    }
+
     pub(crate) fn world(&self) -> &World {
         &self.inner.world
     }

@@ -40,11 +40,10 @@ impl Scope {
     /// What a text evaluates to; `None` when it is no template.
     pub(super) fn text(&self, node: &Node, text: &str) -> Result<Option<Value>, Error> {
         if scalar::is_encrypted(text) {
-            let error = Error::new(
-                ErrorKind::Encrypted,
-                "the value is encrypted by ansible-vault",
-            );
-            return Err(self.traced(error, node, text));
+            let surroundings = self.inner().templates.surroundings();
+            return hive_templates::vault::decrypt("the value", text, surroundings.as_ref())
+                .map(|plain| Some(Value::from(plain)))
+                .map_err(|error| self.traced(error, node, text));
         }
         if !hive_templates::is_template(text)
             || scalar::is_unsafe(node, &self.inner().world.sources)

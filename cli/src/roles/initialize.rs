@@ -1,0 +1,101 @@
+//! The `initialize-services` phase.
+
+use std::collections::BTreeMap;
+
+use anyhow::Context as _;
+use futures_util::future::join_all;
+use hive_roles::ansible::{Ansible, Container, Play};
+use hive_roles::image::PARALLEL;
+use hive_site::service::model::Service;
+
+use crate::cluster::tasks::Running;
+use crate::cluster::{Cluster, session};
+use crate::error::{CommandError, Result};
+use crate::output;
+use crate::phases::Context;
+
+/// Applies `initialize_roles` in the first running task of each selected service.
+pub fn phase(context: &Context<'_>) -> Result<()> {
+    let (services, _) = super::selected(context)?;
+    let mut services: Vec<&Service> = services
+        .services
+        .values()
+        .filter(|service| !service.initialize_roles.is_empty())
+        .collect();
+    services.sort_by_key(|service| &service.defined);
+    if context.folder.root.join("initialize-services.yml").exists() {
+        output::warn("initialize-services.yml is not run; move its tasks to `initialize_roles`");
+    }
+    if services.is_empty() {
+        output::say("No service has initialize_roles: nothing to do.");
+        return Ok(());
+    }
+    if context.options.check {
+        // Ansible's check mode skips `raw`, so it fails in a container that has no Python yet.
+        for service in services {
+            output::say(&format!(
+                "{}: would apply {}",
+                service.name,
+                service.initialize_roles.join(", ")
+            ));
+        }
+        return Ok(());
+    }
+    let names = Vec::from_iter(services.iter().map(|service| service.name.as_str())).join(", ");
+    let needed =
+        |error: CommandError| error.hint(format!("these services have initialize_roles: {names}"));
+    let installed = super::ansible(context.folder, &context.variables).require_for_containers();
+    installed.map_err(|error| needed(error.into()))?;
+    let ansible = super::prepare(context)?;
+    let _tunnels = super::proxy::forward(context)?;
+    let work = async {
+        let cluster = Cluster::connect(&context.private, context.stage)
+            .await
+            .map_err(needed)?;
+        for batch in services.chunks(PARALLEL) {
+            let results = join_all(
+                batch
+                    .iter()
+                    .map(|service| initialize(&cluster, &ansible, service)),
+            )
+            .await;
+            results.into_iter().collect::<Result<()>>()?;
+        }
+        Ok(())
+    };
+    session::run_part(work, || {
+        "interrupted; some roles may be partly applied".into()
+    })
+}
+
+async fn initialize(cluster: &Cluster, ansible: &Ansible, service: &Service) -> Result<()> {
+    let running = Running::read(&*cluster.manager().await).await?;
+    let task = running.running_task(&service.name)?;
+    let link = cluster
+        .host(running.host(task).context("the task has no node")?)
+        .await?;
+    // Tasks of a global service have a node ID in place of the slot.
+    let slot = task
+        .slot
+        .map(|slot| slot.to_string())
+        .or(task.node_id.clone())
+        .unwrap_or_default();
+    let container = Container {
+        host: &service.name,
+        name: &format!(
+            "{}.{slot}.{}",
+            service.name,
+            task.id.as_deref().unwrap_or_default()
+        ),
+        socket: link.socket(),
+        environment: &BTreeMap::new(),
+        standalone: service.standalone,
+    };
+    let play = Play::in_container(container, &service.initialize_roles);
+    ansible
+        .run(&play)
+        .await
+        .with_context(|| format!("initializing {}", service.name))?;
+    output::say(&format!("{}: initialized", service.name));
+    Ok(())
+}

@@ -1,0 +1,2 @@
+- name: Check that init runs
+  raw: cp /run/booted /booted

@@ -1,0 +1,2 @@
+- name: Record the handler
+  raw: echo handled > /srv/handler

@@ -1,0 +1,73 @@
+//! Files and values that the real ansible-vault encrypted (formats 1.1 and 1.2).
+
+#![allow(clippy::unwrap_used)]
+
+mod site;
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use site::Site;
+
+const FILE: &str = include_str!("roles/site/inventory/group_vars/all/file.yml");
+const VALUE: &str = include_str!("roles/site/inventory/group_vars/all/inline.yml");
+
+/// The evaluated variables of a host, or the error.
+fn evaluate(file: &str, password: Option<&str>) -> String {
+    let site = Site::sample();
+    fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
+    fs::write(site.path("inventory/group_vars/hives.yml"), file).unwrap();
+    let lookup = "read: \"{{ lookup('file', 'inventory/group_vars/hives.yml') }}\"\n";
+    fs::write(
+        site.path("inventory/group_vars/servers.yml"),
+        [VALUE, lookup].concat(),
+    )
+    .unwrap();
+    if let Some(password) = password {
+        fs::write(site.path("password"), password).unwrap();
+        let mode = if password.starts_with("#!") {
+            0o700
+        } else {
+            0o600
+        };
+        fs::set_permissions(site.path("password"), Permissions::from_mode(mode)).unwrap();
+        site.hive(&["set", "vault_password_file", "password"]);
+    }
+    site.hive(&["inventory", "--evaluated", "--host", "p-hive0.hive.example"])
+}
+
+#[test]
+fn files_values_and_lookups_are_decrypted() {
+    let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
+    for (file, password) in [
+        (FILE, "test password"),
+        (&windows, "test password\r\n"),
+        (FILE, "#!/bin/sh\necho test password"),
+    ] {
+        let text = evaluate(file, Some(password));
+        for value in [
+            "\"from-file\"",
+            "\"from-value\"",
+            "\"file_secret: from-file\"",
+        ] {
+            assert!(text.contains(value), "{text}");
+        }
+    }
+}
+
+#[test]
+fn errors_name_the_file_and_the_cause() {
+    for (file, password, cause) in [
+        (FILE, None, "no vault password is set"),
+        (FILE, Some("other"), "the password is wrong"),
+        (FILE, Some("#!/bin/sh\nexit 3"), "the script failed"),
+        (&FILE[..100], Some("test password"), "damaged"),
+        (&format!("{FILE}3030"), Some("test password"), "altered"),
+    ] {
+        let text = evaluate(file, password);
+        assert!(
+            text.starts_with("exit 1") && text.contains("hives.yml:1") && text.contains(cause),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,249 @@
+//! Builds container images on the repository host's engine and pushes them to the site registry.
+
+mod container;
+mod dockerfile;
+mod engine;
+mod inputs;
+mod order;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs::File;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use bollard::models::ImageInspect;
+use futures_util::{StreamExt, stream};
+use hive_context::output;
+use hive_site::Evaluation;
+use hive_site::service::model::ImageBuild;
+
+pub use dockerfile::BuildContext;
+pub use engine::Engine;
+
+use crate::ansible::{Ansible, Container, Play};
+use inputs::Inputs;
+
+/// How many plays run at once, as in hive-builder.
+pub const PARALLEL: usize = 3;
+
+/// Label: the hash of the definition, the files and the variables.
+const INPUTS: &str = "hive.build.inputs";
+/// Label: the files that the roles read, as a JSON list.
+const FILES: &str = "hive.build.files";
+/// Label: the IDs of the base images by reference, as a JSON object.
+const BASES: &str = "hive.build.bases";
+
+/// Where the base image comes from.
+pub enum Source {
+    /// The engine, or else a registry.
+    Reference(String),
+    /// A Dockerfile.
+    Dockerfile(BuildContext),
+    /// An archive for `docker load`.
+    Archive {
+        /// The image's ID.
+        id: String,
+        /// Its name in the archive.
+        name: String,
+        /// Creates the archive.
+        open: Box<dyn Fn() -> Result<File>>,
+    },
+}
+
+impl Source {
+    fn references(&self) -> &[String] {
+        match self {
+            Self::Reference(reference) => std::slice::from_ref(reference),
+            Self::Dockerfile(context) => &context.bases,
+            Self::Archive { .. } => &[],
+        }
+    }
+
+    fn identity(&self) -> &str {
+        match self {
+            Self::Reference(identity) | Self::Archive { id: identity, .. } => identity,
+            Self::Dockerfile(context) => &context.digest,
+        }
+    }
+}
+
+/// One image to build.
+pub struct Job {
+    /// `image_SERVICE`.
+    pub name: String,
+    /// `REGISTRY/image_SERVICE`; the tag is always `latest`.
+    pub repository: String,
+    /// The base image.
+    pub source: Source,
+    /// Roles and attributes.
+    pub build: ImageBuild,
+}
+
+impl Job {
+    fn reference(&self) -> String {
+        format!("{}:latest", self.repository)
+    }
+}
+
+/// What all builds of a run share.
+pub struct Builder<'a> {
+    /// The engine that builds and pushes.
+    pub engine: Engine,
+    /// Its socket on this machine.
+    pub socket: &'a Path,
+    /// Runs the roles.
+    pub ansible: &'a Ansible,
+    /// Evaluates the variables afresh, since roles create files that lookups read.
+    pub evaluate: &'a dyn Fn() -> Evaluation,
+    /// Proxy and package index variables; they do not remain in the image.
+    pub environment: BTreeMap<String, String>,
+    /// `NAME:ADDRESS` entries for `/etc/hosts` of build containers.
+    pub hosts: Vec<String>,
+    /// Pull base images and build even if no input changed.
+    pub force: bool,
+    /// Only report what would be built.
+    pub check: bool,
+}
+
+impl Builder<'_> {
+    /// Builds and pushes the images whose inputs changed, bases before the images that use them.
+    ///
+    /// # Errors
+    /// A build fails. That image is not pushed.
+    pub async fn run(&self, jobs: &[Job]) -> Result<()> {
+        for level in order::levels(jobs)? {
+            let builds = stream::iter(level).map(|job| async move {
+                let error = self.update(job).await.err()?;
+                Some(format!("{} was not pushed: {error:#}", job.name))
+            });
+            let errors: Vec<Option<String>> = builds.buffer_unordered(PARALLEL).collect().await;
+            let errors: Vec<String> = errors.into_iter().flatten().collect();
+            if !errors.is_empty() {
+                bail!("{}", errors.join("\n"));
+            }
+        }
+        Ok(())
+    }
+
+    async fn update(&self, job: &Job) -> Result<()> {
+        let say = |state: &str| output::say(&format!("{}: {state}", job.name));
+        // The registry is authoritative: another operator or a bundle may have pushed the image.
+        let pulled = !self.check && self.engine.pull(&job.reference()).await.is_ok();
+        let current = !self.force && self.is_current(job).await?;
+        if current && (pulled || self.check) {
+            say("up to date");
+        } else if self.check {
+            say("would be built");
+        } else {
+            if !current {
+                say("building");
+                self.build(job).await?;
+            }
+            self.engine.push(&job.repository).await?;
+            say(&format!("pushed {}", job.reference()));
+        }
+        Ok(())
+    }
+
+    async fn is_current(&self, job: &Job) -> Result<bool> {
+        let image = self.engine.inspect(&job.reference()).await?;
+        let labels = image
+            .and_then(|image| image.config?.labels)
+            .unwrap_or_default();
+        let label = |name| labels.get(name).map_or("", String::as_str);
+        let (Ok(files), Ok(bases)) = (
+            serde_json::from_str(label(FILES)),
+            serde_json::from_str::<BTreeMap<String, String>>(label(BASES)),
+        ) else {
+            return Ok(false);
+        };
+        // A base that the engine lacks counts as unchanged, so an air-gapped site needs none.
+        let present = self.bases(job).await?;
+        Ok(present.iter().all(|(name, id)| bases.get(name) == Some(id))
+            && label(INPUTS) == Inputs::new(self.ansible, job).hash(&files, &(self.evaluate)())?)
+    }
+
+    async fn bases(&self, job: &Job) -> Result<BTreeMap<String, String>> {
+        let mut ids = BTreeMap::new();
+        for reference in job.source.references() {
+            let image = self.engine.inspect(reference).await?;
+            ids.extend(image.and_then(|image| Some((reference.clone(), image.id?))));
+        }
+        Ok(ids)
+    }
+
+    async fn base(&self, job: &Job) -> Result<ImageInspect> {
+        for reference in job.source.references() {
+            if self.engine.inspect(reference).await?.is_none() {
+                self.engine.pull(reference).await?;
+            } else if self.force
+                && let Err(error) = self.engine.pull(reference).await
+            {
+                output::warn(&format!("{error:#}; using the host's copy"));
+            }
+        }
+        let name = match &job.source {
+            Source::Reference(reference) => reference.clone(),
+            Source::Dockerfile(context) => context.build(self, &job.name).await?,
+            Source::Archive { id, name, open } => {
+                let loaded = self.engine.inspect(name).await?.and_then(|image| image.id);
+                if loaded.as_ref() != Some(id) {
+                    self.engine.load(open()?).await?;
+                }
+                name.clone()
+            }
+        };
+        let image = self.engine.inspect(&name).await?;
+        image.with_context(|| format!("the engine has no image {name}"))
+    }
+
+    async fn build(&self, job: &Job) -> Result<()> {
+        if !job.build.roles.is_empty() {
+            self.ansible.require_for_containers()?;
+        }
+        let base = self.base(job).await?;
+        let container = container::create(&self.engine, job, &base, &self.hosts).await?;
+        let built = self.provision(job, &container, base).await;
+        let removed = container.remove().await;
+        built.and(removed)
+    }
+
+    async fn provision(
+        &self,
+        job: &Job,
+        container: &container::BuildContainer<'_>,
+        base: ImageInspect,
+    ) -> Result<()> {
+        let inputs = Inputs::new(self.ansible, job);
+        let roles_before = inputs.hash_roles()?;
+        let mut files = BTreeSet::new();
+        if !job.build.roles.is_empty() {
+            container.start().await?;
+            let target = Container {
+                host: &job.name,
+                name: &container.name,
+                socket: self.socket,
+                environment: &self.environment,
+                standalone: job.build.standalone,
+            };
+            let play = Play::in_container(target, &job.build.roles);
+            files = inputs.relevant(&self.ansible.run(&play).await?);
+            container.stop().await?;
+        }
+        let hash = match inputs.hash_roles()? == roles_before {
+            true => inputs.hash(&files, &(self.evaluate)())?,
+            false => "modified during the build".to_owned(),
+        };
+        let labels = HashMap::from([
+            (INPUTS.to_owned(), hash),
+            (FILES.to_owned(), serde_json::to_string(&files)?),
+            (
+                BASES.to_owned(),
+                serde_json::to_string(&self.bases(job).await?)?,
+            ),
+        ]);
+        container
+            .commit(base.config.unwrap_or_default(), labels)
+            .await
+    }
+}

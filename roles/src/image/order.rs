@@ -1,0 +1,64 @@
+//! Orders images that are built from each other.
+
+use anyhow::{Result, ensure};
+
+use super::Job;
+
+/// Groups jobs so that each depends only on earlier groups.
+pub(super) fn levels(jobs: &[Job]) -> Result<Vec<Vec<&Job>>> {
+    let needs = |job: &Job, other: &Job| {
+        let mut bases = job.source.references().iter();
+        bases.any(|base| *base == other.repository || *base == other.reference())
+    };
+    let mut levels = Vec::new();
+    let mut pending: Vec<&Job> = jobs.iter().collect();
+    while !pending.is_empty() {
+        let (blocked, ready): (Vec<&Job>, Vec<&Job>) = pending
+            .iter()
+            .partition(|job| pending.iter().any(|other| needs(job, other)));
+        let names: Vec<&str> = blocked.iter().map(|job| job.name.as_str()).collect();
+        ensure!(
+            !ready.is_empty(),
+            "the base images of {} form a cycle",
+            names.join(", ")
+        );
+        levels.push(ready);
+        pending = blocked;
+    }
+    Ok(levels)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Source;
+    use super::*;
+
+    fn job(name: &str, from: &str) -> Job {
+        Job {
+            name: name.into(),
+            repository: format!("r:5000/{name}"),
+            source: Source::Reference(from.into()),
+            build: Default::default(),
+        }
+    }
+
+    #[test]
+    fn bases_come_first_and_cycles_are_refused() {
+        let jobs = [
+            job("a", "r:5000/b:latest"),
+            job("b", "debian"),
+            job("c", "r:5000/b"),
+        ];
+        let names = |level: &Vec<&Job>| {
+            level
+                .iter()
+                .map(|job| job.name.as_str())
+                .collect::<String>()
+        };
+        assert_eq!(
+            Vec::from_iter(levels(&jobs).unwrap().iter().map(names)),
+            ["b", "ac"]
+        );
+        assert!(levels(&[job("a", "r:5000/b"), job("b", "r:5000/a")]).is_err());
+    }
+}
