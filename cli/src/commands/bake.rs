@@ -8,7 +8,7 @@ use anyhow::Context;
 use hive_builder::bake::{self, BakeReport, BakeRequest, Format, StepPlan};
 use hive_builder::cache::Cache;
 use hive_builder::media::{self, Media, MediaFormat};
-use hive_builder::verify;
+use hive_builder::{site_layer, verify};
 use hive_site::Stage;
 
 use crate::admin_key::AdminKey;
@@ -87,7 +87,7 @@ impl Bake {
     /// The site is wrong, or a step fails; a difference between the images of `--verify` is exit code 1.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         if let Some(images) = &self.verify {
-            return compare(&images[0], &images[1], self.json);
+            return compare(&images[0], &images[1], self.json, global);
         }
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
@@ -108,7 +108,7 @@ impl Bake {
                 request.settings.admin_keys = vec![key];
             }
             request.keys = site_keys::find_public(&context)?;
-            let mut plan = bake::plan(&request, &cache)?;
+            let mut plan = bake::plan_with(&request, &layer(stage)?, &cache)?;
             let baked = plan.last().is_some_and(|step| step.cached);
             for format in installers {
                 let wanted = install_media::request(&folder, stage, &request, format);
@@ -137,7 +137,8 @@ impl Bake {
         }
         let program = std::env::current_exe().context("finding the path of this program")?;
         make_folder(&request.out).with_context(|| format!("making {}", request.out.display()))?;
-        let mut report = bake::bake(&request, &cache, &program, &Reporter::new())?;
+        let mut report =
+            bake::bake_with(&request, &layer(stage)?, &cache, &program, &Reporter::new())?;
         let media = installers
             .into_iter()
             .map(|format| {
@@ -177,6 +178,11 @@ pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Resu
         locked: false,
         offline: false,
     })
+}
+
+/// The site layer files that do not come from [`BakeRequest::settings`].
+pub fn layer(stage: &Stage) -> Result<Vec<site_layer::LayerFile>> {
+    Ok(site_layer::options::render(&stage.options))
 }
 
 fn summary(report: &BakeReport, stage: &Stage) -> String {
@@ -226,14 +232,43 @@ fn plan_text(plan: &[StepPlan]) -> String {
     text
 }
 
-fn compare(a: &Path, b: &Path, json: bool) -> Result<ExitCode> {
-    let difference = verify::compare(a, b)?;
+/// The result of `--verify`.
+#[derive(serde::Serialize)]
+struct Comparison {
+    #[serde(flatten)]
+    first: verify::Difference,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    root_files: Vec<PathBuf>,
+}
+
+/// The files that differ in the root. The images differ whether or not this succeeds.
+fn root_files(a: &Path, b: &Path, global: &Global) -> Vec<PathBuf> {
+    let files = Cache::open(global.cache.as_deref()).and_then(|cache| {
+        verify::root::differing_files(a, b, &cache, &std::env::current_exe()?, &Reporter::new())
+    });
+    files
+        .inspect_err(|error| {
+            output::warn(&format!("cannot compare the files in the root: {error:#}"))
+        })
+        .unwrap_or_default()
+}
+
+fn compare(a: &Path, b: &Path, json: bool, global: &Global) -> Result<ExitCode> {
+    let difference = verify::compare(a, b)?.map(|first| Comparison {
+        first,
+        root_files: root_files(a, b, global),
+    });
     if json {
         output::json("difference", &difference)?;
     } else {
         output::data(&match &difference {
             None => format!("{} and {} are identical\n", a.display(), b.display()),
-            Some(difference) => format!("{difference}\n"),
+            Some(Comparison { first, root_files }) => {
+                let files = root_files
+                    .iter()
+                    .map(|path| format!("root file differs: {}\n", path.display()));
+                format!("{first}\n{}", files.collect::<String>())
+            }
         })?;
     }
     Ok(ExitCode::from(u8::from(difference.is_some())))

@@ -118,6 +118,7 @@ fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
     };
     let wanted = desired::of(context, purpose)?;
     if !options.destroy {
+        crate::deployment::reachability::check(&wanted.desired.services, context)?;
         desired::limited(context, "service", wanted.services.services.keys())?;
         if let Some(told) = unheeded(&wanted.services, &options.limit) {
             output::warn(&told);

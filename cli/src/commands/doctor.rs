@@ -39,6 +39,8 @@ pub struct Doctor {
 pub enum DoctorCommand {
     /// Diagnose mirrored volumes and show how to repair them
     Volumes(DoctorVolumes),
+    /// Test the ports and the MTU between hosts
+    Network(super::doctor_network::DoctorNetwork),
 }
 
 /// Arguments of `hive doctor volumes`.
@@ -72,7 +74,10 @@ impl Doctor {
         if self.json {
             return Err(crate::error::Usage("put --json after the subcommand".into()).into());
         }
-        let DoctorCommand::Volumes(volumes) = command;
+        let volumes = match command {
+            DoctorCommand::Volumes(volumes) => volumes,
+            DoctorCommand::Network(network) => return network.run(global),
+        };
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let context = folder.context();

@@ -1,5 +1,6 @@
 //! `hive logs`: what a service's containers say, from all hosts in one stream.
 
+mod engine_error;
 mod line;
 
 use std::process::ExitCode;
@@ -81,6 +82,7 @@ impl Logs {
         let mut stream = std::pin::pin!(docker.service_logs(&id, Some(options)));
         // What a program says on one stream may come in the middle of a long line on the other.
         let (mut said, mut complained) = (Parts::default(), Parts::default());
+        let mut engine_error = engine_error::EngineError::default();
         while let Some(part) = stream.next().await {
             let part = match part {
                 Ok(part) => part,
@@ -91,6 +93,9 @@ impl Logs {
                     ));
                 }
             };
+            if engine_error.absorb(&part) {
+                continue;
+            }
             let parts = match part {
                 LogOutput::StdErr { .. } => &mut complained,
                 _ => &mut said,
@@ -109,6 +114,9 @@ impl Logs {
         }
         for line in said.rest().chain(complained.rest()) {
             self.print(&running, &target, &line, &mut printer)?;
+        }
+        if let Some(warning) = engine_error.warning(&running.nodes) {
+            output::warn(&warning);
         }
         if self.follow
             && let Some(lost) = link.lost_soon().await

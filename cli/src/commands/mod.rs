@@ -15,6 +15,7 @@ pub mod decisions;
 pub mod deploy_services;
 pub mod doctor;
 mod doctor_local;
+pub mod doctor_network;
 pub mod exec;
 pub mod flash;
 pub mod images;

@@ -19,6 +19,7 @@ pub mod connected;
 pub mod missing;
 pub mod plan_text;
 pub mod pulls;
+pub mod reachability;
 pub mod reveal;
 pub mod unheeded;
 pub mod waiting;

@@ -92,6 +92,7 @@ impl Deploy {
             options: Options::default(),
             folder: &folder,
         };
+        crate::deployment::reachability::check(&stack.desired.services, &context)?;
         host_ports::spare(&stack.desired.services, context.stage)?;
         let stack = self.with_contents(stack, &sources, &context)?;
         let mut report = Report {

@@ -16,6 +16,8 @@ pub enum Situation {
     FileSystemDamaged,
     /// A copy is not there where one should be.
     FailedCopy,
+    /// The host of a replica is unreachable.
+    Degraded,
     /// A host gave up connecting, its peer did not.
     StandAlone,
     /// One side thinks it is connected, the other does not.

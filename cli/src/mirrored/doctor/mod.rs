@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `connections.rs` | hosts that do not see each other, or of which one only thinks so |
 //! | `copies.rs` | copies that are all old, that failed, that are not up |
+//! | `degraded.rs` | replicas whose host is unreachable |
 //! | `marks.rs` | blocks that are marked as different though all copies are up to date |
 //! | `room.rs` | full pools and volumes |
 //! | `words.rs` | what hived says in words: damaged file systems, and all else |
@@ -11,6 +12,7 @@
 
 mod connections;
 mod copies;
+mod degraded;
 pub mod findings;
 mod marks;
 mod room;
@@ -78,6 +80,7 @@ pub fn examine(reports: &Reports, records: Option<&Records>) -> Vec<Finding> {
         findings.extend(copies::failed(case));
         findings.extend(connections::stand_alone(case));
         findings.extend(connections::half_connected(case));
+        findings.extend(degraded::unreachable(case));
         findings.extend(marks::marked(case));
         findings.extend(room::volume(case));
         findings.extend(words::file_system(case));
@@ -86,7 +89,7 @@ pub fn examine(reports: &Reports, records: Option<&Records>) -> Vec<Finding> {
     }
     for (host, report) in reports {
         let Ok(report) = report else { continue };
-        findings.extend(room::pool(host, report));
+        findings.extend(room::pool(host, report, reports));
         findings.extend(words::faults(host, report));
     }
     findings.sort_by_key(|finding| finding.situation);

@@ -4,10 +4,11 @@ use hive_inventory::volumes::VolumesReport;
 
 use super::Case;
 use super::findings::{Finding, Situation, Step};
+use crate::mirrored::reports::Reports;
 use crate::site_status::volumes::{NEARLY_FULL, percent, share};
 
 /// A pool that is nearly full, of data or of its own notes. When it is full, every volume in it fails.
-pub(super) fn pool(host: &str, report: &VolumesReport) -> Option<Finding> {
+pub(super) fn pool(host: &str, report: &VolumesReport, reports: &Reports) -> Option<Finding> {
     let pool = report.pool.as_ref()?;
     let (data, notes) = (u64::from(pool.used), u64::from(pool.notes_used));
     if data < NEARLY_FULL && notes < NEARLY_FULL {
@@ -22,17 +23,43 @@ pub(super) fn pool(host: &str, report: &VolumesReport) -> Option<Finding> {
     );
     let mut steps = vec![Step::on(host, &["lvs", "-a", &pool.group])];
     if data >= NEARLY_FULL {
-        // Blocks of deleted files go back to the pool.
-        let mounted = "/proc/self/mountinfo";
-        steps.push(Step::on(
-            host,
-            &["fstrim", "--verbose", "--listed-in", mounted],
-        ));
+        // DRBD passes discards on to every replica, so trim each volume where it is mounted.
+        for (name, _) in report
+            .volumes
+            .iter()
+            .filter(|(_, volume)| volume.part == "copy")
+        {
+            let is_mounted = |report: &VolumesReport| {
+                report
+                    .volumes
+                    .get(name)
+                    .is_some_and(|volume| volume.mounted.is_some())
+            };
+            if let Some((user, _)) = reports
+                .iter()
+                .find(|(_, report)| report.as_ref().is_ok_and(is_mounted))
+            {
+                steps.push(Step::on(
+                    user,
+                    &[
+                        "fstrim",
+                        "--verbose",
+                        &format!("/var/lib/hive/volumes/{name}"),
+                    ],
+                ));
+            }
+        }
     }
     if notes >= NEARLY_FULL {
+        // The other half is for LVM's spare, which grows with the metadata.
         steps.push(Step::on(
             host,
-            &["lvextend", "--poolmetadatasize", "+128M", &path],
+            &[
+                "lvextend",
+                "--extents",
+                "+50%FREE",
+                &format!("{path}_tmeta"),
+            ],
         ));
     }
     let mut finding = Finding::of(Situation::PoolFull, "", &[host], what).steps(steps);
@@ -85,7 +112,7 @@ mod tests {
         let commands: Vec<String> = found[0].steps.iter().map(Step::command).collect();
         assert_eq!(commands[0], "hive ssh -t h0 -- sudo lvs -a drbdvg");
         assert!(commands[1].contains("fstrim"));
-        assert!(commands[2].ends_with("lvextend --poolmetadatasize +128M drbdvg/drbdpool"));
+        assert!(commands[2].ends_with("lvextend --extents +50%FREE drbdvg/drbdpool_tmeta"));
     }
 
     #[test]
@@ -97,5 +124,16 @@ mod tests {
         let found = examine(&reports, None);
         assert_eq!(found[0].situation, Situation::VolumeNearlyFull);
         assert_eq!(found[0].steps[0].command(), "hive build-volumes -l data");
+    }
+
+    #[test]
+    fn a_volume_is_trimmed_on_the_host_that_mounts_it() {
+        let mut reports = pair();
+        let second = reports.get_mut("h1").unwrap().as_mut().unwrap();
+        second.pool.as_mut().unwrap().used = 9500;
+        assert_eq!(
+            examine(&reports, None)[0].steps[1].command(),
+            "hive ssh -t h0 -- sudo fstrim --verbose /var/lib/hive/volumes/data"
+        );
     }
 }

@@ -1,20 +1,12 @@
 //! What hived says in words: damaged file systems, and all else that needs a person.
 
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{Cause, VolumesReport};
 
 use super::Case;
 use super::findings::{Finding, Situation, Step, part};
 
-/// Words of the check and of mount(8) that mean damage (e2fsck(8), and the kernel's EUCLEAN and EINVAL).
-const DAMAGE: [&str; 7] = [
-    "structure needs cleaning",
-    "bad superblock",
-    "wrong fs type",
-    "unexpected inconsistency",
-    "xfs_repair",
-    "e2fsck",
-    "invalid argument",
-];
+/// Unambiguous phrases of the kernel and e2fsck(8), for messages without a [`Cause`].
+const DAMAGE: [&str; 2] = ["structure needs cleaning", "unexpected inconsistency"];
 
 /// A file system that can't be mounted before it is mended.
 pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
@@ -24,7 +16,8 @@ pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
         let said = said.into_iter().flatten();
         let damaged = |text: &&String| {
             let text = text.to_lowercase();
-            DAMAGE.iter().any(|word| text.contains(word))
+            Cause::of(&text) == Some(Cause::FileSystemDamaged)
+                || DAMAGE.iter().any(|word| text.contains(word))
         };
         Some((*host, *volume, said.into_iter().find(damaged)?))
     })?;
@@ -111,5 +104,22 @@ mod tests {
             text(&found),
             "volume data: h0 says: something else\nh0: no majority of managers\n"
         );
+    }
+
+    #[test]
+    fn an_invalid_argument_is_damage_only_if_the_host_classified_it() {
+        for (trouble, situation) in [
+            ("lvcreate: Invalid argument".to_owned(), Situation::Other),
+            ("e2fsck is not installed".to_owned(), Situation::Other),
+            (
+                Cause::FileSystemDamaged.message("Invalid argument"),
+                Situation::FileSystemDamaged,
+            ),
+        ] {
+            let mut reports = pair();
+            let second = reports.get_mut("h1").unwrap().as_mut().unwrap();
+            second.volumes.get_mut("data").unwrap().trouble = Some(trouble);
+            assert_eq!(examine(&reports, None)[0].situation, situation);
+        }
     }
 }

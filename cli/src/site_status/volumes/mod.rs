@@ -124,10 +124,7 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
     };
     let copies: BTreeSet<String> = match record {
         Some(record) => record.state.copies().map(str::to_owned).collect(),
-        None => {
-            let copies = told.iter().filter(|(_, volume)| volume.part == "copy");
-            copies.map(|(host, _)| (*host).to_owned()).collect()
-        }
+        None => replicas(&told).into_iter().map(str::to_owned).collect(),
     };
     volume.copies = copies.len();
     if let Some(record) = record {
@@ -146,8 +143,22 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
     Some(volume)
 }
 
+/// The hosts with a replica, without the swarm's record. A peer that does not report counts unless it is seen diskless.
+pub fn replicas<'a>(reports: &BTreeMap<&'a str, &'a VolumeReport>) -> BTreeSet<&'a str> {
+    let own = reports.iter().filter(|(_, report)| report.part == "copy");
+    let peers = reports
+        .values()
+        .flat_map(|report| &report.resource)
+        .flat_map(|resource| &resource.peers);
+    let absent = peers
+        .filter(|(host, peer)| !reports.contains_key(host.as_str()) && peer.disk != "Diskless");
+    own.map(|(host, _)| *host)
+        .chain(absent.map(|(host, _)| host.as_str()))
+        .collect()
+}
+
 /// What a host's copy is worth: in its own words, or else in those of one that is connected to it.
-fn seen_disk<'a>(host: &str, told: &BTreeMap<&str, &'a VolumeReport>) -> Option<&'a str> {
+pub fn seen_disk<'a>(host: &str, told: &BTreeMap<&str, &'a VolumeReport>) -> Option<&'a str> {
     if let Some(own) = told.get(host) {
         return own.resource.as_ref().map(|resource| resource.disk.as_str());
     }

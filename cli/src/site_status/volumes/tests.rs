@@ -112,8 +112,7 @@ fn a_silent_hosts_copy_is_what_its_peer_sees() {
     let mut reports = pair();
     reports.insert("h1".into(), Err("refused".into()));
     let all = volumes(&reports, None);
-    // Without records only reported copies are known.
-    assert_eq!((all.volumes[0].up_to_date, all.volumes[0].copies), (1, 1));
+    assert_eq!((all.volumes[0].up_to_date, all.volumes[0].copies), (2, 2));
     let told: BTreeMap<&str, &VolumeReport> = reports
         .iter()
         .filter_map(|(host, report)| Some((host.as_str(), &report.as_ref().ok()?.volumes["data"])))

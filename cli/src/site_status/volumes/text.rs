@@ -80,6 +80,11 @@ fn notes(all: &Volumes) -> String {
         for (host, what) in &volume.waiting {
             note(format!("{name} on {host}: {what}"));
         }
+        if volume.up_to_date < volume.copies && !volume.removing && !volume.down.is_empty() {
+            note(format!(
+                "{name} is degraded; run `hive doctor volumes` for the next step"
+            ));
+        }
         for down in &volume.down {
             note(format!("{name}: {down}"));
         }

@@ -1,0 +1,66 @@
+use hive_testkit::{Namespace, Switch, missing, skip};
+
+use crate::{load_firewall, machine, sh};
+
+/// The ports that the firewall lets through. Nothing listens, so those refuse the connection and the others time out.
+fn open(client: &Namespace, address: &str) -> String {
+    let script = format!(
+        "for port in 80 8080 61001 5000 9100 10050 10514; do
+            LC_ALL=C timeout 3 bash -c \": </dev/tcp/{address}/$port\" 2>&1 | grep -q refused && echo $port &
+         done | sort -n | xargs"
+    );
+    sh(client, &script).trim().to_owned()
+}
+
+#[test]
+fn the_setting_opens_host_ports_and_restricts_published_ports() {
+    if let Some(reason) = missing(&["nft"]) {
+        return skip(reason);
+    }
+    let switch = Switch::new();
+    let host = machine(&switch, "host", "192.0.2.4/24");
+    let peer = machine(&switch, "peer", "192.0.2.5/24");
+    let office = machine(&switch, "office", "198.51.100.7/24");
+    let outside = machine(&switch, "outside", "203.0.113.9/24");
+    let _container = machine(&switch, "container", "172.18.0.2/24");
+    sh(&outside, "ip address add 2001:db8::9/64 dev eth0 nodad");
+    // Ports 80, 8080 and 61001 are published by destination NAT, as Docker does it.
+    sh(&host, "ip address add 2001:db8::4/64 dev eth0 nodad
+        echo 1 >/proc/sys/net/ipv4/ip_forward
+        nft add table ip nat
+        nft 'add chain ip nat incoming { type nat hook prerouting priority -100; tcp dport { 80, 8080, 61001 } dnat to 172.18.0.2:81; }'
+        nft 'add chain ip nat outgoing { type nat hook postrouting priority 100; ct status dnat masquerade; }'");
+    let from_peer = "80 5000 8080 10050 10514 61001";
+    let restricted = "{published_ports: below-10000, allow: [{ports: [8080, 61000-61009], from: [198.51.100.0/24, 'fd00::/8']}]}";
+    for (setting, expected) in [
+        ("{}", [from_peer, "80 8080 61001", "80 8080 61001", ""]),
+        (
+            "{published_ports: below-10000}",
+            [from_peer, "80 8080", "80 8080", ""],
+        ),
+        (restricted, [from_peer, "80 8080 61001", "80", ""]),
+        (
+            "{published_ports: private, allow: [{ports: [80, 9100, 53/udp]}]}",
+            [
+                "80 5000 8080 9100 10050 10514 61001",
+                "80 9100",
+                "80 9100",
+                "80 9100",
+            ],
+        ),
+    ] {
+        load_firewall(&host, setting);
+        let clients = [
+            (&peer, "192.0.2.4"),
+            (&office, "192.0.2.4"),
+            (&outside, "192.0.2.4"),
+            (&outside, "2001:db8::4"),
+        ];
+        let actual = std::thread::scope(|scope| {
+            clients
+                .map(|(client, address)| scope.spawn(move || open(client, address)))
+                .map(|probe| probe.join().unwrap())
+        });
+        assert_eq!(actual, expected, "{setting}");
+    }
+}
