@@ -1,5 +1,6 @@
 //! Boots a disk as an AWS or Google Cloud instance, in a network namespace with no route out.
 
+mod checks;
 mod hardware;
 mod metadata;
 mod network;

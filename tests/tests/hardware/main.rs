@@ -1,9 +1,8 @@
-//! One host on imitated clouds and on unusual hardware.
+//! One host with the generic kernel, on unusual hardware.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-mod cloud;
-mod hardware;
+mod generic;
 
 use std::fs;
 use std::net::SocketAddr;
