@@ -61,6 +61,13 @@ pub const TO_RUN: &[Need] = &[
     program_of("ssh", "openssh-client", "logs in to hosts"),
 ];
 
+
+/// For `bench bundle`.
+pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports peak memory")];
+
+/// For fetching the demo's page.
+pub const TO_DEMO: &[Need] = &[program_of("curl", "curl", "fetches the sample page")];
+
 /// For tests that look at our formats with other people's eyes.
 pub const TO_TEST: &[Need] = &[
     program_of("fsck.fat", "dosfstools", "checks FAT volumes"),

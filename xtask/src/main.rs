@@ -33,6 +33,7 @@ cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cut
 cargo xtask docs            write the generated reference; a test says when it is stale
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
+cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
 cargo xtask bench vip       how long a virtual IP is not answered for after failures, beside keepalived
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
         ["docs"] => docs::run(),
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
+        ["bench", "bundle"] => bench::bundle::run(),
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "vip"] => bench::vip::run(),

@@ -4,6 +4,8 @@
 pub mod image;
 pub mod local_debs;
 mod module_version;
+#[cfg(test)]
+mod old_lock_tests;
 pub mod packages;
 pub mod plan;
 pub mod record;

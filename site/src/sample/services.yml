@@ -5,7 +5,21 @@ plugin: hive_services
 services:
   # A small web server. The swarm starts it on one of the hives, and every hive answers on port 80.
   web:
-    image: nginx
+    # Built from Debian packages pinned in hive.lock. To pull an image instead, write `image: nginx`.
+    image:
+      packages: [busybox]
+    # Each start adds a line to the page, which shows that the data follows the container.
+    command:
+      - sh
+      - -c
+      - echo "<p>Hello from hive, started $(date)</p>" >> /srv/index.html && sync /srv/index.html && exec busybox httpd -f -h /srv
+    init: true
+    volumes:
+      - source: web_data
+        target: /srv
+        type: volume
+        # DRBD mirrors the volume between hives.
+        drbd: {fstype: ext4, size: 64M}
     ports:
       - "80:80"
     # One copy. If its host goes away, the swarm starts it on another.
