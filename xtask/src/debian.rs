@@ -61,7 +61,6 @@ pub const TO_RUN: &[Need] = &[
     program_of("ssh", "openssh-client", "logs in to hosts"),
 ];
 
-
 /// For `bench bundle`.
 pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports peak memory")];
 
@@ -84,6 +83,7 @@ pub const TO_TEST: &[Need] = &[
     program_of("faketime", "faketime", "bakes in another year"),
     program_of("openssl", "openssl", "checks certificates"),
     program_of("lvm", "lvm2", "volume groups on loop devices"),
+    program_of("docker-registry", "docker-registry", "the site registry"),
     program_of("sfdisk", "fdisk", "partitions that are not ours"),
     program_of("mkfs.xfs", "xfsprogs", "a disk that is somebody's"),
     program_of("drbdadm", "drbd-utils", "validates DRBD configuration"),

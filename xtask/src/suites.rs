@@ -68,6 +68,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("roles", "engines in namespaces: image builds and initialization with two Ansible versions", &[all("cli roles")]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
     ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3", &[all("tests hardware")]),
+    ("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
+        all("tests airgap"),
+        all("builder hive_builder").only("over_4_gib"),
+    ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),

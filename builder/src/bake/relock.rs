@@ -94,7 +94,10 @@ pub fn relock(
 }
 
 /// The lock with the tools for install media, which are added if they are missing.
-pub(crate) fn lock_for_media(
+///
+/// # Errors
+/// As [`lock_for`].
+pub fn lock_for_media(
     request: &BakeRequest,
     cache: &Cache,
     progress: &dyn Progress,

@@ -128,6 +128,7 @@ fn create(global: &Global, file: &Path, sources: &Sources) -> Result<()> {
     let pulled = sources.for_bundle(&context, &services, scratch.path())?;
 
     relock::lock_for(&request, &cache, &reporter)?;
+    relock::lock_for_media(&request, &cache, &reporter)?;
     let specs = images::specs(&context, &services)?;
     let lock = images::lock(&context, &specs, &cache, None)?;
     let mut writer = Writer::new(&request.name, &request.stage, lock, &cache)?;
