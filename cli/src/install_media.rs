@@ -82,8 +82,13 @@ pub fn seeded_iso(
     image.keys = Some(site_keys::find_or_make_public(&context, &stage.site)?);
     make_folder(&image.out).with_context(|| format!("creating {}", image.out.display()))?;
     let cache = Cache::open(global.cache.as_deref())?;
-    let mut report =
-        hive_builder::bake::bake(&image, &cache, &std::env::current_exe()?, &Reporter::new())?;
+    let mut report = hive_builder::bake::bake_with(
+        &image,
+        &crate::commands::bake::layer(stage)?,
+        &cache,
+        &std::env::current_exe()?,
+        &Reporter::new(),
+    )?;
     let iso = bake(folder, stage, &image, MediaFormat::Iso, &mut report, &cache)?;
     logins::save(&context, stage, &seeder.admin)?;
     Ok(SeededIso::open(&iso.path, &documents)?)

@@ -21,7 +21,6 @@ pub mod image;
 pub mod install;
 mod login;
 pub mod prober;
-pub mod qemu_arguments;
 pub mod random;
 pub mod records;
 pub mod swarm;

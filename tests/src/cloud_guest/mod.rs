@@ -18,8 +18,6 @@ pub use metadata::Metadata;
 use network::Network;
 pub use network::{METADATA_ADDRESS, isolate};
 
-use crate::qemu_arguments;
-
 /// What to boot.
 #[derive(Debug, Clone)]
 pub struct Instance {
@@ -57,9 +55,12 @@ impl Guest {
         let network = Network::start(&instance);
         let metadata = Metadata::start(instance.platform, &instance.user_data);
         let config = VmConfig::new(instance.platform.id(), &instance.dir).memory(1536);
-        let config = qemu_arguments::append(config, &hardware::create(&instance));
+        let arguments: Vec<String> = hardware::create(&instance)
+            .into_iter()
+            .flat_map(|(option, value)| [option.to_owned(), value])
+            .collect();
         Self {
-            vm: Vm::start(config).unwrap(),
+            vm: Vm::start_with_arguments(config, &arguments).unwrap(),
             metadata,
             address: instance.public_ip.unwrap_or(instance.private_ip),
             _network: network,

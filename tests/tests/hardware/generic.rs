@@ -4,7 +4,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use hive_qemu::{Forward, FwCfg, Mac, Network, Nic, Patience, Vm, VmConfig};
-use hive_tests::qemu_arguments;
 
 use crate::{Shell, baked};
 
@@ -60,7 +59,8 @@ fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
         ("-device", "vmxnet3,romfile=,addr=0x10".into()),
         ("-serial", "file:second.log".into()),
     ];
-    let vm = Vm::start(qemu_arguments::append(config, &arguments)).unwrap();
+    let arguments = arguments.map(|(option, value)| [option.to_owned(), value]);
+    let vm = Vm::start_with_arguments(config, arguments.as_flattened()).unwrap();
     let shell = Shell(&site, vm.forwarded(22).unwrap());
     let timeout = Patience::measured()
         .unwrap()
