@@ -39,7 +39,7 @@ function publication({ service, port }, problems, hosts) {
   );
 }
 
-function table(title, heads, rows, none) {
+export function table(title, heads, rows, none) {
   return element(
     "section",
     { class: "sheet", "data-key": title },

@@ -7,6 +7,7 @@ import { problems } from "./problems.js";
 import { address, isEmpty, NO_STACK, place } from "./selection.js";
 import { service } from "./service.js";
 import { services } from "./services.js";
+import { allProblems, STAGE_NAMES, stageView } from "./stage.js";
 import { age, clock, mark, moment, plural, sentence } from "./words.js";
 
 const part = (id) => document.getElementById(id);
@@ -17,16 +18,18 @@ const NAMES = { hosts: "Hosts", services: "Services", networks: "Networks" };
 let told;
 let seen;
 let silent;
+/** What the hosts last reported. */
+let stage;
 
 function navigation(here, snapshot) {
   const numbers = snapshot && { hosts: snapshot.hosts.length, services: snapshot.services.length, networks: snapshot.networks.length };
   const current = here.view === "service" ? "services" : here.view;
-  return Object.entries(NAMES).map(([view, name]) =>
+  return Object.entries({ ...NAMES, ...(stage && STAGE_NAMES) }).map(([view, name]) =>
     element(
       "a",
       { href: address(view, here.selection), "aria-current": view === current ? "page" : undefined, "data-key": view },
       name,
-      numbers && element("span", { class: "number" }, String(numbers[view])),
+      numbers && view in numbers && element("span", { class: "number" }, String(numbers[view])),
     ),
   );
 }
@@ -127,9 +130,17 @@ function draw() {
     part("site").textContent = told.title.site || "hive";
     part("stage").textContent = told.title.stage;
   }
-  const heading = here.view === "service" ? here.name : NAMES[here.view];
+  const heading = here.view === "service" ? here.name : NAMES[here.view] || STAGE_NAMES[here.view];
   part("heading").textContent = heading;
   document.title = [heading, told && told.title.site, "hive"].filter(Boolean).join(" · ");
+  const found = allProblems(stage, snapshot);
+  if (here.view in STAGE_NAMES) {
+    part("selection").hidden = true;
+    replace(part("summary"), snapshot && summary(snapshot));
+    replace(part("problems"), (snapshot || found.length > 0) && problems(found));
+    replace(part("view"), stageView(here.view, stage, snapshot));
+    return;
+  }
   part("selection").hidden = !snapshot;
   if (!snapshot) {
     if (!now) replace(part("view"), element("p", { class: "empty" }, element("strong", {}, "Connecting to the swarm"), "The page fills as soon as its first manager has answered."));
@@ -142,7 +153,7 @@ function draw() {
     filter(snapshot, here);
     return;
   }
-  replace(part("problems"), problems(snapshot.problems));
+  replace(part("problems"), problems(found));
   const view = VIEWS[here.view](snapshot, here.selection, !isEmpty(here.selection));
   filter(snapshot, here, view);
   replace(part("view"), nothing(snapshot, here, view) || view.tree);
@@ -170,6 +181,10 @@ function listen() {
     told = JSON.parse(event.data);
     silent = undefined;
     if (told.snapshot) seen = told.snapshot.taken_at;
+    draw();
+  });
+  events.addEventListener("stage", (event) => {
+    stage = JSON.parse(event.data);
     draw();
   });
   events.addEventListener("seen", (event) => {

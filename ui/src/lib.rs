@@ -6,6 +6,7 @@
 
 pub mod server;
 pub mod snapshot;
+pub mod stage;
 pub mod watch;
 
 pub use server::{Server, ServerError};

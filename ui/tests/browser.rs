@@ -314,3 +314,81 @@ fn every_view_is_reached_with_the_keyboard_alone() {
     );
     assert_eq!(unnamed, json!(0));
 }
+
+#[test]
+fn volumes_virtual_ips_backups_and_images_are_shown_with_their_problems() {
+    use hive_ui::stage::{Backup, HostImage, Stage, VirtualIp, Volume};
+
+    let Some(browser) = browser() else { return };
+    let shows = |part: &str, text: &str| {
+        browser.wait(&format!(
+            "document.querySelector('#{part}').textContent.includes({text:?})"
+        ));
+    };
+    let page = Page::start();
+    let mut stage = Stage {
+        volumes: vec![Volume {
+            name: "records".into(),
+            bytes: 1 << 30,
+            replicas: 2,
+            up_to_date: 2,
+            ..Volume::default()
+        }],
+        vips: vec![VirtualIp {
+            address: "192.0.2.10".into(),
+            service: "web".into(),
+            holders: vec!["h1".into()],
+        }],
+        backups: vec![Backup {
+            name: "<b>dump</b>".into(),
+            target: "web".into(),
+            last_success: Some(1),
+            ..Backup::default()
+        }],
+        images: vec![HostImage {
+            host: "h1".into(),
+            version: Some("trixie-0a1b2c".into()),
+            ..HostImage::default()
+        }],
+        backups_error: None,
+    };
+    page.board.set_stage(stage.clone());
+    browser.open(&format!("{}#/volumes", page.url));
+    // These views do not need a manager.
+    shows("view", "healthy2 of 2");
+    let mut swarm = Swarm::new(3);
+    swarm.running("web", 1, json!({}));
+    page.board.seen(swarm.snapshot());
+    shows("problems", "Nothing is wrong");
+
+    stage.volumes[0].up_to_date = 1;
+    stage.volumes[0].faults.push("h1 sees h2: Trying".into());
+    stage.vips[0].holders.clear();
+    stage.backups[0].fault = Some("no space left".into());
+    page.board.set_stage(stage);
+    for (view, text) in [
+        ("volumes", "degraded1 of 2"),
+        ("vips", "192.0.2.10not held"),
+        ("backups", "<b>dump</b>needs attention"),
+        ("images", "trixie-0a1b2c"),
+        ("hosts", "h3"),
+    ] {
+        browser.value(&format!(
+            "document.querySelector('#views [data-key={view}]').click(); 1"
+        ));
+        shows("view", text);
+        for problem in [
+            "Volume records is degraded",
+            "192.0.2.10 is not held",
+            "no space left",
+        ] {
+            shows("problems", problem);
+        }
+        for (width, dark) in [(1280, false), (390, true)] {
+            browser.looks(width, 900, dark);
+            can_be_read(&browser, view);
+            browser.shot(&format!("stage-{view}-{width}"), false);
+        }
+    }
+    assert_eq!(browser.complaints(), Vec::<String>::new());
+}

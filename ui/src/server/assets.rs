@@ -27,6 +27,7 @@ const ASSETS: &[(&str, &str, &str)] = assets![
     "services.js" JS "services.js",
     "service.js" JS "service.js",
     "networks.js" JS "networks.js",
+    "stage.js" JS "stage.js",
 ];
 
 /// The file at this path: its type and content.

@@ -1,11 +1,11 @@
 //! Changes, as server-sent events: `state` with everything when something is different, `seen` with the time of the
-//! look when nothing is.
+//! look when nothing is. `stage` carries what the hosts report.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::unfold;
+use futures_util::stream::{select, unfold};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
 use tokio::sync::watch;
@@ -35,7 +35,17 @@ pub(super) fn stream(page: &Page) -> Body {
         let frame = Frame::data(Bytes::from(text));
         Some((Ok::<_, Infallible>(frame), listener))
     });
-    StreamBody::new(events).boxed_unsync()
+    let mut stage = page.board.subscribe_to_stage();
+    if stage.borrow().is_some() {
+        stage.mark_changed();
+    }
+    let stages = unfold(stage, |mut stage| async move {
+        stage.changed().await.ok()?;
+        let json = serde_json::to_string(&*stage.borrow_and_update()).ok()?;
+        let event = Bytes::from(format!("event: stage\ndata: {json}\n\n"));
+        Some((Ok(Frame::data(event)), stage))
+    });
+    StreamBody::new(select(events, stages)).boxed_unsync()
 }
 
 impl Listener {

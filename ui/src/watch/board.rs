@@ -8,11 +8,13 @@ use tokio::sync::{Notify, watch};
 
 use super::look::Trouble;
 use crate::snapshot::{Instant, Link, Snapshot, State};
+use crate::stage::Stage;
 
 /// The state as last seen, and who wants to know.
 #[derive(Debug)]
 pub struct Board {
     state: watch::Sender<State>,
+    stage: watch::Sender<Option<Stage>>,
     arrivals: Notify,
     looks: AtomicU64,
 }
@@ -27,6 +29,7 @@ impl Default for Board {
     fn default() -> Self {
         Self {
             state: watch::Sender::new(State::connecting(now())),
+            stage: watch::Sender::new(None),
             arrivals: Notify::new(),
             looks: AtomicU64::new(0),
         }
@@ -57,6 +60,16 @@ impl Board {
                 next: next.to_owned(),
             };
         });
+    }
+
+    /// Publishes what the hosts report. Pages are notified only of changes.
+    pub fn set_stage(&self, stage: Stage) {
+        self.stage
+            .send_if_modified(|current| current.replace(stage) != *current);
+    }
+
+    pub(crate) fn subscribe_to_stage(&self) -> watch::Receiver<Option<Stage>> {
+        self.stage.subscribe()
     }
 
     pub(super) fn broken(&self, trouble: &Trouble) {
