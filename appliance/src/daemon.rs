@@ -110,6 +110,8 @@ async fn rounds(
         let for_layers = paths.clone();
         let layers = spawn_blocking(move || crate::layers::notices(&for_layers)).await?;
         engine = seen.docker.as_ref().ok().cloned();
+        let root = paths.root().to_owned();
+        let backups = spawn_blocking(move || hive_repository::backup::notices(&root)).await?;
         let next = Instant::now()
             + match memory.ready_since {
                 Some(_) => PAUSE,
@@ -124,6 +126,7 @@ async fn rounds(
             status.notices.extend(notices);
             status.notices.extend(clock.borrow().clone());
             status.notices.extend_from_slice(&layers);
+            status.notices.extend_from_slice(&backups);
             status.volumes = report;
             if !written || told.borrow().as_ref() != Some(&status) {
                 written = write(&paths.status, &status, written);

@@ -56,6 +56,12 @@ impl Paths {
         self.reload.with_file_name(name)
     }
 
+    /// The directory that was passed to [`Self::below`].
+    pub(crate) fn root(&self) -> &Path {
+        let depth = RUN_SEED.matches('/').count();
+        self.seed.ancestors().nth(depth).unwrap_or(Path::new("/"))
+    }
+
     /// Below `root`, which is `/` on a node.
     pub fn below(root: &Path) -> Self {
         let at = |path: &str| root.join(path.trim_start_matches('/'));

@@ -104,6 +104,8 @@ pub enum Command {
     Ps(commands::ps::Ps),
     /// Show the logs of a service
     Logs(commands::logs::Logs),
+    /// Run, list, fetch and restore backups
+    Backup(commands::backup::Backup),
     /// Run a command in a service's container
     Exec(commands::exec::Exec),
     /// Copy files to or from a service's container

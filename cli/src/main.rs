@@ -19,6 +19,7 @@ mod phases;
 mod progress;
 mod random;
 mod reference;
+mod repository;
 mod roles;
 mod service_names;
 mod site_folder;

@@ -25,6 +25,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-volumes", &["hive-system"]),
     ("hive-records", &["hive-volumes"]),
     ("hive-registry", &["hive-builder", "hive-system"]),
+    ("hive-repository", &["hive-inventory", "hive-system"]),
     ("hive-system", &[]),
     ("hive-layers", &[]),
     (
@@ -96,6 +97,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hive-disks",
             "hive-links",
             "hive-records",
+            "hive-repository",
             "hive-volumes",
             "hive-system",
             "hive-fat",
@@ -128,6 +130,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hive-ui",
             "hive-registry",
             "hive-records",
+            "hive-repository",
             "hive-volumes",
             "hive-system",
             "hive-builder",

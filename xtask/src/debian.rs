@@ -67,6 +67,15 @@ pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports pea
 /// For fetching the demo's page.
 pub const TO_DEMO: &[Need] = &[program_of("curl", "curl", "fetches the sample page")];
 
+/// For the suite `repository`.
+pub const FOR_REPOSITORY: &[Need] = &[
+    program_of("pg_ctlcluster", "postgresql", "a database to back up"),
+    program_of("restic", "restic", "copies backups off site"),
+    program_of("promtool", "prometheus", "checks metrics"),
+    program_of("zabbix_agentd", "zabbix-agent", "reports to Zabbix"),
+    program_of("dig", "bind9-dnsutils", "queries examples/gslb"),
+];
+
 /// For tests that look at our formats with other people's eyes.
 pub const TO_TEST: &[Need] = &[
     program_of("fsck.fat", "dosfstools", "checks FAT volumes"),
@@ -84,6 +93,12 @@ pub const TO_TEST: &[Need] = &[
     program_of("openssl", "openssl", "checks certificates"),
     program_of("lvm", "lvm2", "volume groups on loop devices"),
     program_of("docker-registry", "docker-registry", "the site registry"),
+    program_of("curl", "curl", "queries hive-agent"),
+    file_of(
+        "/usr/share/doc/rsyslog-openssl",
+        "rsyslog-openssl",
+        "receives the logs of services",
+    ),
     program_of("sfdisk", "fdisk", "partitions that are not ours"),
     program_of("mkfs.xfs", "xfsprogs", "a disk that is somebody's"),
     program_of("drbdadm", "drbd-utils", "validates DRBD configuration"),

@@ -30,6 +30,7 @@ pub fn run() -> Result {
         command.args(args);
         command
     };
+    step::run(&mut in_site(&["set", "zabbix", "false"]))?;
     step::run(&mut in_site(&["bake"]))?;
     let stop = shown(&in_site(&["run", "--stop"]));
     println!("\nThe hosts run until they are stopped, whatever comes: {stop}");

@@ -31,6 +31,7 @@ cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
 cargo xtask docs            write the generated reference; a test says when it is stale
+cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec tar
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
         ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, ""),
         ["e2e", suite, filter] | [suite @ "soak", filter] => test::e2e(suite, filter),
         ["docs"] => docs::run(),
+        ["bench", "backup"] => bench::backup::run(),
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),

@@ -72,6 +72,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),
     ]),
+    ("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
+        all("repository repository"),
+        all("tests repository"),
+    ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),

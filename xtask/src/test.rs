@@ -40,6 +40,9 @@ pub fn without_machines() -> Result {
 /// Runs the tests of a suite whose names contain `filter`.
 pub fn e2e(suite: &str, filter: &str) -> Result {
     let selections = suites::named(suite)?;
+    if suite == "repository" {
+        debian::install(&[debian::FOR_REPOSITORY])?;
+    }
     with_programs(|parts, outcome, programs, _| {
         for tests in selections {
             if names(programs, tests, filter).is_ok_and(|names| names.is_empty()) {

@@ -25,6 +25,7 @@ hived disks              prepare the disk for mirrored volumes (hive-disks.servi
 hived docker-mtu         write the network's MTU into Docker's configuration (docker.service)
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
 hived volumes down       unmount them and take them down, as the host goes down
+hived repository …       run backups, log collection and monitoring
 hived fence-peer         may this host go on without its peer? (DRBD's handler)
 ";
 
@@ -36,6 +37,9 @@ fn main() -> ExitCode {
     if let ["--below", folder, ..] = words.as_slice() {
         root = PathBuf::from(folder);
         words.drain(..2);
+    }
+    if let ["repository", args @ ..] = words.as_slice() {
+        return hive_repository::command::run(&root, args);
     }
     let paths = Paths::below(&root);
     if words.as_slice() == ["fence-peer"] {

@@ -16,13 +16,12 @@ use crate::deployment::account::{Account, State};
 use crate::deployment::connected::Connected;
 use crate::deployment::missing::Needs;
 use crate::deployment::reveal::Reveal;
-use crate::deployment::unheeded::unheeded;
 use crate::deployment::waiting::{self, Waiting};
 use crate::deployment::{carrying_out, plan_text, pulls};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::phases::{self, Context, Options};
-use crate::{confirmation, output};
+use crate::{confirmation, output, repository};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -120,9 +119,6 @@ fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
     if !options.destroy {
         crate::deployment::reachability::check(&wanted.desired.services, context)?;
         desired::limited(context, "service", wanted.services.services.keys())?;
-        if let Some(told) = unheeded(&wanted.services, &options.limit) {
-            output::warn(&told);
-        }
     }
     let _tunnels = crate::roles::proxy::forward(context)?;
     let account = Account::default();
@@ -147,6 +143,9 @@ async fn in_swarm(
     report: &mut Report,
 ) -> Result<()> {
     let options = &context.options;
+    let repository_config = (!options.destroy)
+        .then(|| repository::config::of(context, &wanted.services))
+        .transpose()?;
     let start = Instant::now();
     let cluster = Cluster::connect(&context.private, context.stage).await?;
     let mut connected = match options.destroy {
@@ -204,6 +203,9 @@ async fn in_swarm(
     }
     if options.destroy && !plan.is_empty() {
         confirm(context, how, &plan).await?;
+    }
+    if let Some(config) = &repository_config {
+        repository::config::deploy(context, config, &wanted.services)?;
     }
     let inputs = Inputs {
         desired: &wanted.desired,

@@ -9,11 +9,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptions;
 use futures_util::StreamExt;
+use hive_repository::logs::Query;
+use hive_repository::request::Request;
 
 use crate::args::Global;
 use crate::cluster::tasks::{Running, Target, service_name};
 use crate::cluster::{self, Cluster, session};
 use crate::error::{CommandError, Result, Usage};
+use crate::repository::Remote;
 use crate::{moment, output};
 use line::{Line, Parts, Printer};
 
@@ -35,6 +38,9 @@ pub struct Logs {
     /// Show timestamps
     #[arg(short, long)]
     timestamps: bool,
+    /// Read the log collected on the repository host, which includes removed tasks
+    #[arg(long, conflicts_with = "follow")]
+    history: bool,
 }
 
 impl Logs {
@@ -44,6 +50,14 @@ impl Logs {
     /// The swarm can't be asked, has no such service, or its log driver gives nothing back.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let since = self.since.as_deref().map(since).transpose()?;
+        if self.history {
+            let query = Query {
+                name: self.service,
+                since: since.map(i64::from),
+                tail: self.tail,
+            };
+            return Remote::open(global)?.run(&Request::History(query));
+        }
         session::run_with(
             async {
                 let cluster = cluster::of_stage(global).await?;

@@ -2,6 +2,7 @@
 
 pub mod addons;
 pub mod all;
+pub mod backup;
 pub mod bake;
 pub mod build_images;
 pub mod build_infra;
@@ -88,6 +89,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Bundle(bundle) => bundle.run(&global),
         Command::Ps(ps) => ps.run(&global),
         Command::Logs(logs) => logs.run(&global),
+        Command::Backup(backup) => backup.run(&global),
         Command::Exec(exec) => exec.run(&global),
         Command::Cp(cp) => cp.run(&global),
         Command::Rebalance(rebalance) => rebalance.run(&global),

@@ -99,6 +99,7 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             }
             crate::images::registry::set_up(context)?;
             crate::roles::hosts::apply(context, &hosts)?;
+            crate::repository::set_up(context)?;
             return match json {
                 true => output::json("hosts", &site_status::reports(&hosts)),
                 false => output::data(&site_status::text(&hosts)),

@@ -96,6 +96,12 @@ impl Ssh {
         }
         let mut ssh = remote::ssh(&ssh_files::config_file(&context));
         for forward in self.forwards(variables, &name) {
+            if forward.ends_with(&format!(":{ZABBIX}"))
+                && forward.starts_with("localhost:")
+                && let Some(hint) = crate::repository::zabbix::login_hint(&context, &forward)
+            {
+                output::say(&hint);
+            }
             ssh = ssh.args(["-L", &forward]);
         }
         ssh = ssh.arg(&name);

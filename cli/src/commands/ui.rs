@@ -1,5 +1,7 @@
 //! `hive ui`: the page that shows the swarm, served to this computer only (crate hive-ui).
 
+mod stage;
+
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -50,6 +52,7 @@ impl Ui {
         let cluster = Cluster::connect(&folder.context(), stage).await?;
         let board = Arc::new(Board::default());
         let server = Server::bind(self.port, title, board.clone()).await?;
+        stage::follow(folder.context(), stage.clone(), board.clone());
         let url = server.url();
         output::data(&format!("{url}\n"))?;
         output::say(

@@ -6,7 +6,7 @@
 //! | `connected.rs` | the swarm and all hosts |
 //! | `pulls.rs` | images on the hosts before an update |
 //! | `missing.rs` | networks and volumes that services need and nobody made yet |
-//! | `unheeded.rs` | attributes that nothing comes of yet |
+//! | `unheeded.rs` | attributes that need a current repository host |
 //! | `plan_text.rs` | a plan as people read it |
 //! | `reveal.rs` | values that plans do not show |
 //! | `carrying_out.rs` | carries a plan out, and says how far it came |

@@ -1,5 +1,4 @@
-//! Attributes that definitions may have and that nothing comes of yet. Whoever believes in a backup that
-//! nobody makes has to be told.
+//! Attributes that have no effect if the repository host is shared or runs an old image.
 
 use hive_site::service::model::{Service, Services};
 
@@ -27,7 +26,7 @@ pub fn unheeded(services: &Services, limit: &[String]) -> Option<String> {
     let told: Vec<String> = told.collect();
     (!told.is_empty()).then(|| {
         format!(
-            "this version of hive makes no backups of services and looks for no errors in their logs, so these have no effect: {}",
+            "this stage has no repository host that runs backups and checks logs, so these have no effect: {}",
             told.join("; ")
         )
     })

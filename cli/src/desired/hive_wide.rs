@@ -54,10 +54,7 @@ pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<HiveWide> {
         );
     }
     if variables.truth("hive_tls_logging")? == Some(true) {
-        // Over TCP, no service would start: the log driver wants a receiver, and no host is one yet.
-        output::warn(
-            "the variable tls_logging has no effect yet: no host takes encrypted logs, and services go on sending theirs over UDP",
-        );
+        hive.tls_logging = crate::repository::config::tls_logging(context)?;
     }
     if let Some(attachable) = variables.truth("hive_network_attachable")? {
         hive.network_attachable = attachable;
@@ -119,6 +116,7 @@ impl<'e> Variables<'e> {
         }
     }
 
+    /// A boolean.
     pub fn truth(&self, name: &str) -> Result<Option<bool>> {
         let Some(value) = self.value(name)? else {
             return Ok(None);

@@ -115,8 +115,10 @@ fn complete_spec(service: &str, build: &ImageBuild) -> Option<ImageSpec> {
 }
 
 /// Images that hive itself runs on the stage.
-fn built_in(_context: &Context<'_>) -> Result<Vec<ImageSpec>> {
-    Ok(Vec::new())
+fn built_in(context: &Context<'_>) -> Result<Vec<ImageSpec>> {
+    Ok(Vec::from_iter(crate::repository::zabbix::wanted_image(
+        context,
+    )?))
 }
 
 /// Everything that the stage builds from the lock, including bases for roles.

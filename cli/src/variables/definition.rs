@@ -187,10 +187,17 @@ pub static TABLE: &[Definition] = &[
         "tls_logging",
         Boolean,
         Stage,
-        "hosts send their logs over TLS; no effect yet",
+        "services send their logs over TLS",
     )
     .default("false")
     .injected("hive_tls_logging"),
+    Definition::new(
+        "zabbix",
+        Boolean,
+        Stage,
+        "run Zabbix on the repository host; by default, if the host is large enough",
+    )
+    .injected("hive_zabbix"),
     Definition::new(
         "drbd_device_map",
         Dict,
@@ -240,7 +247,7 @@ pub static TABLE: &[Definition] = &[
         "zabbix_backup_cleanup_days_before",
         Integer,
         Global,
-        "days that Zabbix's backups are kept; no effect yet",
+        "days that Zabbix's backups are kept",
     )
     .default("3")
     .injected("hive_zabbix_backup_cleanup_days_before"),
@@ -248,7 +255,7 @@ pub static TABLE: &[Definition] = &[
         "registry_backup_cleanup_days_before",
         Integer,
         Global,
-        "days that the registry's backups are kept; no effect yet",
+        "days that the registry's backups are kept",
     )
     .default("3")
     .injected("hive_registry_backup_cleanup_days_before"),

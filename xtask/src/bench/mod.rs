@@ -1,5 +1,6 @@
 //! Benchmarks. They print tables and judge nothing: times belong to the machine that they were taken on.
 
+pub mod backup;
 pub mod bake;
 pub mod boot;
 pub mod bundle;

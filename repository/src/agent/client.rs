@@ -1,0 +1,64 @@
+//! Calls to the agent of a host.
+
+use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use hive_inventory::seed::Peer;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConnection, StreamOwned};
+use serde::de::DeserializeOwned;
+
+use super::{Call, PORT, tls};
+use crate::error::{Context as _, Result, fail};
+use crate::host::Host;
+use crate::report::Report;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Covers both Docker requests of a report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(20);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
+
+type Stream = BufReader<StreamOwned<ClientConnection, TcpStream>>;
+
+/// Returns the first line of the response, and the rest as a stream.
+fn call<T: DeserializeOwned>(
+    host: &Host,
+    peer: &Peer,
+    call: &Call,
+    timeout: Duration,
+) -> Result<(T, Stream)> {
+    let socket = TcpStream::connect_timeout(&(peer.address, PORT).into(), CONNECT_TIMEOUT)?;
+    socket.set_read_timeout(Some(timeout))?;
+    let name = ServerName::try_from(peer.host.clone()).context("host name")?;
+    let connection = ClientConnection::new(tls::client(host)?, name).context("starting TLS")?;
+    let mut stream = StreamOwned::new(connection, socket);
+    stream.write_all((serde_json::to_string(call)? + "\n").as_bytes())?;
+    let (mut stream, mut line) = (BufReader::new(stream), String::new());
+    stream
+        .by_ref()
+        .take(MAX_RESPONSE_BYTES)
+        .read_line(&mut line)?;
+    Ok((serde_json::from_str(&line)?, stream))
+}
+
+pub fn report(host: &Host, peer: &Peer) -> Result<Report> {
+    let response = call(host, peer, &Call::Report, REPORT_TIMEOUT);
+    Ok(response
+        .context(format_args!("querying hive-agent on {}", peer.host))?
+        .0)
+}
+
+pub fn snapshot(host: &Host, peer: &Peer, volume: &str) -> Result<Stream> {
+    let response = call::<Option<String>>(
+        host,
+        peer,
+        &Call::Snapshot(volume.to_owned()),
+        SNAPSHOT_TIMEOUT,
+    );
+    match response.context(format_args!("querying hive-agent on {}", peer.host))? {
+        (None, stream) => Ok(stream),
+        (Some(error), _) => fail!("creating a snapshot on {}: {error}", peer.host),
+    }
+}

@@ -1,0 +1,32 @@
+//! The agent that runs on every host, apart from `hived`, so that a backup cannot stall membership or volumes.
+//!
+//! Its TLS port admits only the certificates of the stage's hosts. A client that negotiates [`PROTOCOL`] sends one
+//! [`Call`] as a line of JSON. Any other client is connected to Docker's socket.
+
+pub mod client;
+mod exporter;
+mod server;
+mod tls;
+
+use hive_inventory::seed::{Member, Peer};
+use serde::{Deserialize, Serialize};
+
+pub use server::serve;
+
+pub const PORT: u16 = 10053;
+pub const METRICS_PORT: u16 = 10054;
+const PROTOCOL: &[u8] = b"hive-agent/1";
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Call {
+    /// The response is a `Report`.
+    Report,
+    /// The response is a line with an error message or `null`, then the archive of this volume and the end marker.
+    Snapshot(String),
+}
+
+/// Whether a host may use the engines and volumes of other hosts. Managers can already do so through the swarm.
+pub fn may_control(peer: &Peer) -> bool {
+    peer.member == Some(Member::Manager) || crate::host::is_repository(peer)
+}

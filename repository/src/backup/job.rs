@@ -1,0 +1,162 @@
+//! The backups that a configuration defines, and their selection by `-l`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::config::{Config, Script, validate_volume};
+use crate::error::{Result, fail};
+use crate::host::below;
+use crate::zabbix;
+
+const REGISTRY: &str = "hive-registry";
+const REGISTRY_DATA: &str = "/var/lib/docker-registry";
+const VOLUME_PREFIX: &str = "volume:";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    Service(String),
+    Volume(String),
+    Registry,
+    Zabbix,
+}
+
+#[derive(Debug, Clone)]
+pub struct Job {
+    pub source: Source,
+    pub script: Script,
+}
+
+impl Job {
+    fn directory(source: Source, name: String, directory: String, keep_days: u32) -> Self {
+        let script = Script {
+            name,
+            ext: "tar.gz".into(),
+            directory: Some(directory),
+            keep_days: Some(keep_days),
+            ..Script::default()
+        };
+        Self { source, script }
+    }
+
+    pub fn volume(config: &Config, name: &str) -> Self {
+        let directory = super::volume::MOUNT_POINT.into();
+        Self::directory(
+            Source::Volume(name.into()),
+            format!("volume@{name}"),
+            directory,
+            config.volume_keep_days,
+        )
+    }
+
+    /// The volume whose backup has this file name.
+    pub fn volume_of_file(file: &str) -> Option<&str> {
+        Some(
+            file.strip_prefix("backup-volume@")?
+                .strip_suffix(".tar.gz")?
+                .rsplit_once('-')?
+                .0,
+        )
+    }
+
+    /// The name by which `-l` selects this job.
+    pub fn target(&self) -> String {
+        match &self.source {
+            Source::Service(name) => name.clone(),
+            Source::Volume(name) => format!("{VOLUME_PREFIX}{name}"),
+            Source::Registry => REGISTRY.into(),
+            Source::Zabbix => zabbix::image::NAME.into(),
+        }
+    }
+
+    /// False for an item that only has a `restore_command`.
+    pub fn has_nightly_work(&self) -> bool {
+        let script = &self.script;
+        script.directory.is_some()
+            || script.backup_command.is_some()
+            || !script.batch_scripts.is_empty()
+    }
+}
+
+/// All configured jobs, with unique names.
+pub fn all(root: &Path, config: &Config) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    for (service, scripts) in &config.scripts {
+        jobs.extend(scripts.iter().map(|script| Job {
+            source: Source::Service(service.clone()),
+            script: script.clone(),
+        }));
+    }
+    jobs.extend(config.volumes.iter().map(|name| Job::volume(config, name)));
+    let registry = below(root, REGISTRY_DATA);
+    if registry.is_dir() {
+        jobs.push(Job::directory(
+            Source::Registry,
+            REGISTRY.into(),
+            registry.display().to_string(),
+            config.registry_keep_days,
+        ));
+    }
+    jobs.extend(
+        zabbix::backup_script(root, config.zabbix_keep_days).map(|script| Job {
+            source: Source::Zabbix,
+            script,
+        }),
+    );
+    // Services that use the same name must not expire or restore each other's files.
+    let names: Vec<String> = jobs.iter().map(|job| job.script.name.clone()).collect();
+    for job in &mut jobs {
+        if let Source::Service(service) = &job.source
+            && names
+                .iter()
+                .filter(|name| **name == job.script.name)
+                .count()
+                > 1
+        {
+            job.script.name += &format!("@{service}");
+        }
+    }
+    jobs
+}
+
+/// The jobs of `targets`, or all. A mirrored volume can be named without being configured.
+pub fn select(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<Job>> {
+    let mut jobs = all(root, config);
+    for target in targets {
+        if jobs.iter().any(|job| job.target() == *target) {
+            continue;
+        }
+        let Some(volume) = target.strip_prefix(VOLUME_PREFIX) else {
+            let known: BTreeSet<String> = jobs.iter().map(|job| job.target() + ", ").collect();
+            fail!(
+                "unknown backup target {target:?} (targets: {}{VOLUME_PREFIX}NAME); run `hive deploy-services` after changing backup_scripts",
+                String::from_iter(known)
+            );
+        };
+        validate_volume(volume)?;
+        jobs.push(Job::volume(config, volume));
+    }
+    jobs.retain(|job| targets.is_empty() || targets.contains(&job.target()));
+    Ok(jobs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selection_keeps_shared_names_apart_and_rejects_unknown_targets() {
+        let root = tempfile::tempdir().unwrap();
+        let config =
+            r#"{"scripts": {"a": [{"name": "data"}, {"name": "own"}], "b": [{"name": "data"}]}}"#;
+        let config = serde_json::from_str(config).unwrap();
+        let names = |target: &str| {
+            let jobs = select(root.path(), &config, &[target.into()]).ok()?;
+            Some(Vec::from_iter(jobs.into_iter().map(|job| job.script.name)))
+        };
+        assert_eq!(names("a").unwrap(), ["data@a", "own"]);
+        assert_eq!(names("volume:db").unwrap(), ["volume@db"]);
+        for target in ["", "c", "volume:", "volume:../x", "volume:a,b"] {
+            assert_eq!(names(target), None, "{target}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The stage's metrics in the Prometheus text format. Zabbix discovers its items from the same text.
+
+use std::collections::BTreeMap;
+
+use hive_inventory::follow::AddressState;
+use hive_inventory::volumes::VolumesReport;
+
+use crate::host::{Host, short_name};
+use crate::report::Stage;
+
+/// A gauge.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Metric {
+    pub name: &'static str,
+    pub labels: &'static [&'static str],
+    pub help: &'static str,
+}
+
+macro_rules! metrics {
+    ($($constant:ident $name:literal $labels:tt $help:literal;)*) => {
+        $(pub const $constant: Metric = Metric { name: $name, labels: &$labels, help: $help };)*
+    };
+}
+
+metrics! {
+    HOST_UP "hive_host_up" ["host"] "Whether the host responds";
+    HOST_READY "hive_host_ready" ["host"] "Whether the host is ready";
+    QUORUM "hive_swarm_quorum" [] "Whether the swarm has quorum";
+    RUNNING "hive_service_running_replicas" ["service"] "Running tasks";
+    DESIRED "hive_service_desired_replicas" ["service"] "Desired tasks";
+    MISSING "hive_service_missing_replicas" ["service"] "Desired tasks that are not running";
+    DRBD_HEALTHY "hive_drbd_healthy" ["volume", "host"] "Whether the DRBD resource is connected and up to date";
+    OUT_OF_SYNC "hive_drbd_out_of_sync_bytes" ["volume", "host"] "Out-of-sync data";
+    VOLUME_USED "hive_volume_used_ratio" ["volume"] "File system usage";
+    POOL_DATA "hive_pool_data_used_ratio" ["host"] "Thin pool data usage";
+    POOL_METADATA "hive_pool_metadata_used_ratio" ["host"] "Thin pool metadata usage";
+    VIP_HOLDERS "hive_virtual_ip_holders" ["address"] "Hosts that hold the virtual IP";
+    BACKUP_AGE "hive_backup_age_seconds" ["backup"] "Time since the last successful backup";
+    BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
+    LOG_ERRORS "hive_log_errors" ["service"] "Log lines that matched monitor_error in the last 8 hours";
+}
+
+/// Values by metric and rendered labels.
+#[derive(Default)]
+struct Samples(BTreeMap<Metric, BTreeMap<String, f64>>);
+
+impl Samples {
+    fn at(&mut self, metric: Metric, values: &[&str]) -> &mut f64 {
+        let escape = |value: &str| {
+            value
+                .replace('\\', r"\\")
+                .replace('"', "\\\"")
+                .replace('\n', r"\n")
+        };
+        let pairs = metric.labels.iter().zip(values);
+        let pairs: Vec<_> = pairs
+            .map(|(label, value)| format!("{label}=\"{}\"", escape(value)))
+            .collect();
+        let labels = match pairs.is_empty() {
+            true => String::new(),
+            false => format!("{{{}}}", pairs.join(",")),
+        };
+        self.0.entry(metric).or_default().entry(labels).or_default()
+    }
+
+    fn add_volumes(&mut self, host: &str, report: &VolumesReport) {
+        if let Some(pool) = &report.pool {
+            *self.at(POOL_DATA, &[host]) = f64::from(pool.used) / 10_000.0;
+            *self.at(POOL_METADATA, &[host]) = f64::from(pool.notes_used) / 10_000.0;
+        }
+        for (name, volume) in &report.volumes {
+            if volume.part == "none" || volume.removing {
+                continue;
+            }
+            let peers = || {
+                volume
+                    .resource
+                    .iter()
+                    .flat_map(|resource| resource.peers.values())
+            };
+            let usable = volume.resource.as_ref().is_some_and(|resource| {
+                !resource.suspended && (resource.disk == "UpToDate" || volume.part == "diskless")
+            });
+            let connected =
+                peers().all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"));
+            *self.at(DRBD_HEALTHY, &[name, host]) =
+                (usable && connected && volume.trouble.is_none()).into();
+            *self.at(OUT_OF_SYNC, &[name, host]) =
+                peers().map(|peer| peer.out_of_sync).max().unwrap_or(0) as f64;
+            if let Some(mounted) = &volume.mounted {
+                *self.at(VOLUME_USED, &[name]) = mounted.used as f64 / mounted.bytes.max(1) as f64;
+            }
+        }
+    }
+
+    fn render(&self) -> String {
+        let mut text = String::new();
+        for (Metric { name, help, .. }, samples) in &self.0 {
+            text += &format!("# HELP {name} {help}.\n# TYPE {name} gauge\n");
+            for (labels, value) in samples {
+                text += &format!("{name}{labels} {value}\n");
+            }
+        }
+        text
+    }
+}
+
+pub fn collect(host: &Host) -> String {
+    samples(&Stage::gather(host), jiff::Timestamp::now()).render()
+}
+
+fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
+    let mut samples = Samples::default();
+    for (peer, report) in &stage.0 {
+        *samples.at(HOST_UP, &[short_name(peer)]) = report.is_ok().into();
+    }
+    *samples.at(QUORUM, &[]) = stage.services().is_some().into();
+    for (name, replicas) in stage.services().into_iter().flatten() {
+        // The swarm keeps counting the tasks of a failed node as running, so count containers.
+        let tasks = stage.reports().flat_map(|(_, report)| &report.tasks);
+        let containers = tasks.filter(|task| task.service == *name).count() as u64;
+        let running = replicas.running_tasks.min(containers);
+        *samples.at(RUNNING, &[name]) = running as f64;
+        *samples.at(DESIRED, &[name]) = replicas.desired_tasks as f64;
+        *samples.at(MISSING, &[name]) = replicas.desired_tasks.saturating_sub(running) as f64;
+    }
+    for (peer, report) in stage.reports() {
+        let (host, status) = (short_name(peer), report.status.as_ref());
+        *samples.at(HOST_READY, &[host]) = status.is_some_and(|status| status.ready).into();
+        if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
+            samples.add_volumes(host, volumes);
+        }
+        let addresses = status
+            .iter()
+            .flat_map(|status| &status.follow)
+            .flat_map(|follow| &follow.addresses);
+        for vip in addresses.filter(|vip| !vip.service.is_empty()) {
+            *samples.at(VIP_HOLDERS, &[&vip.address.to_string()]) +=
+                f64::from(vip.state == AddressState::Held);
+        }
+        for backup in &report.backups {
+            *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
+            if let Some(time) = backup.last_success {
+                *samples.at(BACKUP_AGE, &[&backup.name]) =
+                    now.duration_since(time).as_secs().max(0) as f64;
+            }
+        }
+        for (service, count) in &report.log_errors {
+            *samples.at(LOG_ERRORS, &[service]) = *count as f64;
+        }
+    }
+    samples
+}

@@ -1,0 +1,189 @@
+//! What each host knows, gathered from the whole stage.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+
+use hive_inventory::disk::RUN_STATUS;
+use hive_inventory::node::NodeStatus;
+use hive_inventory::seed::Peer;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Result, fail};
+use crate::host::{DOCKER_SOCKET, Host, is_repository};
+use crate::{agent, backup, files, logs};
+
+/// A manager without quorum blocks requests for much longer.
+const DOCKER_TIMEOUT: Duration = Duration::from_secs(8);
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    pub status: Option<NodeStatus>,
+    pub tasks: Vec<Task>,
+    /// `None` unless the host is a manager with quorum.
+    pub services: Option<BTreeMap<String, Replicas>>,
+    pub backups: Vec<backup::Health>,
+    pub log_errors: BTreeMap<String, u64>,
+}
+
+/// A running container of a service.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Task {
+    pub service: String,
+    /// `None` for a global service.
+    pub slot: Option<u64>,
+    pub container: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Replicas {
+    pub running_tasks: u64,
+    pub desired_tasks: u64,
+}
+
+impl Report {
+    /// A part that cannot be read is left empty, so that the others are still reported.
+    pub fn local(host: &Host) -> Self {
+        let mut report = Self {
+            status: status(host),
+            ..Self::default()
+        };
+        if host.me.member.is_some() {
+            report.tasks = tasks(host).unwrap_or_default();
+            report.services = services(host).ok();
+        }
+        if is_repository(&host.me) {
+            report.backups = backup::health(&host.root);
+            report.log_errors = logs::history::recent_errors(host).unwrap_or_default();
+        }
+        report
+    }
+}
+
+pub fn status(host: &Host) -> Option<NodeStatus> {
+    files::read_json(&host.path(RUN_STATUS)).ok()?
+}
+
+/// The report of every host, or the reason why there is none.
+pub struct Stage(pub Vec<(Peer, Result<Report>)>);
+
+impl Stage {
+    pub fn gather(host: &Host) -> Self {
+        let query = |peer: &Peer| match *peer == host.me {
+            true => Ok(Report::local(host)),
+            false => agent::client::report(host, peer),
+        };
+        Self(std::thread::scope(|scope| {
+            let spawn = |peer| scope.spawn(move || (Peer::clone(peer), query(peer)));
+            let threads: Vec<_> = host.peers.iter().map(spawn).collect();
+            threads
+                .into_iter()
+                .filter_map(|thread| thread.join().ok())
+                .collect()
+        }))
+    }
+
+    pub fn reports(&self) -> impl Iterator<Item = (&Peer, &Report)> {
+        self.0
+            .iter()
+            .filter_map(|(peer, report)| Some((peer, report.as_ref().ok()?)))
+    }
+
+    pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {
+        self.reports()
+            .find_map(|(_, report)| report.services.as_ref())
+    }
+
+    /// The host and container of a running task, counted from 0 in slot order.
+    pub fn task(&self, service: &str, index: usize) -> Result<(&Peer, &str)> {
+        let all = self
+            .reports()
+            .flat_map(|(peer, report)| report.tasks.iter().map(move |task| (peer, report, task)));
+        let mut tasks: Vec<_> = all.filter(|(_, _, task)| task.service == service).collect();
+        // A manager without quorum may still run a task that the swarm has replaced.
+        tasks.sort_by_key(|(_, report, task)| (task.slot, report.services.is_none()));
+        match tasks.get(index) {
+            Some((peer, _, task)) => Ok((peer, &task.container)),
+            None if tasks.is_empty() => fail!(
+                "service {service} has no running task{}",
+                self.unreachable()
+            ),
+            None => fail!(
+                "service {service} has only {} running task(s){}",
+                tasks.len(),
+                self.unreachable()
+            ),
+        }
+    }
+
+    /// A suffix for error messages that names the hosts without a report.
+    pub fn unreachable(&self) -> String {
+        let errors = self
+            .0
+            .iter()
+            .filter_map(|(_, report)| report.as_ref().err());
+        errors.map(|error| format!("; {error}")).collect()
+    }
+}
+
+fn tasks(host: &Host) -> Result<Vec<Task>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Container {
+        id: String,
+        labels: Option<BTreeMap<String, String>>,
+    }
+    let task = |container: Container| {
+        let labels = container.labels?;
+        let slot = labels
+            .get("com.docker.swarm.task.name")?
+            .rsplit('.')
+            .nth(1)?;
+        Some(Task {
+            service: labels.get("com.docker.swarm.service.name")?.clone(),
+            slot: slot.parse().ok(),
+            container: container.id,
+        })
+    };
+    let containers: Vec<Container> = docker_get(host, "/containers/json")?;
+    Ok(containers.into_iter().filter_map(task).collect())
+}
+
+fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Service {
+        spec: Spec,
+        service_status: Replicas,
+        job_status: Option<IgnoredAny>,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Spec {
+        name: String,
+    }
+    let services: Vec<Service> = docker_get(host, "/services?status=true")?;
+    let long_running = services
+        .into_iter()
+        .filter(|service| service.job_status.is_none());
+    Ok(long_running
+        .map(|service| (service.spec.name, service.service_status))
+        .collect())
+}
+
+/// With HTTP/1.0 the body is not chunked and ends with the connection.
+fn docker_get<T: DeserializeOwned>(host: &Host, path: &str) -> Result<T> {
+    let mut socket = UnixStream::connect(host.path(DOCKER_SOCKET))?;
+    socket.set_read_timeout(Some(DOCKER_TIMEOUT))?;
+    write!(socket, "GET {path} HTTP/1.0\r\n\r\n")?;
+    match io::read_to_string(socket)?.split_once("\r\n\r\n") {
+        Some((head, body)) if head.split(' ').nth(1) == Some("200") => {
+            Ok(serde_json::from_str(body)?)
+        }
+        _ => fail!("Docker refused GET {path}"),
+    }
+}

@@ -1,0 +1,28 @@
+//! Backups, logs and monitoring with real Docker engines, rsyslog, PostgreSQL, Zabbix and PowerDNS.
+
+#![allow(clippy::unwrap_used)]
+
+mod backups;
+mod cli;
+mod gslb;
+mod logs;
+mod metrics;
+mod site;
+mod stage;
+mod task_tools;
+mod zabbix;
+
+/// These checks share a stage, because starting one takes longer than most of them.
+#[test]
+fn a_separate_repository_host_serves_its_stage() {
+    if !stage::available(&[]) {
+        return;
+    }
+    let stage = stage::Stage::start();
+    stage.service("app", "--replicas 2 -e 'SLOT={{.Task.Slot}}' --mount type=tmpfs,dst=/data,tmpfs-size=4m box sleep 1d");
+    task_tools::reach_the_chosen_task(&stage);
+    backups::directories_and_files_are_restored(&stage);
+    backups::failures_keep_the_last_good_backup(&stage);
+    backups::failed_restores_leave_the_data(&stage);
+    logs::are_sorted_into_files_and_raise_alerts(&stage);
+}
