@@ -14,6 +14,7 @@
 mod error;
 mod evaluation;
 mod filters;
+mod limits;
 mod lookups;
 mod predicates;
 mod python;
@@ -30,6 +31,7 @@ pub use error::{Error, ErrorKind};
 pub use minijinja::Value;
 pub use surroundings::{InMemory, OnDisk, Surroundings};
 pub use variables::{LazyMap, Variables};
+pub use yaml::{normalize_yaml, resolve_yaml_scalar};
 
 /// Evaluates templates.
 #[derive(Clone)]
@@ -53,7 +55,7 @@ impl Templates {
         if !is_template(text) {
             return Ok(Value::from(text));
         }
-        evaluation::value_of(&self.surroundings, &variables, text)
+        limits::with_budget(|| evaluation::value_of(&self.surroundings, &variables, text))
     }
 }
 

@@ -8,6 +8,7 @@ use minijinja::value::{Object, ObjectRepr};
 use super::arguments::Arguments;
 use super::loops::Loop;
 use super::{Evaluator, expressions, functions};
+use crate::limits;
 use crate::python::undefined::Undefined;
 use crate::python::{methods, undefined, value};
 use crate::{Error, ErrorKind, Value};
@@ -215,6 +216,7 @@ impl<'a> Evaluator<'a> {
             }
         }
         if let Some((changed, result)) = methods::change(object, name, arguments)? {
+            limits::check_value(&changed)?;
             self.put_back(&attribute.expr, changed)?;
             return Ok(result);
         }

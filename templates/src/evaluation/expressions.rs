@@ -6,6 +6,7 @@ use minijinja::machinery::ast::{BinOpKind, CompareOpKind, Expr, Filter, UnaryOpK
 
 use super::Evaluator;
 use super::arguments::Arguments;
+use crate::limits;
 use crate::python::undefined::Undefined;
 use crate::python::{comparison, operators, printing, undefined, value};
 use crate::{Error, ErrorKind, Value, filters, predicates};
@@ -52,8 +53,16 @@ pub(super) fn path(expr: &Expr<'_>) -> String {
 impl<'a> Evaluator<'a> {
     /// The value of an expression; may be undefined.
     pub(super) fn expression(&mut self, expr: &'a Expr<'a>) -> Result<Value, Error> {
-        self.evaluate(expr)
-            .map_err(|error| error.with_range(range(expr)))
+        let locate = |error: Error| error.with_range(range(expr));
+        let _level = limits::Level::enter().map_err(locate)?;
+        let found = self.evaluate(expr).map_err(locate)?;
+        if matches!(
+            expr,
+            Expr::List(_) | Expr::Tuple(_) | Expr::Map(_) | Expr::BinOp(_) | Expr::Call(_)
+        ) {
+            limits::check_value(&found).map_err(locate)?;
+        }
+        Ok(found)
     }
 
     /// Whether an expression is true; it has to be defined.

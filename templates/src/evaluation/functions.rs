@@ -142,6 +142,10 @@ pub(crate) fn member(parent: &Value, key: &Value) -> Result<Option<Value>, Error
     if !value::is_list(parent) {
         return Ok(None);
     }
+    if parent.kind() == minijinja::value::ValueKind::Seq {
+        let item = parent.get_item(&value::from_integer(index));
+        return Ok(item.ok().filter(|item| !item.is_undefined()));
+    }
     let items = value::items(parent)?;
     let index = if index < 0 {
         index + items.len() as i128

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use minijinja::machinery::ast;
 use minijinja::syntax::SyntaxConfig;
 
+use crate::limits;
 use crate::python::undefined::Undefined;
 use crate::python::value;
 use crate::variables::LazyMap;
@@ -84,24 +85,39 @@ fn parsed<T>(
     let syntax = syntax
         .build()
         .map_err(|error| Error::new(ErrorKind::Syntax, error.to_string()))?;
-    let tree = minijinja::machinery::parse(text, "template", syntax).map_err(syntax_error)?;
+    limits::check_source(text, &syntax)?;
+    let tree = minijinja::machinery::parse(text, "template", syntax)
+        .map_err(|error| syntax_error(error, text))?;
     match &tree {
         ast::Stmt::Template(template) => run(&template.children),
         _ => Err(Error::new(ErrorKind::Syntax, "this is not a template")),
     }
 }
 
-fn syntax_error(error: minijinja::Error) -> Error {
+fn syntax_error(error: minijinja::Error, text: &str) -> Error {
     let detail = error.detail().unwrap_or("it can't be read").to_owned();
     let mut message = Error::new(
         ErrorKind::Syntax,
         format!("the template is not well formed: {detail}"),
     )
     .with_next_step("close every `{{` with `}}`, every `{%` with `%}` and every quote and bracket");
+    if has_go_placeholder(text) {
+        message = message.with_next_step("to pass a Docker placeholder such as `{{.Task.Slot}}` through, tag the value `!unsafe` or wrap it in `{% raw %}…{% endraw %}`");
+    }
     if let Some(range) = error.range() {
         message = message.with_range(range);
     }
     message
+}
+
+/// Whether a tag has an operand that starts with a dot, as in Go templates.
+fn has_go_placeholder(text: &str) -> bool {
+    let tags = text
+        .split("{{")
+        .skip(1)
+        .filter_map(|rest| rest.split_once("}}"));
+    tags.flat_map(|(tag, _)| tag.split_whitespace())
+        .any(|word| word.starts_with('.'))
 }
 
 /// Places as in the original text, and the name that was probably meant.

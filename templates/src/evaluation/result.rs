@@ -4,6 +4,7 @@ use minijinja::machinery::ast::{Expr, Stmt};
 use minijinja::value::ValueKind;
 
 use super::Evaluator;
+use crate::limits;
 use crate::python::{literal, printing, undefined, value};
 use crate::{Error, Value};
 
@@ -16,7 +17,9 @@ impl<'a> Evaluator<'a> {
         };
         let range = super::expressions::range(&only.expr);
         let found = self.expression(&only.expr)?;
-        complete(&found).map_err(|error| error.with_range(range))?;
+        limits::check_value(&found)
+            .and_then(|()| complete(&found))
+            .map_err(|error| error.with_range(range))?;
         if let Some(text) = found.as_str() {
             // Filters such as `to_json` and `string` mean text, whatever it looks like.
             return Ok(if found.is_safe() {

@@ -4,6 +4,7 @@ use minijinja::machinery::ast::{self, Expr, Stmt};
 
 use super::loops::Loop;
 use super::{Evaluator, expressions};
+use crate::limits;
 use crate::python::{printing, undefined, value};
 use crate::{Error, ErrorKind, Value};
 
@@ -25,7 +26,9 @@ impl<'a> Evaluator<'a> {
         out: &mut String,
     ) -> Result<Flow, Error> {
         for statement in statements {
+            let _level = limits::Level::enter()?;
             let flow = self.statement(statement, out)?;
+            limits::check_size(out.len())?;
             if flow != Flow::Done {
                 return Ok(flow);
             }
@@ -186,6 +189,7 @@ impl<'a> Evaluator<'a> {
         (statement, depth): (Option<usize>, usize),
         out: &mut String,
     ) -> Result<(), Error> {
+        limits::charge(items.len())?;
         if let Some(filter) = &this.filter_expr {
             let mut kept = Vec::new();
             for item in items {
@@ -230,9 +234,10 @@ impl<'a> Evaluator<'a> {
             Expr::GetAttr(attribute) => {
                 let namespace = self.expression(&attribute.expr)?;
                 return match namespace.downcast_object_ref::<super::functions::Namespace>() {
-                    Some(namespace) => {
-                        namespace.set(attribute.name, found);
-                        Ok(())
+                    Some(attributes) => {
+                        attributes.set(attribute.name, found.clone());
+                        // The assignment may have closed a cycle.
+                        limits::check_value(&found)
                     }
                     None => Err(Error::new(
                         ErrorKind::Operation,

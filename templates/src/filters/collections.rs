@@ -3,6 +3,7 @@
 use super::Filter;
 use crate::evaluation::Evaluator;
 use crate::evaluation::arguments::Arguments;
+use crate::limits;
 use crate::python::{printing, undefined, value};
 use crate::{Error, ErrorKind, Value};
 
@@ -54,6 +55,9 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
         let size = a.integer(1, "linecount")?.unwrap_or(1);
         let size = usize::try_from(size.max(1)).unwrap_or(1);
         let fill = a.get(2, "fill_with");
+        if fill.is_some() {
+            limits::check_size(size.saturating_mul(limits::ITEM_BYTES))?;
+        }
         Ok(value::list(a.input_items()?.chunks(size).map(|chunk| {
             let mut chunk = chunk.to_vec();
             if let Some(fill) = fill {
@@ -69,7 +73,10 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
 fn length(arguments: &Arguments) -> Result<Value, Error> {
     Ok(Value::from(match arguments.input().as_str() {
         Some(text) => text.chars().count(),
-        None => arguments.input_items()?.len(),
+        None => match arguments.input().len() {
+            Some(length) => length,
+            None => arguments.input_items()?.len(),
+        },
     }))
 }
 
@@ -97,6 +104,7 @@ fn join(evaluator: &mut Evaluator<'_>, arguments: &Arguments) -> Result<Value, E
         };
         texts.push(printing::text(&item)?);
     }
+    limits::check_size(texts.len().saturating_mul(separator.len()))?;
     Ok(Value::from(texts.join(&separator)))
 }
 
@@ -158,7 +166,8 @@ fn product(arguments: &Arguments) -> Result<Value, Error> {
         .and_then(|repeat| usize::try_from(repeat).ok())
         .unwrap_or(1);
     let mut rows: Vec<Vec<Value>> = vec![Vec::new()];
-    for _ in 0..repeat {
+    for width in 0..repeat {
+        limits::charge(1 + width * rows.len() / 16)?;
         for list in &arguments.positional {
             let items = value::items(list)?;
             if rows.len().saturating_mul(items.len()) > MAX_ITEMS {
@@ -187,6 +196,7 @@ fn chosen(
 ) -> Result<Value, Error> {
     let mut rows: Vec<Vec<usize>> = vec![Vec::new()];
     for _ in 0..size {
+        limits::charge(1)?;
         let mut longer = Vec::new();
         for row in &rows {
             longer.extend(

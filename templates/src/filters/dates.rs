@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use jiff::SignedDuration;
+use jiff::civil::{self, Date, DateTime};
 use minijinja::value::{Object, ObjectRepr};
 
 use super::Filter;
@@ -16,6 +18,7 @@ pub(super) const FILTERS: &[(&str, Filter)] =
     &[("strftime", strftime), ("to_datetime", to_datetime)];
 
 const DAY: i64 = 86_400;
+const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 const MONTHS: [&str; 12] = [
     "January",
     "February",
@@ -71,36 +74,16 @@ struct Calendar {
     day_of_year: i64,
 }
 
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719_468
-}
-
 impl Moment {
     fn calendar(self) -> Calendar {
-        let days = self.seconds.div_euclid(DAY);
-        let shifted = days + 719_468;
-        let era = shifted.div_euclid(146_097);
-        let of_era = shifted.rem_euclid(146_097);
-        let year_of_era = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-        let in_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let shifted_month = (5 * in_year + 2) / 153;
-        let month = if shifted_month < 10 {
-            shifted_month + 3
-        } else {
-            shifted_month - 9
-        };
-        let year = year_of_era + era * 400 + i64::from(month <= 2);
+        let date = EPOCH.saturating_add(SignedDuration::from_secs(self.seconds));
         Calendar {
-            year,
-            month,
-            day: in_year - (153 * shifted_month + 2) / 5 + 1,
+            year: date.year().into(),
+            month: date.month().into(),
+            day: date.day().into(),
             second: self.seconds.rem_euclid(DAY),
-            weekday: (days + 3).rem_euclid(7),
-            day_of_year: days - days_from_civil(year, 1, 1) + 1,
+            weekday: date.weekday().to_monday_zero_offset().into(),
+            day_of_year: date.day_of_year().into(),
         }
     }
 
@@ -261,20 +244,18 @@ impl Moment {
             Some(false) if hour == 12 => hour = 0,
             _ => {}
         }
-        let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-        let length = match month {
-            2 if leap => 29,
-            2 => 28,
-            4 | 6 | 9 | 11 => 30,
-            _ => 31,
-        };
-        let valid = (1..=12).contains(&month)
-            && (1..=length).contains(&day)
-            && hour < 24
-            && minute < 60
-            && second < 62;
+        let date = Date::new(
+            year.try_into().ok()?,
+            month.try_into().ok()?,
+            day.try_into().ok()?,
+        )
+        .ok()?;
+        let valid = hour < 24 && minute < 60 && second < 62;
         (valid && rest.is_empty()).then(|| Moment {
-            seconds: days_from_civil(year, month, day) * DAY + hour * 3600 + minute * 60 + second
+            seconds: date.duration_since(EPOCH.date()).as_secs()
+                + hour * 3600
+                + minute * 60
+                + second
                 - offset,
             microseconds: u32::try_from(micro).unwrap_or(0),
         })
@@ -438,6 +419,16 @@ fn strftime(evaluator: &mut Evaluator<'_>, arguments: &Arguments) -> Result<Valu
                     format!("{} is not a number of seconds", value::described(second)),
                 )
             })?;
+            if EPOCH
+                .checked_add(SignedDuration::from_secs(number as i64))
+                .is_err()
+            {
+                return Err(Error::new(
+                    ErrorKind::Operation,
+                    format!("timestamp {number} is out of range"),
+                )
+                .with_next_step("pass seconds since 1970, up to the year 9999"));
+            }
             Moment::from_microseconds((number * 1_000_000.0).round() as i128)
         }
         _ => current(evaluator),

@@ -25,6 +25,7 @@ pub(crate) use hashes::crypt;
 
 use crate::evaluation::Evaluator;
 use crate::evaluation::arguments::Arguments;
+use crate::limits;
 use crate::python::undefined;
 use crate::{Error, ErrorKind, Value, spelling, yaml};
 
@@ -106,7 +107,9 @@ pub(crate) fn apply(
     if !TOLERANT.contains(&short_name(name)) {
         undefined::refuse(arguments.input())?;
     }
-    filter(evaluator, arguments).map_err(|error| match error.kind() {
+    let result =
+        filter(evaluator, arguments).and_then(|found| limits::check_value(&found).map(|()| found));
+    result.map_err(|error| match error.kind() {
         // The filter was asked for something that it can't do: say which filter.
         ErrorKind::Operation if error.range().is_none() => {
             let mut named = Error::new(

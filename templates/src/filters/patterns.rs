@@ -6,6 +6,7 @@ use fancy_regex::{Captures, Regex, RegexBuilder};
 
 use super::Filter;
 use crate::evaluation::arguments::Arguments;
+use crate::limits;
 use crate::python::{printing, value};
 use crate::{Error, ErrorKind, Value};
 
@@ -80,6 +81,28 @@ impl Pattern {
         let anchored = format!(r"\A(?:{})", self.written);
         let anchored = Pattern::new(&anchored, self.ignore_case, self.multiline)?;
         anchored.find(text)
+    }
+
+    /// All matches. Python, unlike Rust, allows an empty match directly after a non-empty one.
+    fn matches<'t>(&self, text: &'t str) -> impl Iterator<Item = Result<Captures<'t, str>, Error>> {
+        let mut position = Some(0);
+        std::iter::from_fn(move || {
+            let found = self
+                .regex
+                .captures_from_pos(text, position.take()?)
+                .transpose()?;
+            if let Ok(captures) = &found {
+                let range = captures.get(0)?.range();
+                position = match range.is_empty() {
+                    true => text[range.end..]
+                        .chars()
+                        .next()
+                        .map(|c| range.end + c.len_utf8()),
+                    false => Some(range.end),
+                };
+            }
+            Some(found.map_err(|cause| self.failed(cause)))
+        })
     }
 
     fn captures<'t>(&self, text: &'t str) -> Result<Option<Captures<'t, str>>, Error> {
@@ -205,8 +228,8 @@ fn find_all(arguments: &Arguments) -> Result<Value, Error> {
     let ignore_case = arguments.flag(3, "ignorecase", false)?;
     let pattern = Pattern::new(&arguments.need_text(1, "regex")?, ignore_case, multiline)?;
     let mut found = Vec::new();
-    for captures in pattern.regex.captures_iter(text.as_str()) {
-        let captures = captures.map_err(|cause| pattern.failed(cause))?;
+    for captures in pattern.matches(&text) {
+        let captures = captures?;
         let text = |index: usize| match captures.get(index) {
             Some(found) => Value::from(found.as_str()),
             None => Value::from(""),
@@ -231,8 +254,8 @@ fn replace(arguments: &Arguments) -> Result<Value, Error> {
     let mut out = String::new();
     let mut done = 0;
     let mut replaced = 0;
-    for captures in pattern.regex.captures_iter(text.as_str()) {
-        let captures = captures.map_err(|cause| pattern.failed(cause))?;
+    for captures in pattern.matches(&text) {
+        let captures = captures?;
         if limit > 0 && replaced >= limit {
             break;
         }
@@ -241,6 +264,7 @@ fn replace(arguments: &Arguments) -> Result<Value, Error> {
         };
         out.push_str(&text[done..whole.start()]);
         expand(&pattern, &captures, &replacement, &mut out)?;
+        limits::check_size(out.len())?;
         done = whole.end();
         replaced += 1;
     }

@@ -2,6 +2,7 @@
 
 use super::Filter;
 use crate::evaluation::arguments::Arguments;
+use crate::limits;
 use crate::python::{methods, operators, printing, value};
 use crate::{Error, ErrorKind, Value};
 
@@ -143,6 +144,7 @@ fn indent(arguments: &Arguments) -> Result<Value, Error> {
         }
         if (index > 0 || first) && (blank || !line.is_empty()) {
             out.push_str(&width);
+            limits::check_size(out.len())?;
         }
         out.push_str(line);
     }
@@ -176,6 +178,7 @@ fn wordwrap(arguments: &Arguments) -> Result<Value, Error> {
         }
         lines.push(line);
     }
+    limits::check_size(lines.len().saturating_mul(separator.len()))?;
     Ok(Value::from(lines.join(&separator)))
 }
 

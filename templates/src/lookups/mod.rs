@@ -2,6 +2,7 @@
 
 mod data;
 mod files;
+mod hosts;
 mod password;
 mod sequence;
 mod variables;
@@ -30,6 +31,7 @@ const LOOKUPS: &[(&str, Lookup)] = &[
     ("env", variables::env),
     ("vars", variables::vars),
     ("varnames", variables::varnames),
+    ("inventory_hostnames", hosts::inventory_hostnames),
     ("items", data::items),
     ("list", |_, a| Ok(a.positional.clone())),
     ("flattened", data::items),

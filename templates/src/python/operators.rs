@@ -238,6 +238,9 @@ pub(crate) fn format_values(format: &str, arguments: &[Value]) -> Result<Value, 
             if let Some(after) = rest.strip_prefix('*') {
                 *rest = after;
                 let width = next.next().and_then(value::integer);
+                if width.is_some_and(|width| width >= 10_000) {
+                    return Err(too_large());
+                }
                 return Ok(width.and_then(|width| usize::try_from(width).ok()));
             }
             let end = rest

@@ -3,6 +3,7 @@
 use minijinja::value::{Tuple, ValueKind};
 
 use super::undefined;
+use crate::limits;
 use crate::variables::LazyMap;
 use crate::{Error, ErrorKind, Value};
 
@@ -95,7 +96,10 @@ pub(crate) fn items(value: &Value) -> Result<Vec<Value>, Error> {
     if value.is_none() || !(is_list(value) || is_map(value) || value.as_str().is_some()) {
         return Err(not_iterable());
     }
-    Ok(value.try_iter().map_err(|_| not_iterable())?.collect())
+    let items: Vec<Value> = value.try_iter().map_err(|_| not_iterable())?.collect();
+    // Copying an item is much cheaper than evaluating an expression.
+    limits::charge(items.len() / 16)?;
+    Ok(items)
 }
 
 /// The entries of a mapping.

@@ -1,5 +1,6 @@
 //! `to_yaml`, `to_nice_yaml`, `from_yaml`: YAML 1.1 as Ansible reads and writes it.
 
+mod normalize;
 mod reader;
 mod scalars;
 mod writer;
@@ -7,6 +8,8 @@ mod writer;
 use crate::filters::Filter;
 use crate::python::value;
 use crate::{Error, ErrorKind, Value};
+pub use normalize::normalize_yaml;
+pub use scalars::resolved as resolve_yaml_scalar;
 use writer::Layout;
 
 pub(crate) const FILTERS: &[(&str, Filter)] = &[

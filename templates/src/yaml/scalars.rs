@@ -4,7 +4,7 @@ use crate::Value;
 use crate::python::value;
 
 /// The value of a plain scalar; `None` if it is text.
-pub(super) fn resolved(text: &str) -> Option<Value> {
+pub fn resolved(text: &str) -> Option<Value> {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Some(Value::from(())),
         "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -41,7 +41,11 @@ fn signed(text: &str) -> (i128, &str) {
 fn integer(text: &str) -> Option<i128> {
     let (sign, digits) = signed(text);
     let plain = digits.replace('_', "");
-    if digits.starts_with('_') {
+    let split_prefix = digits.starts_with("0_") && digits.contains(['x', 'b']);
+    let split_minutes = digits
+        .split_once(':')
+        .is_some_and(|(_, rest)| rest.contains('_'));
+    if digits.starts_with('_') || split_prefix || split_minutes {
         return None;
     }
     let number = if let Some(hex) = plain.strip_prefix("0x") {
@@ -98,7 +102,8 @@ fn float(text: &str) -> Option<f64> {
     if !is_digits(whole)
         || !is_digits(fraction)
         || whole.starts_with('_')
-        || (whole.is_empty() && fraction.is_empty())
+        || (whole.is_empty()
+            && (digits != text || !fraction.starts_with(|c: char| c.is_ascii_digit())))
     {
         return None;
     }

@@ -7,6 +7,7 @@ use super::cutting::{bounds, part, split, stripped};
 use super::failed;
 use super::lettering::{capitalized, is_titled, titled};
 use crate::evaluation::arguments::Arguments;
+use crate::limits;
 use crate::python::{undefined, value};
 use crate::{Error, Value};
 
@@ -126,6 +127,7 @@ pub(super) fn method(
         }
         "replace" => {
             let (old, new) = (first()?, arguments.need_text(1, "new")?);
+            limits::check_size(text.matches(&old).count().saturating_mul(new.len()))?;
             Value::from(match arguments.integer(2, "count")? {
                 Some(count) if count >= 0 => {
                     text.replacen(&old, &new, usize::try_from(count).unwrap_or(usize::MAX))
@@ -176,6 +178,7 @@ pub(super) fn method(
                     .with_next_step("use the filter: `list | join(',')`")
                 })?);
             }
+            limits::check_size(texts.len().saturating_mul(text.len()))?;
             Value::from(texts.join(text))
         }
         "count" => {
