@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context;
+use hive_site::yaml::report::Report;
+use hive_site::yaml::tree::{self, Node};
 use hive_site::{Site, SourceFile, StageName};
 use serde::Serialize;
 use serde_json::Value;
@@ -67,8 +68,11 @@ pub fn of_stage(site: &Site, stage: StageName) -> Result<Vec<ServiceName>> {
 
 /// The services of a file, each with the stages that it is for; `None` for all.
 fn read(file: &SourceFile) -> Result<Vec<(ServiceName, Option<Vec<String>>)>> {
-    let document: Value = serde_saphyr::from_str(&file.text)
-        .with_context(|| format!("reading the services in {}", file.path))?;
+    let sources = std::slice::from_ref(file);
+    let mut report = Report::new(sources);
+    let document = hive_site::read_definition(sources, 0, &mut report);
+    report.finish()?;
+    let document = document.as_ref().map(json).unwrap_or_default();
     let Some(Value::Object(services)) = document.get("services") else {
         return Ok(Vec::new());
     };
@@ -93,6 +97,18 @@ fn read(file: &SourceFile) -> Result<Vec<(ServiceName, Option<Vec<String>>)>> {
         )
     };
     Ok(services.iter().map(one).collect())
+}
+
+/// Converts a tree to JSON with every scalar as a string.
+fn json(node: &Node) -> Value {
+    match &node.value {
+        tree::Value::List(items) => items.iter().map(json).collect(),
+        tree::Value::Map(entries) => entries
+            .iter()
+            .map(|entry| (&entry.key, json(&entry.node)))
+            .collect(),
+        _ => node.as_text().into(),
+    }
 }
 
 fn volumes(list: Option<&Value>) -> Vec<VolumeName> {

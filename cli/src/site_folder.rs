@@ -193,10 +193,13 @@ fn read(root: &Path, inventory: &Path) -> Result<Vec<SourceFile>> {
         false => (inventory, None),
     };
     let mut paths = Vec::new();
+    let mut visited = Vec::from_iter(fs::canonicalize(folder));
     for path in list(folder)? {
         let name = file_name(&path);
         if path.is_dir() && VARIABLES.contains(&name.as_str()) {
             below(&path, is_about_variables, &mut paths)?;
+        } else if path.is_dir() && only.is_none() {
+            nested_definitions(&path, &mut visited, &mut paths)?;
         } else if path.is_file() && is_inventory(&name) && only.is_none_or(|only| only == path) {
             paths.push(path);
         }
@@ -219,6 +222,34 @@ fn read(root: &Path, inventory: &Path) -> Result<Vec<SourceFile>> {
             Ok(SourceFile { path: shown, text })
         })
         .collect()
+}
+
+/// Collects the definitions in a subdirectory of the inventory. Like Ansible, this reads variable
+/// directories only at the top. Other YAML files may be data for lookups and are left alone.
+fn nested_definitions(
+    directory: &Path,
+    visited: &mut Vec<PathBuf>,
+    paths: &mut Vec<PathBuf>,
+) -> Result<()> {
+    let name = file_name(directory);
+    let real =
+        fs::canonicalize(directory).with_context(|| format!("opening {}", directory.display()))?;
+    if !is_inventory(&name) || VARIABLES.contains(&name.as_str()) || visited.contains(&real) {
+        return Ok(());
+    }
+    visited.push(real);
+    for path in list(directory)? {
+        if path.is_dir() {
+            nested_definitions(&path, visited, paths)?;
+        } else if path.is_file() && is_yaml(&file_name(&path)) {
+            let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
+            let text = String::from_utf8_lossy(&bytes);
+            if text.contains("plugin") && text.contains("hive") {
+                paths.push(path);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The variable files below `group_vars` or `host_vars`. In the folder of a group or a host, as Ansible has it, other endings

@@ -9,6 +9,7 @@ pub struct ImageSettings {
     /// Debian suite, `trixie` or `bookworm`.
     pub suite: String,
     /// Base address of the Debian archive; `None` takes the one of the builder's own apt configuration.
+    /// Options may follow the address: see [`crate::mirror::Mirror`].
     pub mirror: Option<String>,
     /// Base address of Debian's security archive; `None` as above, and left out if the builder has none.
     pub security_mirror: Option<String>,

@@ -1,4 +1,4 @@
-//! Virtual addresses in the kernel of this machine; knows neither Docker's swarm nor hive.
+//! Virtual addresses in the kernel of this machine, and the service labels that request them ([`wish`]).
 //!
 //! Start at [`Links`]: it lists interfaces and addresses, adds and removes addresses that carry
 //! [our mark](interface::Address::ours), asks the network whether somebody else has an address
@@ -26,6 +26,7 @@ mod port_list;
 pub mod ports;
 mod schedule;
 mod watch;
+pub mod wish;
 
 pub use choose::{Place, Unplaced, choose};
 pub use error::Error;

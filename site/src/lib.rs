@@ -13,6 +13,7 @@
 //! | [`sample`] | the small site that `hive init` writes |
 
 pub mod expanded;
+mod extensions;
 mod hive;
 mod neighbours;
 pub mod sample;
@@ -24,6 +25,7 @@ pub mod yaml;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use extensions::read_definition;
 pub use hive::addresses;
 pub use hive::hardware::Hardware;
 pub use hive::host::{Host, Role};
@@ -44,7 +46,7 @@ use service::{HiveWide, Reading};
 use variables::world::{self, World};
 use variables::{for_services, layers, without_effect};
 use yaml::report::Report;
-use yaml::tree::{self, Node};
+use yaml::tree::Node;
 
 /// The `plugin` of a hive definition.
 pub const HIVE_PLUGIN: &str = "hive_inventory";
@@ -204,7 +206,7 @@ fn choose_first_hive(
     }
 }
 
-/// Reads a site from its files: those lying directly in `inventory/`, and those below `group_vars/`
+/// Reads a site from its files: the definitions in `inventory/`, and those below `group_vars/`
 /// and `host_vars/`. What a file is, its path and its `plugin` say; the order does not matter.
 ///
 /// Templates are evaluated as if there were no other files and no environment.
@@ -246,7 +248,7 @@ pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Dia
             neighbours::judge_text(&order, index, &mut report);
             continue;
         }
-        let Some(node) = tree::read(&order, index, false, &mut report) else {
+        let Some(node) = read_definition(&order, index, &mut report) else {
             continue;
         };
         match node.get("plugin").and_then(|entry| entry.node.as_text()) {

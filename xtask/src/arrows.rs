@@ -13,14 +13,19 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-templates", &[]),
     (
         "hive-site",
-        &["hive-inventory", "hive-templates", "hive-volumes"],
+        &[
+            "hive-inventory",
+            "hive-links",
+            "hive-templates",
+            "hive-volumes",
+        ],
     ),
     ("hive-deploy", &["hive-site"]),
     ("hive-compose", &["hive-deploy", "hive-site"]),
     ("hive-ui", &[]),
     ("hive-membership", &["hive-inventory"]),
     ("hive-disks", &["hive-gpt", "hive-inventory", "hive-system"]),
-    ("hive-links", &["hive-system"]),
+    ("hive-links", &["hive-inventory", "hive-system"]),
     // Its tests let DRBD's own programs read what it renders.
     ("hive-volumes", &["hive-system"]),
     ("hive-records", &["hive-volumes"]),

@@ -24,5 +24,5 @@ pub mod view;
 pub mod vip;
 #[cfg(test)]
 mod weaknesses;
-pub mod wish;
+pub use hive_links::wish;
 mod workers;

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use hive_inventory::settings::HostSettings;
 use serde_json::{Map, Value, json};
 
-use super::network::{is_host_or_address, prefix_of};
+use super::network::prefix_of;
 use super::{LayerFile, SettingError};
 
 /// What the image says to Docker; the site's settings are added to it.
@@ -27,7 +27,7 @@ pub fn render(settings: &HostSettings) -> Result<Vec<LayerFile>, SettingError> {
         // The image has its pool in a file of the same name, which this one covers.
         let mut text = String::new();
         for server in &settings.ntp_servers {
-            if !is_host_or_address(server) {
+            if !hive_inventory::syntax::is_ntp_server(server) {
                 return Err(SettingError::new(
                     "hive_ntp_servers",
                     format!("{server:?} is neither a host name nor an address"),

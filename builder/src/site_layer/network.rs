@@ -113,11 +113,6 @@ pub fn prefix_of<A: FromStr>(text: &str, longest: u8) -> Option<(A, u8)> {
     Some((address.parse().ok()?, length))
 }
 
-/// Whether a text can stand where a server is named.
-pub fn is_host_or_address(text: &str) -> bool {
-    text.parse::<IpAddr>().is_ok() || is_host_name(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::tests::{content, error, full};

@@ -50,8 +50,8 @@ fn refused(operator: &Operator, good: &str, with: &dyn Fn(&str) -> String) {
             "must be one of xfs, ext4",
         ),
         (
-            with("fstype: xfs, size: 100M"),
-            "xfs needs 300 MiB at least",
+            with("fstype: xfs, size: 100K"),
+            "too small for a file system",
         ),
         (with(all), "names every hive of the stage"),
         (many, "there is no device id left for volume `v255`"),

@@ -157,7 +157,12 @@ mod tests {
                 .unwrap_err()
                 .to_string()
         };
-        let error = told("255.255.255.0", "255.0.255.0");
+        // The site parser rejects this mask already.
+        let mut invalid = stage(METAL);
+        invalid.kickstart.as_mut().unwrap().networks[0].netmask = Some([255, 0, 255, 0].into());
+        let error = interfaces(&invalid, &invalid.hosts()[0])
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("`bond0`") && error.contains("not a valid netmask"),
             "{error}"

@@ -104,3 +104,8 @@ pub(crate) fn read(node: &Node, report: &mut Report<'_>) -> Option<Definition> {
         stages: found,
     })
 }
+
+/// The keys allowed at the top level of a hive definition.
+pub(crate) fn top_level_keys() -> &'static [&'static str] {
+    KEYS
+}

@@ -140,15 +140,14 @@ fn read_network(
 
 /// A list of texts, or a single text with commas, as kickstart itself takes them.
 pub(crate) fn one_or_more(fields: &Fields<'_>, key: &str, report: &mut Report<'_>) -> Vec<String> {
-    match fields.entry(key) {
-        Some(entry) if entry.node.as_text().is_some() => entry
-            .node
-            .as_text()
-            .unwrap_or_default()
-            .split(',')
-            .map(|item| item.trim().to_owned())
-            .filter(|item| !item.is_empty())
-            .collect(),
-        _ => fields.texts(key, report).unwrap_or_default(),
-    }
+    let texts = match fields.entry(key).and_then(|entry| entry.node.as_text()) {
+        Some(text) => vec![text.to_owned()],
+        None => fields.texts(key, report).unwrap_or_default(),
+    };
+    // hive-builder joins the items with commas, so one item may hold several.
+    texts
+        .iter()
+        .flat_map(|text| super::network_checks::split(text))
+        .map(str::to_owned)
+        .collect()
 }

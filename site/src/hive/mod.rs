@@ -24,6 +24,7 @@ pub mod kickstart;
 mod layout;
 mod machine;
 mod network;
+mod network_checks;
 mod package_sources;
 pub mod provider;
 mod rules;

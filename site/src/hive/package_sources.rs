@@ -1,6 +1,7 @@
 //! Where packages come from: names, files, archives and their addresses.
 
 use hive_inventory::image::ArchiveSettings;
+use hive_inventory::mirror::Mirror;
 
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
@@ -23,6 +24,26 @@ pub(crate) fn url(fields: &Fields<'_>, key: &str, report: &mut Report<'_>) -> Op
         return None;
     }
     Some(text)
+}
+
+/// A Debian mirror: its URL, or a mapping with `url` and options.
+pub(crate) fn mirror(fields: &Fields<'_>, key: &str, report: &mut Report<'_>) -> Option<String> {
+    let entry = fields.entry(key)?;
+    if entry.node.entries().is_empty() {
+        return url(fields, key, report);
+    }
+    let known: &[&str] = match key {
+        "mirror" => &["url", "check_valid_until", "updates"],
+        _ => &["url", "check_valid_until"],
+    };
+    let fields = Fields::open(&entry.node, entry.place, format!("`{key}`"), known, report)?;
+    fields.required("url", "http://mirror.example.com/debian", report)?;
+    let mirror = Mirror {
+        url: &url(&fields, "url", report)?,
+        check_valid_until: fields.flag("check_valid_until", report).unwrap_or(true),
+        updates: fields.flag("updates", report).unwrap_or(true),
+    };
+    Some(mirror.to_string())
 }
 
 /// Names of packages.
@@ -109,6 +130,16 @@ fn archive(node: &Node, report: &mut Report<'_>) -> Option<ArchiveSettings> {
     let given = fields.required("components", "[stable]", report);
     let components = given.and_then(|_| fields.texts("components", report));
     let key = required_text(&fields, "key", "keys/docker.asc", report);
+    // These become words of a line in sources.list.
+    for word in suite.iter().chain(components.iter().flatten()) {
+        if word.is_empty() || word.contains(|c: char| c.is_control() || "#[]\"".contains(c)) {
+            report.error(
+                node.place,
+                format!("{word:?} is not a valid suite or component"),
+                "write it as in the archive's `dists/` directory",
+            );
+        }
+    }
     Some(ArchiveSettings {
         name: name?,
         url: url?,

@@ -6,7 +6,7 @@ use hive_inventory::image::{
     DockerEngine, DrbdModule, DrbdSettings, ImageSettings, KernelFlavour, NoQuorum,
 };
 
-use super::package_sources::{archives, debs, packages, url};
+use super::package_sources::{archives, debs, mirror, packages};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::{Place, Report};
 
@@ -60,7 +60,7 @@ impl Sealed {
 
     /// Puts the keys of a level over what is there: first the top level, then the stage.
     pub fn overlay(&mut self, level: &Fields<'_>, report: &mut Report<'_>) {
-        if let Some(mirror) = url(level, "mirror", report) {
+        if let Some(mirror) = mirror(level, "mirror", report) {
             self.image.mirror = Some(mirror);
         }
         if let Some(entry) = level.entry("image")
@@ -82,10 +82,10 @@ impl Sealed {
         if let Some(suite) = choice(fields, "suite", SUITES, report) {
             image.suite = suite.into();
         }
-        over_option(&mut image.mirror, url(fields, "mirror", report));
+        over_option(&mut image.mirror, mirror(fields, "mirror", report));
         over_option(
             &mut image.security_mirror,
-            url(fields, "security_mirror", report),
+            mirror(fields, "security_mirror", report),
         );
         over_option(&mut image.keyring, fields.text("keyring", report));
         let kernels = &[

@@ -101,6 +101,7 @@ pub(crate) fn read(
     rules::provider_needs(&fields, provider, separate, report);
 
     let (layout, cidr) = (layout?, cidr?);
+    super::network_checks::check(&fields, cidr, report);
     let seats = layout.seats(&fields, cidr, report)?;
     rules::places(&fields, provider, &layout, cidr, report);
     let zones = Zones {

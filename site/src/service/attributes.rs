@@ -13,7 +13,7 @@ use super::ports::{self, Wanted};
 use super::surroundings::Surroundings;
 use super::{
     backup, capabilities, connection, image, json_text, logging, mode, placement, resources,
-    standalone, ulimits, values,
+    standalone, ulimits, validate, values,
 };
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
@@ -202,6 +202,12 @@ pub(crate) fn read(
             .map(|entry| ulimits::read(entry, report))
             .unwrap_or_default(),
     };
+    if let Some(entry) = fields.entry("environment") {
+        validate::environment(&entry.node, report);
+    }
+    if let Some(entry) = fields.entry("sysctls") {
+        validate::sysctls(&entry.node, report);
+    }
     service.image = image?;
     if standalone {
         standalone::complete(&mut service);
@@ -289,6 +295,7 @@ fn labels(
             }
             labels.insert(label.key.clone(), json_text::label(&label.node));
         }
+        validate::hive_labels(&labels, &entry.node, report);
     }
     labels
 }

@@ -6,7 +6,7 @@ use crate::yaml::report::Report;
 use crate::yaml::spelling;
 
 /// What Linux knows, without `CAP_` in front.
-const CAPABILITIES: &[&str] = &[
+pub(super) const CAPABILITIES: &[&str] = &[
     "ALL",
     "AUDIT_CONTROL",
     "AUDIT_READ",

@@ -1,5 +1,7 @@
 //! Published ports that several services want.
 
+use std::collections::BTreeMap;
+
 use super::model::{Port, Protocol, PublishMode};
 use crate::yaml::report::{Place, Report};
 
@@ -17,13 +19,14 @@ pub(crate) fn judge(
     place_of: impl Fn(Place) -> String,
     report: &mut Report<'_>,
 ) {
-    for (index, one) in ports.iter().enumerate() {
-        let first = ports[..index].iter().find(|other| {
-            other.service != one.service
-                && other.port.published == one.port.published
-                && other.port.protocol == one.port.protocol
-        });
-        let Some(first) = first else { continue };
+    let mut owners = BTreeMap::new();
+    for one in ports {
+        let first = *owners
+            .entry((one.port.published, one.port.protocol))
+            .or_insert(one);
+        if first.service == one.service {
+            continue;
+        }
         let message = format!(
             "port {}/{} of service `{}` is published by service `{}` at {} already",
             one.port.published,

@@ -155,6 +155,7 @@ pub(crate) fn hosts(
         && let Some(given) = Fields::open_any(&entry.node, entry.place, "`hosts`", report)
     {
         for host in given.entries() {
+            super::validate::host_names(&host.key, host.place, report);
             let Some(text) = fields::text(&host.node, &host.key, report) else {
                 continue;
             };

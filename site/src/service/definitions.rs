@@ -1,12 +1,14 @@
 //! The top level of service definition files: what is defined where, and for which stages.
 
+use std::collections::BTreeMap;
+
 use super::values;
 use crate::StageName;
 use crate::yaml::fields::Fields;
 use crate::yaml::report::{Place, Report};
 use crate::yaml::tree::{Entry, Node, Value};
 
-const KEYS: &[&str] = &[
+pub(crate) const KEYS: &[&str] = &[
     "plugin",
     "services",
     "networks",
@@ -88,21 +90,25 @@ pub(crate) fn of_stage<'d, 't>(
     report: &mut Report<'_>,
 ) -> Vec<&'d Definition<'t>> {
     let mut found: Vec<&Definition<'_>> = Vec::new();
+    let mut places: BTreeMap<&str, Place> = BTreeMap::new();
     for definition in definitions {
         if !definition.available_on.contains(&stage) {
             continue;
         }
-        match found.iter().find(|first| first.name == definition.name) {
+        match places.get(definition.name) {
             Some(first) => report.error(
                 definition.place,
                 format!(
                     "{kind} `{}` is defined at {} already",
                     definition.name,
-                    place_of(first.place)
+                    place_of(*first)
                 ),
                 format!("rename or remove one of them, or give them different `available_on`; both are on stage `{stage}`"),
             ),
-            None => found.push(definition),
+            None => {
+                places.insert(definition.name, definition.place);
+                found.push(definition);
+            }
         }
     }
     found

@@ -138,6 +138,8 @@ pub(crate) fn reference(node: &Node, key: &str, report: &mut Report<'_>) -> Opti
         "repository names are written in small letters"
     } else if name.ends_with(':') || name.ends_with('/') || text.ends_with('@') {
         "something is missing at its end"
+    } else if let Err(reason) = super::validate::image_reference(text) {
+        reason
     } else {
         return Some(text.to_owned());
     };

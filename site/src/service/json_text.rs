@@ -21,9 +21,9 @@ fn write(node: &Node, out: &mut String) {
     match &node.value {
         Value::Null => out.push_str("null"),
         Value::Bool { value, .. } => out.push_str(if *value { "true" } else { "false" }),
-        Value::Number { written } => match written.parse::<f64>() {
-            Ok(_) => out.push_str(written.trim_start_matches('+')),
-            Err(_) => quoted(written, out),
+        Value::Number { written } => match hive_templates::resolve_yaml_scalar(written) {
+            Some(number) => out.push_str(&number.to_string()),
+            None => out.push_str(written),
         },
         Value::Text(text) => quoted(text, out),
         Value::List(items) => {

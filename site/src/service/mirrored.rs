@@ -40,9 +40,10 @@ pub(crate) fn read(
     let fstype = fstype.and_then(|_| values::choice(fields, "fstype", &fstypes, report));
     let size = fields.required("size", "20G", report);
     let size = size.and_then(|_| values::bytes(fields, "size", report));
-    if is_made {
-        check_size(source, size, fstype, fields, report);
-    }
+    let size = match is_made {
+        true => size.map(|size| usable_size(source, size, fstype, fields, report)),
+        false => size,
+    };
     let device_id = fields.whole("device_id", 1..=255, report);
     let mut diskless = Vec::new();
     if let Some(entry) = fields.entry("diskless") {
@@ -94,31 +95,29 @@ pub(crate) fn read(
     })
 }
 
-/// Whether the file system can be made in so little room. `mkfs` would find out when all else is made.
-fn check_size(
+/// Rounds an xfs volume up to the minimum of `mkfs.xfs`, and rejects a size that no file system fits.
+fn usable_size(
     source: &str,
-    size: Option<u64>,
+    size: u64,
     fstype: Option<FileSystem>,
     fields: &Fields<'_>,
     report: &mut Report<'_>,
-) {
-    let smallest = fstype.unwrap_or(FileSystem::Ext4).smallest();
-    let Some(size) = size.filter(|size| *size < smallest) else {
-        return;
-    };
-    let (why, help) = match fstype {
-        Some(FileSystem::Xfs) => (
-            "xfs needs 300 MiB at least",
-            "take `fstype: ext4` for a small volume, or `size: 300M` at least",
-        ),
-        _ => (
-            "no file system fits in",
-            "take `16M` at least; `52M` is small for ext4, `500M` for xfs",
-        ),
-    };
-    report.error(
-        fields.entry("size").map_or(fields.place, |e| e.node.place),
-        format!("volume `{source}` can't have {size} bytes: {why}"),
-        help,
-    );
+) -> u64 {
+    let place = fields.entry("size").map_or(fields.place, |e| e.node.place);
+    let minimum = fstype.unwrap_or(FileSystem::Ext4).smallest();
+    let mib = minimum >> 20;
+    if size < FileSystem::Ext4.smallest() {
+        report.error(
+            place,
+            format!("volume `{source}` is too small for a file system: {size} bytes"),
+            format!("set `size` to at least `{mib}M`"),
+        );
+    } else if size < minimum {
+        report.warn(
+            place,
+            format!("volume `{source}` is rounded up to {mib} MiB, the minimum for xfs"),
+            format!("set `size: {mib}M`, or use `fstype: ext4` for a smaller volume"),
+        );
+    }
+    size.max(minimum)
 }

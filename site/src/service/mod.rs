@@ -45,10 +45,12 @@ mod resources;
 mod standalone;
 mod surroundings;
 mod ulimits;
+pub mod validate;
 mod values;
 mod volumes;
 mod words;
 
+pub(crate) use definitions::KEYS as TOP_LEVEL_KEYS;
 pub use image::built_name;
 pub use image_base::ImageBase;
 pub use mounts::volume_host;
@@ -56,7 +58,7 @@ pub use networks::DEFAULT_NETWORK;
 pub(crate) use surroundings::Surroundings;
 pub use surroundings::{HiveWide, Kept, TlsLogging};
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use attributes::Draft;
 use connection::Known;
@@ -67,7 +69,7 @@ use materials::Kind;
 use model::Services;
 
 use crate::yaml::report::{Place, Report};
-use crate::yaml::tree::{self, Node};
+use crate::yaml::tree::Node;
 use crate::{Diagnostics, Site, StageName, Warning};
 
 /// What service definitions say of a stage.
@@ -95,7 +97,7 @@ impl Site {
         let stage = self.stage(&stage)?;
         let mut report = Report::new(&self.services);
         let trees: Vec<Node> = (0..self.services.len())
-            .filter_map(|file| tree::read(&self.services, file, false, &mut report))
+            .filter_map(|file| crate::read_definition(&self.services, file, &mut report))
             .collect();
         let around = Surroundings {
             sources: &self.services,
@@ -160,9 +162,10 @@ pub(crate) fn read(
         configs: sorted(&configs, &[]),
     };
     let mut drafts: BTreeMap<&str, Draft> = BTreeMap::new();
+    let on_stage: BTreeSet<Place> = services.iter().map(|one| one.place).collect();
     for definition in &all.services {
         attributes::check_keys(definition, report);
-        let here = services.iter().any(|one| one.place == definition.place);
+        let here = on_stage.contains(&definition.place);
         if names::service(definition.name, definition.place, report)
             && here
             && let Some(draft) = attributes::read(definition, &known, around, evaluate, report)

@@ -68,7 +68,8 @@ pub fn allocate(
         }
     }
     let mut used: BTreeSet<u16> = map.values().copied().collect();
-    let ports = asked
+    let mut candidates = AUTOMATIC;
+    let ports: Vec<Option<u16>> = asked
         .iter()
         .map(|entry| {
             if let Some(published) = entry.published {
@@ -78,12 +79,18 @@ pub fn allocate(
                 .get(&entry.key())
                 .copied()
                 .or_else(|| continued(&map, entry))
-                .or_else(|| AUTOMATIC.into_iter().find(|port| !used.contains(port)))?;
+                .or_else(|| candidates.find(|port| !used.contains(port)))?;
             used.insert(number);
             map.insert(entry.key(), number);
             Some(number)
         })
         .collect();
+    // hive-builder reads only its own key and would otherwise renumber the port.
+    for (entry, port) in asked.iter().zip(&ports) {
+        if let (None, Some(port)) = (entry.published, port) {
+            map.entry(entry.old_key()).or_insert(*port);
+        }
+    }
     (map, ports)
 }
 
@@ -119,7 +126,14 @@ mod tests {
         let asked = [ask("dns", 53, Protocol::Tcp), ask("dns", 53, Protocol::Udp)];
         let (new, ports) = allocate(&BTreeMap::new(), &asked);
         assert_eq!(ports, [Some(61001), Some(61002)]);
-        assert_eq!(new, map(&[("dns:53/tcp", 61001), ("dns:53/udp", 61002)]));
+        assert_eq!(
+            new,
+            map(&[
+                ("dns:53/tcp", 61001),
+                ("dns:53/udp", 61002),
+                ("dns53", 61001)
+            ])
+        );
         assert_eq!(allocate(&new, &asked), (new.clone(), ports));
     }
 

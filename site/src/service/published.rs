@@ -1,6 +1,6 @@
 //! The published ports of all services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use super::attributes::Draft;
@@ -24,10 +24,11 @@ pub(crate) fn number<'t>(
     report: &mut Report<'_>,
 ) -> BTreeMap<String, u16> {
     let mut wanted: Vec<(&'t str, ports::Wanted)> = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, definition) in all.iter().enumerate() {
         let ports = match drafts.get(definition.name) {
             // A service that is defined once for each stage asks once only.
-            Some(_) if wanted.iter().any(|(name, _)| *name == definition.name) => continue,
+            Some(_) if !seen.insert(definition.name) => continue,
             Some(draft) => &draft.ports,
             None => match elsewhere.ports.get(&index) {
                 Some(ports) => ports,

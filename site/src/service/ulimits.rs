@@ -9,7 +9,7 @@ use crate::yaml::spelling;
 use crate::yaml::tree::{Entry, Node, Value};
 
 /// The limits that Linux knows.
-const ULIMITS: &[&str] = &[
+pub(super) const ULIMITS: &[&str] = &[
     "core",
     "cpu",
     "data",

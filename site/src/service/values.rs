@@ -40,7 +40,7 @@ pub(crate) fn text_map(
                             entry.key,
                             entry.node.kind()
                         ),
-                        "write it on the same line, in quotes if it has colons or braces",
+                        fields::string_hint(&entry.node),
                     ),
                 }
             }

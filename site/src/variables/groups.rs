@@ -20,6 +20,8 @@ pub(crate) struct Groups {
     top: Vec<&'static str>,
     /// The hosts that are in a group themselves, in order.
     members: BTreeMap<&'static str, Vec<String>>,
+    /// The inverse of `members`.
+    memberships: BTreeMap<String, BTreeSet<&'static str>>,
 }
 
 impl Groups {
@@ -34,7 +36,12 @@ impl Groups {
     pub fn add(&mut self, group: &'static str, host: &str) {
         self.declare(group);
         let members = self.members.entry(group).or_default();
-        if !members.iter().any(|member| member == host) {
+        if self
+            .memberships
+            .entry(host.to_owned())
+            .or_default()
+            .insert(group)
+        {
             members.push(host.to_owned());
         }
     }
@@ -90,16 +97,8 @@ impl Groups {
 
     /// The groups that a host is in, those that hold them included but for `all`, by name.
     pub fn of(&self, host: &str) -> BTreeSet<&'static str> {
-        let own: Vec<&'static str> = self
-            .members
-            .iter()
-            .filter(|(_, members)| members.iter().any(|member| member == host))
-            .map(|(name, _)| *name)
-            .collect();
-        own.iter()
-            .copied()
-            .chain(own.iter().flat_map(|name| ancestors(name)))
-            .collect()
+        let own = self.memberships.get(host).into_iter().flatten().copied();
+        own.clone().chain(own.flat_map(ancestors)).collect()
     }
 }
 

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use hive_inventory::seed::is_host_name;
 use hive_inventory::settings::{Group, HostSettings, User};
+use hive_inventory::syntax::is_ntp_server;
 
 use super::evaluation::Evaluation;
 use super::layers;
@@ -69,10 +69,14 @@ impl StageVariables<'_> {
         };
         match &entry.node.value {
             Value::Bool { value, .. } => !value,
-            Value::Text(text) if matches!(text.to_lowercase().as_str(), "yes" | "on" | "true") => {
+            Value::Text(text)
+                if matches!(text.to_lowercase().as_str(), "y" | "yes" | "on" | "true") =>
+            {
                 false
             }
-            Value::Text(text) if matches!(text.to_lowercase().as_str(), "no" | "off" | "false") => {
+            Value::Text(text)
+                if matches!(text.to_lowercase().as_str(), "n" | "no" | "off" | "false") =>
+            {
                 true
             }
             _ => {
@@ -135,7 +139,7 @@ impl StageVariables<'_> {
         let groups = self.groups(report);
         HostSettings {
             timezone: self.word("hive_timezone", is_timezone, "Asia/Tokyo", report),
-            ntp_servers: self.words("hive_ntp_servers", is_server, "ntp.example.com", report),
+            ntp_servers: self.words("hive_ntp_servers", is_ntp_server, "ntp.example.com", report),
             admin: self
                 .word("hive_admin", is_account, "admin", report)
                 .unwrap_or_else(|| provider.admin().into()),
@@ -368,10 +372,6 @@ fn is_account(text: &str) -> bool {
         && text
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
-}
-
-fn is_server(text: &str) -> bool {
-    is_host_name(text) || text.parse::<IpAddr>().is_ok()
 }
 
 fn is_source(text: &str) -> bool {

@@ -315,7 +315,7 @@ fn renamed(entry: &Entry, key: &str) -> Entry {
 fn is_true(node: &Node) -> bool {
     match &node.value {
         Value::Bool { value, .. } => *value,
-        Value::Text(text) => matches!(text.to_lowercase().as_str(), "yes" | "on" | "true"),
+        Value::Text(text) => matches!(text.to_lowercase().as_str(), "y" | "yes" | "on" | "true"),
         _ => false,
     }
 }

@@ -25,12 +25,9 @@ pub(crate) fn plain(node: &Node, sources: &[SourceFile]) -> Value {
         tree::Value::Null => Value::from(()),
         tree::Value::Bool { value, .. } => Value::from(*value),
         tree::Value::Number { written } => number(written),
-        tree::Value::Text(text) => match truth(text) {
-            Some(value) if is_bare(node.place, text, sources) => Value::from(value),
-            _ => bare_number(node, text, sources)
-                .or_else(|| bare_time(node, text, sources).map(Value::from))
-                .unwrap_or_else(|| Value::from(text.as_str())),
-        },
+        tree::Value::Text(text) => {
+            bare_time(node, text, sources).map_or_else(|| Value::from(text.as_str()), Value::from)
+        }
         tree::Value::List(items) => items.iter().map(|item| plain(item, sources)).collect(),
         tree::Value::Map(entries) => Value::from_pairs(
             entries
@@ -52,26 +49,6 @@ pub(crate) fn key(entry: &Entry, sources: &[SourceFile]) -> Value {
     }
 }
 
-/// The words of YAML 1.1 that YAML 1.2 takes for texts.
-fn truth(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "yes" | "on" => Some(true),
-        "no" | "off" => Some(false),
-        _ => None,
-    }
-}
-
-/// Numbers of YAML 1.1 that YAML 1.2 takes for texts: `1_000`.
-fn bare_number(node: &Node, text: &str, sources: &[SourceFile]) -> Option<Value> {
-    let digits = text.trim_start_matches(['-', '+']);
-    let possible = digits.contains('_')
-        && digits.starts_with(|c: char| c.is_ascii_digit())
-        && digits
-            .chars()
-            .all(|c| c.is_ascii_digit() || c == '_' || c == '.');
-    (possible && is_bare(node.place, text, sources)).then(|| number(text))
-}
-
 /// A point in time, which YAML 1.1 knows as such, in the notation in which it is printed.
 fn bare_time(node: &Node, text: &str, sources: &[SourceFile]) -> Option<String> {
     (time::begins_like_one(text) && is_bare(node.place, text, sources))
@@ -89,52 +66,11 @@ fn is_bare(place: Place, text: &str, sources: &[SourceFile]) -> bool {
     })
 }
 
-/// Whether a text is tagged `!unsafe`: it looks like a template and is none.
-pub(crate) fn is_unsafe(node: &Node, sources: &[SourceFile]) -> bool {
-    let source = sources.get(node.place.file);
-    let line = source.and_then(|s| s.text.lines().nth(node.place.line.saturating_sub(1)));
-    line.is_some_and(|line| {
-        let before: String = line.chars().take(node.place.column - 1).collect();
-        let after: String = line.chars().skip(node.place.column - 1).collect();
-        before.trim_end().ends_with("!unsafe") || after.starts_with("!unsafe")
-    })
-}
-
-/// A number as it is written.
+/// A number as it is written. Templates and `!!float` also produce notations that YAML 1.1 lacks.
 fn number(written: &str) -> Value {
-    // A tag may make one of a quoted text.
-    let text = written.trim_matches(['"', '\'']).replace('_', "");
-    let (sign, digits) = match text.strip_prefix('-') {
-        Some(digits) => (-1, digits),
-        None => (1, text.strip_prefix('+').unwrap_or(&text)),
-    };
-    let whole = if let Some(hex) = digits.strip_prefix("0x") {
-        i128::from_str_radix(hex, 16).ok()
-    } else if let Some(binary) = digits.strip_prefix("0b") {
-        i128::from_str_radix(binary, 2).ok()
-    } else if digits.len() > 1
-        && digits.starts_with('0')
-        && digits.bytes().all(|b| b.is_ascii_digit())
-    {
-        i128::from_str_radix(digits, 8).ok()
-    } else {
-        digits.parse().ok()
-    };
-    if let Some(whole) = whole {
-        let whole: i128 = sign * whole;
-        return i64::try_from(whole).map_or(Value::from(whole), Value::from);
-    }
-    let float = match digits.to_ascii_lowercase().as_str() {
-        ".inf" => Some(f64::INFINITY),
-        ".nan" => Some(f64::NAN),
-        // Without a dot it is a text to YAML 1.1: `1e3`.
-        other if other.contains('.') => other.parse().ok(),
-        _ => None,
-    };
-    match float {
-        Some(float) => Value::from(if sign < 0 { -float } else { float }),
-        None => Value::from(written),
-    }
+    hive_templates::resolve_yaml_scalar(written)
+        .or_else(|| written.parse::<f64>().ok().map(Value::from))
+        .unwrap_or_else(|| Value::from(written))
 }
 
 /// A value as a node that stands where its template stands. `None` for what can't be written down.

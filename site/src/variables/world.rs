@@ -1,6 +1,7 @@
 //! All that is known of a site's variables before anything is evaluated.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use super::groups::{self, Groups};
 use super::inventory::{self, Inventory, Kind};
@@ -9,7 +10,8 @@ use super::{hosts, pseudo_hosts, scalar};
 use crate::SourceFile;
 use crate::hive::definition::Definition;
 use crate::hive::stage::StageName;
-use crate::yaml::report::Report;
+use crate::yaml::document::Document;
+use crate::yaml::report::{Place, Report};
 use crate::yaml::tree::{self, Entry, Node, Value};
 
 /// What variables are when the inventory does not say.
@@ -27,6 +29,10 @@ pub(crate) struct World {
     pub name: Vec<Entry>,
     /// The service definitions, in the order of their files.
     pub services: Vec<Node>,
+    /// Cache for [`Self::is_unsafe`].
+    pub literals: OnceLock<BTreeSet<Place>>,
+    /// Cache for the `groups` variable.
+    pub groups_value: OnceLock<hive_templates::Value>,
 }
 
 /// The file with the defaults, which errors may have to show.
@@ -126,6 +132,22 @@ impl World {
     /// The groups of a host but for `all`.
     pub fn groups_of(&self, host: &str) -> BTreeSet<&'static str> {
         self.inventory.groups.of(host)
+    }
+
+    /// Whether a string is tagged `!unsafe` and must not be evaluated.
+    pub fn is_unsafe(&self, node: &Node) -> bool {
+        let literals = self.literals.get_or_init(|| {
+            // Errors were reported when the files were first read.
+            let mut report = Report::new(&self.sources);
+            (0..self.sources.len())
+                .filter(|file| self.sources[*file].text.contains("!unsafe"))
+                .filter_map(|file| {
+                    Document::read(&self.sources, file, true, tree::ansible_scalar, &mut report)
+                })
+                .flat_map(|document| document.properties.literals)
+                .collect()
+        });
+        literals.contains(&node.place)
     }
 
     /// The groups of the site.

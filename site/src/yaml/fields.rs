@@ -27,7 +27,7 @@ impl<'t> Fields<'t> {
     ) -> Option<Self> {
         let fields = Self::open_any(node, place, what, report)?;
         for entry in fields.entries {
-            if !known.contains(&entry.key.as_str()) {
+            if !known.contains(&entry.key.as_str()) && !entry.key.starts_with("x-") {
                 report.error(
                     entry.place,
                     format!("unknown key `{}` in {}", entry.key, fields.what),
@@ -119,8 +119,8 @@ impl<'t> Fields<'t> {
         let value = match &node.value {
             Value::Bool { value, .. } => Some(*value),
             Value::Text(text) => match text.to_lowercase().as_str() {
-                "yes" | "true" | "on" => Some(true),
-                "no" | "false" | "off" => Some(false),
+                "y" | "yes" | "true" | "on" => Some(true),
+                "n" | "no" | "false" | "off" => Some(false),
                 _ => None,
             },
             _ => None,
@@ -170,7 +170,7 @@ pub(crate) fn text(node: &Node, name: &str, report: &mut Report<'_>) -> Option<S
         report.error(
             node.place,
             format!("`{name}` must be a text, found {}", node.kind()),
-            "write it on the same line, in quotes if it has colons or braces",
+            string_hint(node),
         );
     }
     text.map(str::to_owned)
@@ -217,5 +217,20 @@ pub(crate) fn whole(
             );
             None
         }
+    }
+}
+
+/// The hint for a list or mapping where a string is required.
+pub(crate) fn string_hint(node: &Node) -> &'static str {
+    // All parts of a template's result have the place of the template.
+    let first = match &node.value {
+        Value::List(items) => items.first(),
+        _ => node.entries().first().map(|entry| &entry.node),
+    };
+    match first.is_some_and(|first| first.place == node.place) {
+        true => {
+            "template output that looks like JSON becomes a list or mapping; build the value in one expression and end it with `| to_json`"
+        }
+        false => "write it on the same line, in quotes if it has colons or braces",
     }
 }

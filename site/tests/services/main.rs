@@ -301,10 +301,11 @@ services:
         "{warnings:?}"
     );
     let three = hive.replace("number_of_hosts: 1", "number_of_hosts: 3");
-    let refused = read(&files(&three), &Kept::default()).unwrap_err();
+    let mirrored = read(&files(&three), &Kept::default()).unwrap();
     assert!(
-        refused.to_string().contains("xfs needs 300 MiB"),
-        "{refused}"
+        mirrored.warnings[0]
+            .message
+            .contains("rounded up to 300 MiB")
     );
 }
 

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use hive_inventory::seed::Interface;
+use hive_inventory::syntax::{is_interface_name, is_mac};
 
 use super::super::render::RenderError;
 
@@ -42,22 +43,6 @@ fn value(what: &'static str, value: &str, wanted: &'static str) -> RenderError {
         value: value.to_owned(),
         wanted,
     }
-}
-
-fn is_mac(text: &str) -> bool {
-    text.split(':').count() == 6
-        && text
-            .split(':')
-            .all(|part| part.len() == 2 && part.bytes().all(|b| b.is_ascii_hexdigit()))
-}
-
-/// At most 15 bytes (IFNAMSIZ), none that would mean something in the file.
-fn is_interface_name(name: &str) -> bool {
-    (1..=15).contains(&name.len())
-        && !matches!(name, "." | ".." | "lo")
-        && name
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b))
 }
 
 fn is_address(text: &str) -> bool {

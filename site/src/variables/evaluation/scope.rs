@@ -45,9 +45,7 @@ impl Scope {
                 .map(|plain| Some(Value::from(plain)))
                 .map_err(|error| self.traced(error, node, text));
         }
-        if !hive_templates::is_template(text)
-            || scalar::is_unsafe(node, &self.inner().world.sources)
-        {
+        if !hive_templates::is_template(text) || self.inner().world.is_unsafe(node) {
             return Ok(None);
         }
         let variables: Arc<dyn Variables> = Arc::new(self.clone());
@@ -163,12 +161,15 @@ impl Scope {
                     .map(|g| (*g).into())
                     .collect(),
             ),
-            "groups" => {
-                let groups = world.groups();
-                let names = groups.all().into_iter().chain(["all"]);
-                let with_hosts = names.map(|group| (group, list(groups.hosts(group))));
-                Value::from_pairs(with_hosts.chain([("ungrouped", list(Vec::new()))]))
-            }
+            "groups" => world
+                .groups_value
+                .get_or_init(|| {
+                    let groups = world.groups();
+                    let names = groups.all().into_iter().chain(["all"]);
+                    let with_hosts = names.map(|group| (group, list(groups.hosts(group))));
+                    Value::from_pairs(with_hosts.chain([("ungrouped", list(Vec::new()))]))
+                })
+                .clone(),
             "hostvars" => Value::from(LazyMap(Arc::new(HostVars(self.evaluation.clone())))),
             "vars" => Value::from(LazyMap(Arc::new(self.clone()))),
             "omit" => Value::from(OMIT),

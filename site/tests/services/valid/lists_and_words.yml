@@ -2,7 +2,7 @@
 plugin: hive_services
 services:
   worker:
-    image: registry.example.com:5000/team/worker@sha256:0123
+    image: registry.example.com:5000/team/worker@sha256:0123012301230123012301230123012301230123012301230123012301230123
     command: [run, 8, True]
     entrypoint: ""
     environment: [A=1, "B=x=y", C=]

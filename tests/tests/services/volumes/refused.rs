@@ -35,8 +35,8 @@ fn refused(stage: &Stage) {
         ),
         (
             "too small for xfs",
-            one("fstype: xfs, size: 52M"),
-            "xfs needs 300 MiB at least",
+            one("fstype: xfs, size: 52K"),
+            "too small for a file system",
         ),
         (
             "diskless on all hosts",

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use hive_inventory::follow::MARK_COMPANION;
-use hive_links::{PortList, VirtualAddress};
+
+use crate::{PortList, VirtualAddress};
 
 const VIP: &str = "HIVE_VIP";
 const ROUTER: &str = "HIVE_ROUTER";
