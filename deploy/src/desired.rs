@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bollard::models::{NetworkCreateRequest, ServiceSpec};
+use bollard::models::{Driver, NetworkCreateRequest, ServiceSpec};
 use ring::hmac;
 
 /// Label of secrets and configs: the name that they have in the files.
@@ -125,6 +125,34 @@ pub struct DesiredMaterial {
     pub content: Content,
     /// Labels beside owner and source.
     pub labels: BTreeMap<String, String>,
+}
+
+/// The drivers of a secret or config. They are recorded in [`DesiredMaterial::labels`].
+#[derive(Debug, Clone, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct Drivers {
+    /// The plugin that supplies a secret's content.
+    pub store: Option<Driver>,
+    /// The template engine that expands the content for each task.
+    pub templating: Option<Driver>,
+}
+
+impl Drivers {
+    const LABEL: &str = "hive.drivers";
+
+    /// The label that records these drivers, or `None` if there are none.
+    pub fn label(&self) -> Option<(String, String)> {
+        let mut value = serde_json::to_value(self).ok()?;
+        value.sort_all_objects();
+        (*self != Self::default()).then(|| (Self::LABEL.to_owned(), value.to_string()))
+    }
+
+    /// Removes that label from `labels` and returns its drivers.
+    pub(crate) fn take(labels: &mut std::collections::HashMap<String, String>) -> Self {
+        labels
+            .remove(Self::LABEL)
+            .and_then(|label| serde_json::from_str(&label).ok())
+            .unwrap_or_default()
+    }
 }
 
 /// What a secret or config holds.

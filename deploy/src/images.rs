@@ -179,6 +179,65 @@ pub async fn survey<M: Managers>(
     services: &[DesiredService],
     pulls: &[Pull],
 ) -> Result<Images, Error> {
+    Ok(survey_with_conflicts(swarm, hosts, services, pulls)
+        .await?
+        .0)
+}
+
+/// A tag that names different images on different hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagConflict {
+    /// The image name with its tag.
+    pub tag: String,
+    /// Host names by image ID.
+    pub hosts: BTreeMap<String, Vec<String>>,
+}
+
+impl std::fmt::Display for TagConflict {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let groups = self.hosts.iter().map(|(id, hosts)| {
+            format!(
+                "{:.12} on {}",
+                id.trim_start_matches("sha256:"),
+                hosts.join(", ")
+            )
+        });
+        write!(
+            f,
+            "image {} differs between hosts ({})",
+            self.tag,
+            groups.collect::<Vec<_>>().join("; ")
+        )
+    }
+}
+
+fn conflicts(stocks: &BTreeMap<String, Stock>, services: &[DesiredService]) -> Vec<TagConflict> {
+    let references: BTreeSet<_> = services
+        .iter()
+        .map(|service| split_image(service.image()))
+        .collect();
+    references
+        .into_iter()
+        .filter(|(_, digest)| digest.is_none())
+        .filter_map(|(tag, _)| {
+            let mut hosts: BTreeMap<String, Vec<String>> = BTreeMap::new();
+            for (host, stock) in stocks {
+                if let Some(id) = stock.ids.get(&tag) {
+                    hosts.entry(id.clone()).or_default().push(host.clone());
+                }
+            }
+            (hosts.len() > 1).then_some(TagConflict { tag, hosts })
+        })
+        .collect()
+}
+
+/// Like [`survey`], and also returns the tags whose image differs between hosts.
+pub async fn survey_with_conflicts<M: Managers>(
+    swarm: &mut Swarm<M>,
+    hosts: &BTreeMap<String, Docker>,
+    services: &[DesiredService],
+    pulls: &[Pull],
+) -> Result<(Images, Vec<TagConflict>), Error> {
     let current = &current(swarm).await?;
     let stocks = hosts.iter().map(|(host, docker)| async move {
         let stock = stock(host, docker, current).await;
@@ -186,7 +245,10 @@ pub async fn survey<M: Managers>(
     });
     let stocks = join_all(stocks).await.into_iter();
     let stocks: BTreeMap<String, Stock> = stocks.collect::<Result<_, _>>()?;
-    Ok(judge(&stocks, services, pulls))
+    Ok((
+        judge(&stocks, services, pulls),
+        conflicts(&stocks, services),
+    ))
 }
 
 /// The tasks of services' present definitions that are meant to run. Docker is about to replace or to end all others; told to
@@ -250,6 +312,10 @@ async fn stock(host: &str, docker: &Docker, current: &BTreeSet<String>) -> Resul
 /// A reference has a digest when all hosts that know one agree: of those that just pulled it, else of all.
 fn judge(stocks: &BTreeMap<String, Stock>, services: &[DesiredService], pulls: &[Pull]) -> Images {
     let mut images = Images::default();
+    let references: BTreeMap<&String, &str> = services
+        .iter()
+        .map(|service| (&service.name, service.image()))
+        .collect();
     for service in services {
         let reference = service.image();
         let (name, pinned) = split_image(reference);
@@ -268,22 +334,34 @@ fn judge(stocks: &BTreeMap<String, Stock>, services: &[DesiredService], pulls: &
             continue;
         }
         let digest = digests.first().copied();
-        let users = services.iter().filter(|other| other.image() == reference);
-        let users: BTreeSet<&String> = users.map(|service| &service.name).collect();
+        // `docker load` keeps an image's ID but not its digest.
+        let with_digest = counting().find(|(_, stock)| stock.digests.contains_key(&name));
+        let id = with_digest.and_then(|(_, stock)| stock.ids.get(&name));
+        let is_loaded = |stock: &Stock| {
+            !stock.digests.contains_key(&name) && (id.is_none() || stock.ids.get(&name) == id)
+        };
         let lacks_it = |host: &&String| {
             stocks.get(*host).is_some_and(|stock| {
-                let runs = stock.running.iter().any(|it| users.contains(&it.service));
-                runs && stock.digests.get(&name) != digest
+                let runs = stock
+                    .running
+                    .iter()
+                    .any(|it| references.get(&it.service) == Some(&reference));
+                runs && stock.digests.get(&name) != digest && !is_loaded(stock)
             })
         };
         let kept = pulls().filter(|pull| matches!(pull.state, PullState::Kept { .. }));
+        let by_tag = kept
+            .clone()
+            .any(|pull| stocks.get(&pull.host).is_some_and(is_loaded));
         let mut kept = kept.map(|pull| &pull.host).filter(|_| !pulled.is_empty());
         if let Some(host) = kept.find(lacks_it) {
             // Its tasks would end there, and the next ones find no image.
             images.held_back.insert(service.name.clone(), host.clone());
             continue;
         }
-        if let Some(digest) = digest {
+        if by_tag {
+            images.digests.insert(reference.to_owned(), String::new());
+        } else if let Some(digest) = digest {
             images.digests.insert(reference.to_owned(), digest.clone());
         }
         for (host, stock) in counting() {
@@ -410,5 +488,63 @@ mod tests {
         };
         assert!(can_be_carried(&with("Abc123!x")));
         assert!(!can_be_carried(&with("~~~~~~")));
+    }
+
+    fn stock_of(id: &str, digest: Option<&str>) -> Stock {
+        Stock {
+            ids: [("web:1".into(), id.into())].into(),
+            digests: digest
+                .map(|digest| ("web:1".into(), digest.into()))
+                .into_iter()
+                .collect(),
+            running: vec![Running {
+                service: "web".into(),
+                image: id.into(),
+                stays: true,
+            }],
+        }
+    }
+
+    #[test]
+    fn a_loaded_image_is_recognized_by_its_id() {
+        let pulls = [
+            ("h1", PullState::Pulled),
+            (
+                "h2",
+                PullState::Kept {
+                    why: "offline".into(),
+                },
+            ),
+        ]
+        .map(|(host, state)| Pull {
+            host: host.into(),
+            image: "web:1".into(),
+            state,
+        });
+        let with_loaded = |id| {
+            let stocks = [
+                ("h1".into(), stock_of("new", Some("sha256:aa"))),
+                ("h2".into(), stock_of(id, None)),
+            ];
+            judge(&stocks.into(), &[service("web", "web:1")], &pulls)
+        };
+        assert_eq!(with_loaded("new").digests["web:1"], "");
+        assert!(with_loaded("new").held_back.is_empty());
+        assert_eq!(with_loaded("old").held_back["web"], "h2");
+    }
+
+    #[test]
+    fn hosts_with_different_images_under_one_tag_are_named() {
+        let mut stocks: BTreeMap<_, _> = [("h1", "aa"), ("h2", "bb"), ("h3", "aa")]
+            .map(|(host, id)| (host.to_owned(), stock_of(id, None)))
+            .into();
+        let services = [service("a", "web:1"), service("b", "web:1")];
+        let [conflict] = conflicts(&stocks, &services).try_into().unwrap();
+        assert_eq!(
+            conflict.to_string(),
+            "image web:1 differs between hosts (aa on h1, h3; bb on h2)"
+        );
+        stocks.remove("h2");
+        assert_eq!(conflicts(&stocks, &services), []);
     }
 }

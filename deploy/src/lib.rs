@@ -15,6 +15,7 @@ pub mod apply;
 pub mod connectivity;
 pub mod convergence;
 pub mod desired;
+pub mod engine;
 pub mod error;
 pub mod from_site;
 pub mod images;

@@ -37,6 +37,7 @@ cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
+cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
 cargo xtask bench vip       how long a virtual IP is not answered for after failures, beside keepalived
 cargo xtask bench volumes   writing through a mirrored volume, beside plain DRBD and a disk without a mirror
 ";
@@ -64,6 +65,7 @@ fn main() -> ExitCode {
         ["bench", "bundle"] => bench::bundle::run(),
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
+        ["bench", "plan"] => bench::plan::run(),
         ["bench", "vip"] => bench::vip::run(),
         ["bench", "volumes"] => bench::volumes::run(),
         [] | ["help" | "--help" | "-h"] => {

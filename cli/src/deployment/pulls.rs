@@ -79,8 +79,15 @@ pub async fn survey(
     services: &[DesiredService],
     pulls: &[Pull],
 ) -> Result<Images> {
-    let images = images::survey(&mut connected.swarm, &connected.engines, services, pulls).await;
-    let images = images.map_err(told)?;
+    let images =
+        images::survey_with_conflicts(&mut connected.swarm, &connected.engines, services, pulls)
+            .await;
+    let (images, conflicts) = images.map_err(told)?;
+    for conflict in conflicts {
+        output::warn(&format!(
+            "{conflict}; pull or load the same image on every host"
+        ));
+    }
     for (service, host) in &images.held_back {
         output::warn(&format!(
             "{service} keeps its current image: {host}, which runs it, could not pull the newer one"
@@ -188,6 +195,12 @@ fn judge(pulls: &[Pull]) -> Result<()> {
         });
         if pulls.iter().filter(|pull| pull.image == image).count() == hosts.len() {
             nowhere.push(format!("{image}: {why}"));
+            if image.contains('@') {
+                nowhere.push(
+                    "`docker load` does not restore digests: refer to a loaded image by its tag"
+                        .into(),
+                );
+            }
         } else {
             let hosts = hosts.join(", ");
             output::warn(&format!(

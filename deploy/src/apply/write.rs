@@ -10,7 +10,7 @@ use bollard::models::{ConfigSpec, SecretSpec, ServiceSpec, VolumeCreateRequest};
 use bollard::query_parameters::{InspectNetworkOptions, UpdateServiceOptions};
 
 use super::{Cause, Inputs, Outcome};
-use crate::desired::{Content, DesiredMaterial, Owner, SOURCE_LABEL, VolumeSource};
+use crate::desired::{Content, DesiredMaterial, Drivers, Owner, SOURCE_LABEL, VolumeSource};
 use crate::error::Error;
 use crate::images::registry_of;
 use crate::managers::{Managers, Swarm};
@@ -245,14 +245,16 @@ async fn create_material<M: Managers>(
     };
     let mut labels = labels(&desired.owner, &material.labels);
     labels.insert(SOURCE_LABEL.into(), material.source.clone());
-    let data = Some(STANDARD.encode(bytes));
+    let drivers = Drivers::take(&mut labels);
+    let data = drivers.store.is_none().then(|| STANDARD.encode(bytes));
     let name = Some(material.name.clone());
     if step.kind == Kind::Secret {
         let spec = SecretSpec {
             name,
             labels: Some(labels),
             data,
-            ..Default::default()
+            driver: drivers.store,
+            templating: drivers.templating,
         };
         let ask = swarm.ask(doing, |docker| {
             let spec = spec.clone();
@@ -264,7 +266,7 @@ async fn create_material<M: Managers>(
             name,
             labels: Some(labels),
             data,
-            ..Default::default()
+            templating: drivers.templating,
         };
         let ask = swarm.ask(doing, |docker| {
             let spec = spec.clone();

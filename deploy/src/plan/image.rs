@@ -9,6 +9,7 @@ use crate::shape::split_image;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Images {
     /// Digests that references stand for now, by reference as the files write it.
+    /// An empty digest means that the service must run by tag: a host has the image from `docker load`.
     pub digests: BTreeMap<String, String>,
     /// Services of which a container runs another image than its reference stands for on its host.
     pub outdated: BTreeMap<String, Outdated>,
@@ -39,6 +40,8 @@ pub fn settle(
         return (wanted.to_owned(), None);
     }
     let digest = images.digests.get(wanted);
+    let by_tag = digest.is_some_and(String::is_empty);
+    let digest = digest.filter(|_| !by_tag);
     let fresh = match digest {
         Some(digest) => format!("{wanted}@{digest}"),
         None => wanted.to_owned(),
@@ -47,7 +50,7 @@ pub fn settle(
         return (fresh, None);
     };
     let (there, running) = split_image(actual);
-    if there != name {
+    if there != name || (by_tag && running.is_some()) {
         return (fresh, None);
     }
     let outdated = images.outdated.get(service);
@@ -144,5 +147,17 @@ mod tests {
         let wanted = "shop:1@sha256:cc";
         let (reference, force) = settle("s", wanted, Some("shop:1"), &images(None, true));
         assert_eq!((reference.as_str(), force), (wanted, None));
+    }
+
+    #[test]
+    fn a_pinned_service_is_unpinned_once_for_a_loaded_image() {
+        let mut images = Images::default();
+        images.digests.insert("web:1".into(), String::new());
+        for actual in [None, Some("web:1@sha256:aa"), Some("web:1")] {
+            assert_eq!(
+                settle("web", "web:1", actual, &images),
+                ("web:1".into(), None)
+            );
+        }
     }
 }

@@ -171,13 +171,16 @@ fn used_afterwards(actual: &Actual, kind: Kind, steps: &[Step]) -> BTreeSet<Stri
             used.extend(granted(spec, kind));
         }
     }
+    let written = |step: &&Step| {
+        step.kind == Kind::Service && (step.target.spec.is_some() || !step.leaves_it())
+    };
+    let changed: BTreeSet<&String> = steps
+        .iter()
+        .filter(written)
+        .map(|step| &step.name)
+        .collect();
     for (name, found) in &actual.services {
-        let mut steps = steps.iter();
-        let changed = steps.any(|step| {
-            let written = step.target.spec.is_some() || !step.leaves_it();
-            step.kind == Kind::Service && step.name == *name && written
-        });
-        if !changed {
+        if !changed.contains(name) {
             used.extend(granted(&found.spec, kind));
         }
     }

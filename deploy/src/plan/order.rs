@@ -25,6 +25,9 @@ pub fn by_ports(steps: Vec<Step>, actual: &Actual) -> Vec<Step> {
         (gives, takes)
     };
     let ports: Vec<(Ports, Ports)> = steps.iter().map(ports).collect();
+    if ports.iter().all(|(gives, _)| gives.is_empty()) {
+        return steps;
+    }
     let mut order = Vec::new();
     let mut seen = BTreeSet::new();
     for at in 0..steps.len() {

@@ -1,6 +1,6 @@
 //! Services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{EndpointPortConfigPublishModeEnum, ServiceSpec, TaskSpecContainerSpec};
 
@@ -27,6 +27,8 @@ pub fn steps(
     if !request.has(Kind::Service) {
         return steps;
     }
+    let defined = names(desired);
+    let held = held_ports(desired, actual, request);
     for service in &desired.services {
         if request.remove || !request.picks(Kind::Service, &service.name) {
             continue;
@@ -34,7 +36,9 @@ pub fn steps(
         let found = actual.services.get(&service.name);
         let step = change(service, found, actual, images);
         steps.push(
-            match obstacle(service, found, desired, actual, request, before) {
+            match obstacle(service, found, actual, before)
+                .or_else(|| taken_port(service, &held, &defined))
+            {
                 Some((why, way_out)) => {
                     let changes = match step.action {
                         Action::Create { changes } | Action::Update { changes, .. } => changes,
@@ -52,8 +56,7 @@ pub fn steps(
         );
     }
     for (name, found) in &actual.services {
-        let mut wanted = desired.services.iter();
-        let wanted = wanted.any(|service| service.name == *name);
+        let wanted = defined.contains(name.as_str());
         let labels = found.spec.labels.as_ref();
         let ours = owned(&desired.owner, labels.into_iter().flatten())
             || (wanted && labels.is_some_and(|labels| labels.contains_key(PREDECESSORS_LABEL)));
@@ -86,14 +89,17 @@ pub fn leftovers(
     if !request.has(Kind::Service) || request.only.is_some() {
         return Vec::new();
     }
+    let mut accounted = names(desired);
+    accounted.extend(
+        steps
+            .iter()
+            .filter(|step| step.kind == Kind::Service)
+            .map(|step| step.name.as_str()),
+    );
     let services = actual.services.iter();
     services
         .filter(|(_, found)| owned(&desired.owner, found.spec.labels.iter().flatten()))
-        .filter(|(name, _)| desired.services.iter().all(|s| s.name != **name))
-        .filter(|(name, _)| {
-            let mut steps = steps.iter();
-            !steps.any(|step| step.kind == Kind::Service && step.name == **name)
-        })
+        .filter(|(name, _)| !accounted.contains(name.as_str()))
         .map(|(name, _)| Leftover {
             kind: Kind::Service,
             name: name.clone(),
@@ -159,9 +165,7 @@ pub fn change(
 fn obstacle(
     service: &DesiredService,
     found: Option<&Found<ServiceSpec>>,
-    desired: &Desired,
     actual: &Actual,
-    request: &Request,
     before: &[Step],
 ) -> Option<(String, String)> {
     let comes = |kind: Kind, name: &str| {
@@ -198,27 +202,48 @@ fn obstacle(
             format!("remove it (hive deploy-services -D -l {name}), then deploy it"),
         ));
     }
-    taken_port(service, desired, actual, request)
+    None
 }
 
-/// A port that a service holds which is none of ours, stays though nothing wants it, or is not asked for.
+fn names(desired: &Desired) -> BTreeSet<&str> {
+    desired
+        .services
+        .iter()
+        .map(|service| service.name.as_str())
+        .collect()
+}
+
+/// Service names by published port and protocol.
+type HeldPorts<'a> = BTreeMap<(i64, String), &'a str>;
+
+/// The ports of the services that this plan neither updates nor removes.
+fn held_ports<'a>(desired: &Desired, actual: &'a Actual, request: &Request) -> HeldPorts<'a> {
+    let defined = names(desired);
+    let prunes = request.prune && request.only.is_none();
+    let mut held = HeldPorts::new();
+    for (name, found) in &actual.services {
+        let removed = prunes && owned(&desired.owner, found.spec.labels.iter().flatten());
+        let updated = defined.contains(name.as_str()) && request.picks(Kind::Service, name);
+        if !removed && !updated {
+            held.extend(
+                ingress_ports(&found.spec)
+                    .into_keys()
+                    .map(|port| (port, name.as_str())),
+            );
+        }
+    }
+    held
+}
+
+/// The first port of `service` that is held, and how to resolve the conflict.
 fn taken_port(
     service: &DesiredService,
-    desired: &Desired,
-    actual: &Actual,
-    request: &Request,
+    held: &HeldPorts<'_>,
+    defined: &BTreeSet<&str>,
 ) -> Option<(String, String)> {
-    let wanted = ingress_ports(&service.spec);
-    let prunes = request.prune && request.only.is_none();
-    for (name, found) in &actual.services {
-        let goes = prunes && owned(&desired.owner, found.spec.labels.iter().flatten());
-        let defined = desired.services.iter().any(|other| other.name == *name);
-        if goes || (defined && request.picks(Kind::Service, name)) {
-            continue;
-        }
-        let held = ingress_ports(&found.spec);
-        if let Some((port, protocol)) = held.keys().find(|port| wanted.contains_key(port)) {
-            let way_out = match defined {
+    for wanted in ingress_ports(&service.spec).keys() {
+        if let Some(((port, protocol), name)) = held.get_key_value(wanted) {
+            let way_out = match defined.contains(name) {
                 true => format!("deploy both: -l {name},{}", service.name),
                 false => format!(
                     "publish another port, or remove that service: docker service rm {name}"

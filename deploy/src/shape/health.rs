@@ -1,11 +1,11 @@
 //! Health checks. Docker writes `Healthcheck`, the library reads `HealthCheck`: what a service has is
 //! lost on the way back. So what was told is kept in a label of the service, too; changing it starts
-//! no task anew. A health check changed by hand is not seen.
+//! no task anew. Clients from [`crate::engine::connect`] read the real check and ignore the label.
 
 use bollard::models::ServiceSpec;
 use serde_json::Value;
 
-const LABEL: &str = "hive.healthcheck";
+pub const LABEL: &str = "hive.healthcheck";
 
 /// Puts the health check into the label.
 pub fn remember(spec: &mut ServiceSpec) {

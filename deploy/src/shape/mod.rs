@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use bollard::models::ServiceSpec;
 use serde_json::{Map, Value};
 
-pub use health::remember as remember_health;
+pub use health::{LABEL as HEALTH_LABEL, remember as remember_health};
 pub use image::{familiar, split as split_image};
 pub use network::network;
 
@@ -149,12 +149,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// Paths at which a zero or a "no" is not the same as nothing.
-const TELLING: [&str; 4] = [
-    "init",
-    "restart.delay",
-    "stop_grace_period",
-    "oom_score_adj",
-];
+const TELLING: [&str; 3] = ["init", "restart.delay", "stop_grace_period"];
 
 fn flatten(shape: &mut Shape, path: &str, value: Value) {
     match value {

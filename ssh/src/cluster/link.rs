@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use bollard::{API_DEFAULT_VERSION, Docker, errors};
+use bollard::{Docker, errors};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::timeout;
@@ -92,7 +92,7 @@ impl Link {
             Err(_) => bail!("login timed out after {} s", LOGIN.as_secs()),
         }
         let path = socket.display().to_string();
-        let docker = Docker::connect_with_unix(&path, PATIENCE, API_DEFAULT_VERSION)
+        let docker = hive_deploy::engine::connect(&path, PATIENCE)
             .with_context(|| format!("preparing the connection to {host}"))?;
         Ok(Self {
             host: host.to_owned(),

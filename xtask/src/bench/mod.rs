@@ -7,6 +7,7 @@ pub mod bundle;
 pub mod deploy;
 pub mod join;
 mod lock;
+pub mod plan;
 mod site;
 mod stock;
 pub mod vip;
