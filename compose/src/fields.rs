@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ignored::Ignored;
+use crate::number;
 use crate::scalar;
 use crate::shell;
 use hive_site::yaml::report::{Place, Report};
@@ -108,7 +109,8 @@ impl<'n> Fields<'n> {
     }
 
     pub fn number(&self, key: &str, report: &mut Report<'_>) -> Option<i64> {
-        let parse = |text: &str| text.trim().parse().ok().filter(|number| *number >= 0);
+        let text = number::string(self.get(key)?, report);
+        let parse = |_: &str| text?.trim().parse().ok().filter(|number| *number >= 0);
         self.parsed(key, "a whole number", parse, report)
     }
 
@@ -212,7 +214,7 @@ impl<'n> Fields<'n> {
         match &node.value {
             Value::Map(entries) => {
                 for entry in entries {
-                    let value = entry.node.as_text().map(str::to_owned);
+                    let value = number::string(&entry.node, report);
                     if value.is_none() && !entry.node.is_null() {
                         let path = format!("{key}.{}", entry.key);
                         self.wrong(&entry.node, &path, "a text", report);

@@ -25,7 +25,7 @@ const LIMITS: &str = "write deploy.resources.limits";
 const NETWORKS: &str = "services of the stack reach each other by name over their networks";
 
 /// Of services.
-pub(crate) const SERVICE: [Ignored; 58] = [
+pub(crate) const SERVICE: [Ignored; 56] = [
     ignored("annotations", ""),
     ignored("attach", ""),
     ignored("blkio_config", ""),
@@ -67,7 +67,6 @@ pub(crate) const SERVICE: [Ignored; 58] = [
         "gpus",
         "reserve generic resources: deploy.resources.reservations.generic_resources",
     ),
-    ignored("group_add", ""),
     ignored("ipc", ""),
     ignored("isolation", ""),
     ignored("label_file", "write the labels here"),
@@ -79,7 +78,6 @@ pub(crate) const SERVICE: [Ignored; 58] = [
     ignored("memswap_limit", ""),
     ignored("network_mode", "attach the service to networks"),
     ignored("oom_kill_disable", ""),
-    ignored("oom_score_adj", ""),
     ignored("pid", ""),
     ignored("pids_limit", "write deploy.resources.limits.pids"),
     ignored("platform", ""),

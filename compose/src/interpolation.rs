@@ -11,7 +11,11 @@ const DEPTH: usize = 20;
 type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
 /// Mappings whose keys are names that somebody chose; elsewhere what begins with `x-` is said to nobody.
-const NAMED: [&str; 7] = [
+const NAMED: [&str; 11] = [
+    "networks",
+    "volumes",
+    "secrets",
+    "configs",
     "services",
     "environment",
     "labels",

@@ -8,6 +8,7 @@
 //! file, `docker stack deploy`, is the measure; where hive does otherwise, the place says so.
 
 mod attachment;
+mod config;
 mod env_file;
 mod fields;
 mod grant;
@@ -16,6 +17,7 @@ mod interpolation;
 mod material;
 mod merge;
 mod network;
+mod number;
 mod scalar;
 mod service;
 mod shell;
@@ -29,6 +31,7 @@ use std::path::{Path, PathBuf};
 use hive_deploy::desired::Desired;
 pub use hive_site::{Diagnostic, Diagnostics, SourceFile};
 
+pub use config::config;
 pub use stack::name_of;
 
 /// Label of services: the image as the file names it.

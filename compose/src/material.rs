@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hive_deploy::desired::{Content, DesiredMaterial, hashed_name};
+use bollard::models::Driver;
+use hive_deploy::desired::{Content, DesiredMaterial, Drivers, hashed_name};
 
 use crate::fields::Fields;
 use crate::ignored::Ignored;
@@ -18,7 +19,7 @@ use crate::{CONTENT_LABEL, Surroundings};
 use hive_site::yaml::report::{Place, Report};
 use hive_site::yaml::tree::Node;
 
-const KNOWN: [&str; 8] = [
+const KNOWN: [&str; 9] = [
     "file",
     "external",
     "environment",
@@ -26,6 +27,7 @@ const KNOWN: [&str; 8] = [
     "name",
     "labels",
     "driver",
+    "driver_opts",
     "template_driver",
 ];
 const NOTHING: [Ignored; 0] = [];
@@ -91,22 +93,16 @@ fn one(
         let name = name.unwrap_or_else(|| key.to_owned());
         return Some(DesiredMaterial::external(key, &name));
     }
-    for unsupported in ["driver", "template_driver"] {
-        if fields.get(unsupported).is_some() {
-            report.error(
-                fields.place_of(unsupported),
-                format!("`{unsupported}` of {what} is not supported"),
-                "give the content itself: file, environment or content",
-            );
-            return None;
-        }
-    }
-    let bytes = content(&what, place, &fields, surroundings, report)?;
+    let drivers = drivers(kind, &fields, report);
+    let bytes = match drivers.store {
+        Some(_) => Vec::new(),
+        None => content(&what, place, &fields, surroundings, report)?,
+    };
     let largest = match kind {
         "secret" => LARGEST_SECRET,
         _ => LARGEST_CONFIG,
     };
-    if bytes.is_empty() || bytes.len() > largest {
+    if (bytes.is_empty() && drivers.store.is_none()) || bytes.len() > largest {
         report.error(
             place,
             format!("{what} has {} bytes", bytes.len()),
@@ -114,26 +110,71 @@ fn one(
         );
         return None;
     }
-    let labels = fields.labels("labels", report);
+    let mut labels = fields.labels("labels", report);
+    // Drivers are immutable like the content, so they are part of the hash.
+    let mut hashed = bytes.clone();
+    if let Some((label, value)) = drivers.label() {
+        hashed.extend(value.bytes());
+        labels.insert(label, value);
+    }
     let source = scoped(stack, key);
-    Some(match name {
-        Some(name) => {
-            let hash = hashed_name("", &bytes, hash_key);
-            let mut labels = labels;
-            let hash = hash.trim_start_matches('-').to_owned();
-            labels.insert(CONTENT_LABEL.to_owned(), hash);
-            DesiredMaterial {
-                source,
-                name,
-                content: Content::Bytes(bytes),
-                labels,
-            }
-        }
-        None => DesiredMaterial {
-            labels,
-            ..DesiredMaterial::hashed(&source, bytes, hash_key)
-        },
+    if name.is_some() {
+        let hash = hashed_name("", &hashed, hash_key);
+        labels.insert(
+            CONTENT_LABEL.to_owned(),
+            hash.trim_start_matches('-').to_owned(),
+        );
+    }
+    let name = name.unwrap_or_else(|| hashed_name(&source, &hashed, hash_key));
+    let inner = ['-', '_', '.'];
+    if !(1..=64).contains(&name.len())
+        || name.trim_matches(inner) != name
+        || !name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || inner.contains(&c))
+    {
+        report.error(
+            place,
+            format!("Swarm rejects the {kind} name {name:?}"),
+            "use up to 64 letters and digits, with `-`, `_` or `.` between them",
+        );
+    }
+    Some(DesiredMaterial {
+        source,
+        name,
+        content: Content::Bytes(bytes),
+        labels,
     })
+}
+
+fn drivers(kind: &str, fields: &Fields<'_>, report: &mut Report<'_>) -> Drivers {
+    let store = fields.text("driver", report);
+    let (unused, reason): (&[&str], _) = match (kind, &store) {
+        ("secret", Some(_)) => (
+            &["file", "environment", "content"],
+            "the driver supplies the content",
+        ),
+        ("secret", None) => (&["driver_opts"], "the secret has no `driver`"),
+        _ => (&["driver", "driver_opts"], "only secrets have drivers"),
+    };
+    for key in unused.iter().filter(|key| fields.get(key).is_some()) {
+        report.warn(
+            fields.place_of(key),
+            format!("`{key}` has no effect: {reason}"),
+            "remove it",
+        );
+    }
+    let options = Some(fields.labels("driver_opts", report).into_iter().collect());
+    let templating = fields.choice("template_driver", &[("golang", "golang")], report);
+    Drivers {
+        store: store
+            .filter(|_| kind == "secret")
+            .map(|name| Driver { name, options }),
+        templating: templating.map(|name| Driver {
+            name: name.into(),
+            options: None,
+        }),
+    }
 }
 
 fn content(

@@ -4,6 +4,7 @@
 //! health checks are replaced whole; entries of lists that mean the same thing (a port, a mount's
 //! target, a secret) are the later file's, which the readers of these lists see to.
 
+use hive_site::yaml::document::Properties;
 use hive_site::yaml::tree::{Entry, Node, Value};
 
 /// Lists that mean one thing as a whole.
@@ -28,6 +29,42 @@ pub(crate) fn merge(under: &mut Node, mut over: Node) {
     list_several(under);
     list_several(&mut over);
     merge_at("", under, over);
+}
+
+/// Prepares a merge: `!override` drops the earlier value of a key, and `!reset` drops both values.
+pub(crate) fn apply_tags(
+    key: &str,
+    mut under: Option<&mut Node>,
+    over: &mut Node,
+    properties: &Properties,
+) {
+    let Value::Map(entries) = &mut over.value else {
+        return;
+    };
+    entries.retain_mut(|entry| {
+        let tag = properties.tag(entry);
+        if let (Some("!reset" | "!override"), Some(under)) = (tag, under.as_deref_mut()) {
+            if PAIRS.contains(&key) {
+                spread(key, under);
+            }
+            if let Value::Map(earlier) = &mut under.value {
+                earlier.retain(|earlier| earlier.key != entry.key);
+            }
+        }
+        let earlier = under.as_deref_mut().and_then(|under| {
+            under
+                .entries_mut()
+                .iter_mut()
+                .find(|earlier| earlier.key == entry.key)
+        });
+        apply_tags(
+            &entry.key,
+            earlier.map(|earlier| &mut earlier.node),
+            &mut entry.node,
+            properties,
+        );
+        tag != Some("!reset")
+    });
 }
 
 /// Writes what services have one of as a list, so that the other file's is not replaced.

@@ -92,7 +92,6 @@ pub(crate) fn named<'n>(
     }
     let entries = node.entries().iter();
     entries
-        .filter(|entry| !entry.key.starts_with("x-"))
         .map(|entry| (entry.key.clone(), entry.place, &entry.node))
         .collect()
 }
@@ -204,10 +203,16 @@ fn ipam(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Ipam> {
             continue;
         };
         let taken: HashMap<_, _> = pool.labels("aux_addresses", report).into_iter().collect();
+        let cidr = |text: &str| text.parse::<ipnet::IpNet>().ok().map(|_| text.to_owned());
+        let address = |text: &str| {
+            text.parse::<std::net::IpAddr>()
+                .ok()
+                .map(|_| text.to_owned())
+        };
         pools.push(IpamConfig {
-            subnet: pool.text("subnet", report),
-            ip_range: pool.text("ip_range", report),
-            gateway: pool.text("gateway", report),
+            subnet: pool.parsed("subnet", "a network in CIDR notation", cidr, report),
+            ip_range: pool.parsed("ip_range", "a network in CIDR notation", cidr, report),
+            gateway: pool.parsed("gateway", "an IP address", address, report),
             auxiliary_addresses: (!taken.is_empty()).then_some(taken),
         });
     }

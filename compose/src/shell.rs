@@ -44,7 +44,10 @@ pub(crate) fn words(text: &str) -> Result<Vec<String>, String> {
                 Some(letter) => word.get_or_insert_default().push(letter),
                 None => return Err("nothing follows the backslash at the end".into()),
             },
-            letter if letter.is_whitespace() => words.extend(word.take()),
+            '#' if word.is_none() => {
+                letters.find(|letter| *letter == '\n');
+            }
+            ' ' | '\t' | '\r' | '\n' => words.extend(word.take()),
             letter => word.get_or_insert_default().push(letter),
         }
     }

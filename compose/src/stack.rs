@@ -10,7 +10,8 @@ use crate::interpolation::interpolate;
 use crate::material::{self, Materials};
 use crate::network::{self, Network};
 use crate::volume::{self, Volume};
-use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, merge, service};
+use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, merge, number, service};
+use hive_site::yaml::document::Document;
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{self, Node, Value};
 
@@ -88,28 +89,7 @@ fn read(
             "it begins with a letter or digit; these, `-`, `_` and `.` may follow",
         );
     }
-    let mut whole: Option<Node> = None;
-    for file in 0..files.len() {
-        let Some(mut node) = tree::read(files, file, false, report) else {
-            continue;
-        };
-        if !check_top(&node, &files[file].path, report) {
-            continue;
-        }
-        if let Value::Map(entries) = &mut node.value {
-            let lookup = |name: &str| surroundings.variable(name);
-            for entry in entries {
-                if SECTIONS.contains(&entry.key.as_str()) {
-                    interpolate(&entry.key, &mut entry.node, &lookup, report);
-                }
-            }
-        }
-        match &mut whole {
-            Some(whole) => merge::merge(whole, node),
-            None => whole = Some(node),
-        }
-    }
-    let whole = whole?;
+    let whole = load(files, Some(surroundings), report)?;
     let fields = Fields::of(&whole, "the file", &KNOWN, &ignored::TOP, report)?;
     let context = Context {
         name,
@@ -207,6 +187,87 @@ fn read(
         images,
         external_volumes: external.map(|volume| volume.name).collect(),
     })
+}
+
+/// Parses and merges the files. Without `variables`, references to variables stay as written.
+pub(crate) fn load(
+    files: &[SourceFile],
+    variables: Option<&dyn Surroundings>,
+    report: &mut Report<'_>,
+) -> Option<Node> {
+    let mut whole: Option<Node> = None;
+    for file in 0..files.len() {
+        let Some(Document {
+            mut root,
+            properties,
+        }) = Document::read(files, file, false, number::resolve, report)
+        else {
+            continue;
+        };
+        if let Value::Map(entries) = &mut root.value {
+            entries.retain(|entry| {
+                !entry.key.starts_with("x-") && !properties.is_anchor_block(entry, &KNOWN)
+            });
+        }
+        if !check_top(&root, &files[file].path, report) {
+            continue;
+        }
+        merge::apply_tags("", whole.as_mut(), &mut root, &properties);
+        for entry in root.entries_mut() {
+            if let Some(variables) = variables
+                && SECTIONS.contains(&entry.key.as_str())
+            {
+                interpolate(
+                    &entry.key,
+                    &mut entry.node,
+                    &|name| variables.variable(name),
+                    report,
+                );
+            }
+        }
+        match &mut whole {
+            Some(whole) => merge::merge(whole, root),
+            None => whole = Some(root),
+        }
+    }
+    whole.map(without_unused_extensions)
+}
+
+/// A network, volume, secret or config named `x-…` is real only if a service refers to it.
+fn without_unused_extensions(mut whole: Node) -> Node {
+    let services = whole
+        .get("services")
+        .map_or(Vec::new(), |entry| entry.node.entries().to_vec());
+    for section in whole
+        .entries_mut()
+        .iter_mut()
+        .filter(|section| section.key != "services")
+    {
+        let uses = || {
+            services
+                .iter()
+                .filter_map(|service| service.node.get(&section.key))
+        };
+        if let Value::Map(entries) = &mut section.node.value {
+            entries.retain(|entry| {
+                !entry.key.starts_with("x-") || uses().any(|list| refers_to(&list.node, &entry.key))
+            });
+        }
+    }
+    whole
+}
+
+fn refers_to(node: &Node, name: &str) -> bool {
+    match &node.value {
+        Value::Text(text) => text.split(':').next() == Some(name),
+        Value::List(items) => items.iter().any(|item| refers_to(item, name)),
+        _ => {
+            node.get(name).is_some()
+                || node
+                    .get("source")
+                    .is_some_and(|source| refers_to(&source.node, name))
+        }
+    }
 }
 
 /// Whether a file can be a compose file at all.

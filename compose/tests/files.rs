@@ -138,6 +138,17 @@ fn the_same_file_is_the_same_twice() {
     }
 }
 
+#[test]
+fn merged_config_deploys_the_same_stack() {
+    let directory = Folder::new(&folder("valid"));
+    for (path, files) in cases("valid") {
+        let read =
+            |files: &[SourceFile]| shown(&map("shop", files, &directory, KEY).unwrap().desired);
+        let text = hive_compose::config(&files, Some(&directory)).unwrap();
+        assert_eq!(read(&[SourceFile { path, text }]), read(&files));
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 

@@ -110,6 +110,11 @@ fn a_stack_is_deployed_changed_listed_and_removed() {
             out(&again)
         );
     }
+    for (mode, pulls) in [("always", true), ("changed", false), ("never", false)] {
+        let again = operator.passes(&["stack", "deploy", "-qd", "--resolve-image", mode, FILE]);
+        assert_eq!(err(&again).contains("images"), pulls, "{}", err(&again));
+        assert_eq!(out(&again), "");
+    }
     assert_eq!(operator.versions(), first);
 
     listed(&operator);

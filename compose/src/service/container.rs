@@ -60,6 +60,8 @@ pub(super) fn read(
         env: some(environment::read(service, what, context, report)),
         dir: service.text("working_dir", report),
         user: service.text("user", report),
+        groups: some(service.texts("group_add", report)),
+        oom_score_adj: oom_score_adj(service, report),
         tty: service.flag("tty", report).filter(|tty| *tty),
         open_stdin: service.flag("stdin_open", report).filter(|open| *open),
         read_only: service.flag("read_only", report).filter(|only| *only),
@@ -78,6 +80,22 @@ pub(super) fn read(
         ulimits: some(ulimits(service, what, report)),
         ..Default::default()
     }
+}
+
+fn oom_score_adj(service: &Fields<'_>, report: &mut Report<'_>) -> Option<i64> {
+    let key = "oom_score_adj";
+    let parse = |text: &str| {
+        text.parse()
+            .ok()
+            .filter(|score| (-1000..=1000).contains(score))
+    };
+    let score = service.parsed(key, "a number from -1000 to 1000", parse, report)?;
+    report.warn(
+        service.place_of(key),
+        "`oom_score_adj` requires Docker 27 or later on the hosts",
+        "older engines drop it, and every plan then shows it as a change",
+    );
+    Some(score)
 }
 
 fn some<T>(list: Vec<T>) -> Option<Vec<T>> {
@@ -112,8 +130,16 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
         return Vec::new();
     };
     let mut lines = Vec::new();
-    let mut add = |name: &str, address: &str| {
+    let mut add = |name: &str, address: &str, place, report: &mut Report<'_>| {
         let address = address.trim().trim_start_matches('[').trim_end_matches(']');
+        hive_site::service::validate::host_names(name, place, report);
+        if address != "host-gateway" && address.parse::<std::net::IpAddr>().is_err() {
+            report.error(
+                place,
+                format!("{address:?} in `extra_hosts` is not an IP address"),
+                "write an address, or `host-gateway`",
+            );
+        }
         lines.push(format!("{address} {}", name.trim()));
     };
     if let Value::Map(entries) = &node.value {
@@ -124,7 +150,7 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
             };
             for address in addresses {
                 match address.as_text() {
-                    Some(address) => add(&entry.key, address),
+                    Some(address) => add(&entry.key, address, entry.place, report),
                     None => report.error(
                         address.place,
                         format!("the address of `{}` is {}", entry.key, address.kind()),
@@ -138,7 +164,9 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
     for node in service.list("extra_hosts", report) {
         let text = node.as_text().unwrap_or_default();
         match text.split_once(['=', ':']) {
-            Some((name, address)) if !name.is_empty() && !address.is_empty() => add(name, address),
+            Some((name, address)) if !name.is_empty() && !address.is_empty() => {
+                add(name, address, node.place, report)
+            }
             _ => report.error(
                 node.place,
                 format!("`{text}` is no host with its address"),
@@ -187,14 +215,30 @@ fn ulimits(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Vec<Res
                 fields.parsed("hard", "a whole number", number, report),
             )
         } else {
-            let limit = entry.node.as_text().and_then(number);
+            let limit = crate::number::string(&entry.node, report)
+                .as_deref()
+                .and_then(number);
             if limit.is_none() {
                 let message = format!("ulimit `{}` is {}", entry.key, entry.node.kind());
                 report.error(entry.node.place, message, shall);
             }
             (limit, limit)
         };
+        if !hive_site::service::validate::is_ulimit(&entry.key) {
+            report.error(
+                entry.place,
+                format!("unknown ulimit `{}`", entry.key),
+                "use a name such as `nofile`, `nproc` or `memlock`",
+            );
+        }
         if let (Some(soft), Some(hard)) = (soft, hard) {
+            if hard != -1 && (soft == -1 || soft > hard) {
+                report.error(
+                    entry.place,
+                    format!("the soft limit of `{}` exceeds its hard limit", entry.key),
+                    "raise `hard`, or lower `soft`",
+                );
+            }
             limits.push(ResourcesUlimits {
                 name: Some(entry.key.clone()),
                 soft: Some(soft),

@@ -6,6 +6,7 @@ mod environment;
 mod health;
 mod mount;
 mod port;
+mod validate;
 
 use bollard::models::{
     EndpointSpec, EndpointSpecModeEnum, ServiceSpec, TaskSpec, TaskSpecLogDriver,
@@ -19,7 +20,7 @@ use crate::stack::Context;
 use hive_site::yaml::report::{Place, Report};
 use hive_site::yaml::tree::Entry;
 
-const KNOWN: [&str; 35] = [
+const KNOWN: [&str; 37] = [
     "image",
     "command",
     "entrypoint",
@@ -37,6 +38,8 @@ const KNOWN: [&str; 35] = [
     "stop_grace_period",
     "stop_signal",
     "user",
+    "group_add",
+    "oom_score_adj",
     "working_dir",
     "hostname",
     "extra_hosts",
@@ -76,6 +79,7 @@ pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>
     check_name(entry, &name, report);
     let fields = Fields::of(&entry.node, &what, &KNOWN, &ignored::SERVICE, report)?;
     refuse(&fields, report);
+    validate::service(&entry.node, report);
     let image = fields.text("image", report);
     if image.is_none() && fields.get("image").is_none() {
         let help = match entry.node.get("build") {
@@ -88,6 +92,13 @@ pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>
     let deploy = deploy::read(&fields, &what, report);
     let (ports, taken) = port::read(&fields, &what, report);
     let mut labels = deploy.labels;
+    if let Some(entry) = fields.get("deploy").and_then(|deploy| deploy.get("labels")) {
+        hive_site::service::validate::hive_labels(
+            &labels.clone().into_iter().collect(),
+            &entry.node,
+            report,
+        );
+    }
     let owner = Owner::stack(context.name);
     labels.insert(owner.label, owner.value);
     let spec = ServiceSpec {
@@ -138,6 +149,12 @@ fn check_name(entry: &Entry, name: &str, report: &mut Report<'_>) {
             entry.place,
             format!("`{}` can't be the name of a service", entry.key),
             "letters, digits, `-`, `_` and `.` are allowed",
+        );
+    } else if name.contains('.') || name.ends_with(['-', '_']) {
+        report.error(
+            entry.place,
+            format!("Swarm rejects the service name `{name}`"),
+            "use no dots in stack and service names, and end with a letter or digit",
         );
     } else if name.len() > LONGEST {
         report.error(

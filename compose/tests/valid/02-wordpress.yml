@@ -16,7 +16,7 @@ services:
         max_attempts: 3
         window: 120s
   wordpress:
-    image: wordpress:${WP_VERSION}
+    image: wordpress:6${WP_VERSION}
     depends_on: [db]
     ports: ["8080:80"]
     environment:

@@ -11,6 +11,7 @@ use hive_deploy::desired::{Content, DesiredService};
 use hive_deploy::plan::{self, Plan, Request};
 use serde::Serialize;
 
+use super::files::Files;
 use super::sources::Sources;
 use super::{host_ports, in_the_way, volumes};
 use crate::args::Global;
@@ -30,6 +31,9 @@ use crate::{output, outside};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
+    mut_arg("detach", |flag| docker_flag(flag).short('d')),
+    mut_arg("prune", docker_flag),
+    mut_arg("with_registry_auth", docker_flag),
     override_usage = "hive stack deploy [OPTIONS] FILE [NAME]\n       hive stack deploy [OPTIONS] -f FILE [-f FILE] NAME",
     after_help = "NAME defaults to `name:` in the file, then to the name of its directory. The \
      plan is printed, then applied. Variables are interpolated from the environment. Keys that \
@@ -39,9 +43,8 @@ pub struct Deploy {
     /// Compose file (`-` for standard input) and stack name
     #[arg(value_name = "FILE", num_args = 0..=2)]
     words: Vec<String>,
-    /// Compose file; repeat to override earlier files
-    #[arg(short = 'f', long = "compose-file", value_name = "FILE")]
-    files: Vec<String>,
+    #[command(flatten)]
+    files: Files,
     /// Show the plan without applying it
     #[arg(short = 'C', long)]
     plan: bool,
@@ -51,6 +54,12 @@ pub struct Deploy {
     /// Send the site's registry credentials to the swarm
     #[arg(long)]
     with_registry_auth: bool,
+    /// Choose which images to pull and pin by digest
+    #[arg(long, value_enum, value_name = "WHEN", default_value_t = ResolveImage::Always)]
+    resolve_image: ResolveImage,
+    /// Do not print the plan before applying it
+    #[arg(short, long, conflicts_with = "plan")]
+    quiet: bool,
     #[command(flatten)]
     waiting: Waiting,
     #[command(flatten)]
@@ -58,6 +67,55 @@ pub struct Deploy {
     /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum ResolveImage {
+    /// The images of all services
+    Always,
+    /// The images of new services, and those changed in the files
+    Changed,
+    /// None; a host pulls an image when it starts a task
+    Never,
+}
+
+impl ResolveImage {
+    /// Selects the services whose image is resolved.
+    async fn select(
+        self,
+        services: &[DesiredService],
+        connected: &mut Connected<'_>,
+    ) -> Result<Vec<DesiredService>> {
+        let actual = match self {
+            Self::Always => return Ok(services.to_vec()),
+            Self::Never => return Ok(Vec::new()),
+            Self::Changed => connected.actual(false).await?,
+        };
+        let deployed = |name: &str| {
+            actual
+                .services
+                .get(name)?
+                .spec
+                .labels
+                .as_ref()?
+                .get(hive_compose::IMAGE_LABEL)
+        };
+        let changed = services
+            .iter()
+            .filter(|service| deployed(&service.name).is_none_or(|image| image != service.image()));
+        Ok(changed.cloned().collect())
+    }
+}
+
+/// Lets a flag take `=true` or `=false`, as Docker's flags do.
+fn docker_flag(flag: clap::Arg) -> clap::Arg {
+    flag.action(clap::ArgAction::Set)
+        .num_args(0..=1)
+        .require_equals(true)
+        .value_name("BOOL")
+        .default_value("false")
+        .default_missing_value("true")
+        .hide_possible_values(true)
 }
 
 /// How a deployment went, for programs.
@@ -78,7 +136,7 @@ impl Deploy {
     /// # Errors
     /// The files have mistakes, something is in the way, or a service does not come to run.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let (files, global) = as_docker_has_it(&self.files, global);
+        let (files, global) = self.files.resolve(global);
         let global = &global;
         let sources = Sources::read(&self.words, &files)?;
         // Before the site is looked for: mistakes of the file need no site.
@@ -148,14 +206,18 @@ impl Deploy {
         let cluster = Cluster::connect(&context.private, context.stage).await?;
         let mut connected =
             Connected::to_all(&cluster, "images there are pulled when a task starts").await;
+        let resolved = self
+            .resolve_image
+            .select(&desired.services, &mut connected)
+            .await?;
         let mut pulled = Vec::new();
         if !self.plan {
             account.is(State::Pulling);
-            let services: Vec<&DesiredService> = desired.services.iter().collect();
+            let services: Vec<&DesiredService> = resolved.iter().collect();
             pulled = pulls::pull(&connected.engines, &services, logins).await?;
             account.is(State::Looking);
         }
-        let images = pulls::survey(&mut connected, &desired.services, &pulled).await?;
+        let images = pulls::survey(&mut connected, &resolved, &pulled).await?;
         let actual = connected.actual(false).await?;
         volumes::refuse_missing(&mirrored, &actual)?;
         volumes::complete(&mut desired, &actual, desired::reach(context.stage));
@@ -167,7 +229,7 @@ impl Deploy {
             .map_err(|error| Usage(error.to_string()))?;
         in_the_way::mark(&mut plan, &desired, &actual);
         let shown = report.plan.insert(self.reveal.plan(&plan));
-        if !self.json {
+        if !self.json && (!self.quiet || plan.blocked().next().is_some()) {
             show(shown)?;
         }
         carrying_out::refuse_blocked(&plan)?;
@@ -198,18 +260,6 @@ impl Deploy {
         report.services = waiting::wait(swarm, &awaited, timeout, account).await?;
         waiting::judge(&report.services)
     }
-}
-
-/// `-c` is the private folder in all commands of hive, and the compose file in docker's. A file is no
-/// folder, so that whoever writes `-c FILE` out of habit is understood.
-fn as_docker_has_it(files: &[String], global: &Global) -> (Vec<String>, Global) {
-    let mut global = global.clone();
-    let mut all = Vec::new();
-    if let Some(file) = global.context_dir.take_if(|path| path.is_file()) {
-        all.push(file.display().to_string());
-    }
-    all.extend_from_slice(files);
-    (all, global)
 }
 
 fn map(sources: &Sources, key: &[u8]) -> Result<Stack> {

@@ -9,7 +9,9 @@
 //! | `listing.rs` | ls, services, ps |
 //! | `removal.rs` | rm |
 
+mod config;
 mod deploy;
+mod files;
 mod host_ports;
 mod in_the_way;
 mod listing;
@@ -33,6 +35,8 @@ pub struct Stack {
 enum Command {
     /// Create or update a stack from Compose files
     Deploy(deploy::Deploy),
+    /// Validate Compose files and print them merged and interpolated
+    Config(config::Config),
     /// List stacks
     Ls(listing::Ls),
     /// List the tasks of a stack and their errors
@@ -51,6 +55,7 @@ impl Stack {
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         match self.command {
             Command::Deploy(deploy) => deploy.run(global),
+            Command::Config(config) => config.run(global),
             Command::Ls(ls) => ls.run(global),
             Command::Ps(ps) => ps.run(global),
             Command::Services(services) => services.run(global),

@@ -75,6 +75,8 @@ impl Sources {
         let first = Path::new(&paths[0]);
         let folder = match (paths[0].as_str(), first.parent()) {
             (STDIN, _) | (_, None) => here,
+            // A pipe, as in `-c <(envsubst < stack.yml)`, has no directory of its own.
+            _ if !first.is_file() => here,
             (_, Some(folder)) => here.join(folder),
         };
         // `join` of nothing leaves a slash at the end.
