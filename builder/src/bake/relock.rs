@@ -270,14 +270,21 @@ impl Relock<'_> {
     /// The private apt root for these archives, updated once.
     fn resolver(&mut self, image: &ImageSettings, debs: &[String]) -> Result<&Resolver> {
         let archives = archives(&self.request.site, image)?;
-        let key = format!("{archives:?} {debs:?}");
+        let snapshots = crate::lock::archive::snapshots(image);
+        let key = format!("{archives:?} {snapshots:?} {debs:?}");
         let at = match self.resolvers.iter().position(|(k, _)| *k == key) {
             Some(at) => at,
             None => {
                 if self.resolvers.is_empty() && archives.iter().all(|a| a.name != SECURITY) {
                     self.progress.warn(NO_UPDATES);
                 }
-                let resolver = Resolver::update(self.cache, &archives, &self.request.site, debs)?;
+                let resolver = Resolver::update_with_snapshots(
+                    self.cache,
+                    &archives,
+                    &snapshots,
+                    &self.request.site,
+                    debs,
+                )?;
                 self.resolvers.push((key, resolver));
                 self.resolvers.len() - 1
             }

@@ -27,9 +27,6 @@ pub(super) fn get(root: &Path, verb: &str) -> Program {
         "Dir::Etc::preferencesparts=/dev/null".into(),
         "Dir::Etc::trusted=/dev/null".into(),
         "Dir::Etc::trustedparts=/dev/null".into(),
-        // Post-update hooks of the builder's own system have no business here.
-        "APT::Update::Post-Invoke::=true".into(),
-        "APT::Update::Post-Invoke-Success::=true".into(),
         // A failed or unsigned archive is an error, never «some index files were ignored».
         "APT::Update::Error-Mode=any".into(),
         "Acquire::AllowInsecureRepositories=false".into(),
@@ -62,13 +59,29 @@ pub(super) fn get(root: &Path, verb: &str) -> Program {
 pub(super) const CONFIG: &str = "apt.conf";
 
 /// The release that the builder's administrator prefers has no say: with it, updates of another one would never be taken.
-pub(super) const CLEARED: &str = "#clear APT::Default-Release;\n";
+/// Hooks are lists, to which an option could only append.
+pub(super) const CLEARED: &str = "\
+#clear APT::Default-Release;
+#clear APT::Update::Pre-Invoke;
+#clear APT::Update::Post-Invoke;
+#clear APT::Update::Post-Invoke-Success;
+#clear APT::Update::Post-Invoke-Stats;
+#clear APT::Install::Pre-Invoke;
+#clear APT::Install::Post-Invoke-Success;
+#clear AptCli::Hooks;
+";
 
 /// What is said when the archives can't be asked.
 pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Error {
     let said = failure.to_string();
     let next = if matches!(failure, Failure::Missing { .. }) {
         "packages are resolved by apt: lock on a Debian or Ubuntu machine; a bake from a finished hive.lock needs no apt"
+    } else if said.contains("is expired") {
+        "a Release file has expired: check this machine's clock; for a snapshot, write `mirror: {url: URL, check_valid_until: false}`, and the same for `security_mirror`"
+    } else if said.contains("-updates Release' does not have")
+        && said.matches("does not have a Release file").count() == 1
+    {
+        "the mirror has no `-updates` suite: write `mirror: {url: URL, updates: false}`"
     } else if [
         "GPG error",
         "BADSIG",

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use hive_inventory::image::ImageSettings;
+use hive_inventory::mirror::Mirror;
 use hive_system::{Failure, Program};
 
 /// Debian's keyring as the distribution installs it.
@@ -41,19 +42,53 @@ pub struct Archive {
 impl Archive {
     /// The archive's lines for apt's `sources.list` (sources.list(5)).
     pub fn sources(&self) -> String {
+        self.sources_with("")
+    }
+
+    /// Like [`Self::sources`], with more options, each preceded by a space.
+    pub(super) fn sources_with(&self, options: &str) -> String {
         let trust = match &self.keyring {
-            Some(keyring) => format!("signed-by={}", keyring.display()),
+            Some(keyring) => format!("signed-by={}", escape(keyring)),
             None => "trusted=yes".to_owned(),
         };
         let line = |suite: &String| {
             format!(
-                "deb [arch=amd64 {trust}] {} {suite} {}\n",
+                "deb [arch=amd64 {trust}{options}] {} {suite} {}\n",
                 self.url,
                 self.components.join(" ")
             )
         };
         self.suites.iter().map(line).collect()
     }
+}
+
+/// Percent-encodes a path so that it stays one word in `sources.list`.
+pub(super) fn escape(path: &Path) -> String {
+    let encode = |byte: &u8| match byte.is_ascii_graphic() && !b"%#[]\"".contains(byte) {
+        true => char::from(*byte).to_string(),
+        false => format!("%{byte:02x}"),
+    };
+    path.as_os_str()
+        .as_encoded_bytes()
+        .iter()
+        .map(encode)
+        .collect()
+}
+
+/// The names of the archives whose Release files may have expired.
+pub fn snapshots(image: &ImageSettings) -> Vec<&'static str> {
+    [
+        ("debian", &image.mirror),
+        (SECURITY, &image.security_mirror),
+    ]
+    .into_iter()
+    .filter(|(_, mirror)| {
+        mirror
+            .as_deref()
+            .is_some_and(|text| !Mirror::parse(text).check_valid_until)
+    })
+    .map(|(name, _)| name)
+    .collect()
 }
 
 /// The archives of a stage's image: `debian`, `debian-security`, then the site's own.
@@ -80,10 +115,18 @@ pub fn archives(site: &Path, image: &ImageSettings) -> Result<Vec<Archive>> {
         components.push("non-free-firmware".to_owned());
     }
     let suite = &image.suite;
+    let mut suites = vec![suite.clone()];
+    if image
+        .mirror
+        .as_deref()
+        .is_none_or(|text| Mirror::parse(text).updates)
+    {
+        suites.push(format!("{suite}-updates"));
+    }
     let mut archives = vec![Archive {
         name: "debian".into(),
         url: debian,
-        suites: vec![suite.clone(), format!("{suite}-updates")],
+        suites,
         components: components.clone(),
         keyring: Some(keyring.clone()),
     }];
@@ -126,8 +169,9 @@ struct Mirrors {
 impl Mirrors {
     /// What the site names, and of the rest what apt on this machine uses.
     fn of(image: &ImageSettings) -> Result<Self> {
-        let debian = image.mirror.as_deref().map(with_slash);
-        let security = image.security_mirror.as_deref().map(with_slash);
+        let url = |text| with_slash(Mirror::parse(text).url);
+        let debian = image.mirror.as_deref().map(url);
+        let security = image.security_mirror.as_deref().map(url);
         // Whoever names a folder wants to need no network.
         let local = debian.as_ref().is_some_and(|url| url.starts_with("file:"));
         if debian.is_some() && (security.is_some() || local) {

@@ -6,6 +6,8 @@
 
 mod apt;
 pub mod archive;
+#[cfg(test)]
+mod mirror_tests;
 pub mod resolve;
 pub mod signature;
 

@@ -58,7 +58,25 @@ impl Resolver {
         site: &Path,
         debs: &[String],
     ) -> Result<Self> {
-        let sources: String = archives.iter().map(Archive::sources).collect();
+        Self::update_with_snapshots(cache, archives, &[], site, debs)
+    }
+
+    /// Like [`Self::update`], but accepts expired Release files from the archives named in `snapshots`.
+    ///
+    /// # Errors
+    /// As [`Self::update`].
+    pub fn update_with_snapshots(
+        cache: &Cache,
+        archives: &[Archive],
+        snapshots: &[&str],
+        site: &Path,
+        debs: &[String],
+    ) -> Result<Self> {
+        let lines = |archive: &Archive| match snapshots.contains(&archive.name.as_str()) {
+            true => archive.sources_with(" check-valid-until=no"),
+            false => archive.sources(),
+        };
+        let sources: String = archives.iter().map(lines).collect();
         let mut inputs = Inputs::default().text("sources", &sources);
         if !debs.is_empty() {
             // Another site may have files of the same names.
@@ -136,7 +154,7 @@ impl Resolver {
         }
         Ok(format!(
             "deb [trusted=yes] file:{}/local ./\n",
-            self.root.display()
+            super::archive::escape(&self.root)
         ))
     }
 
@@ -284,7 +302,8 @@ fn pins(local: &[String], keep: &[LockedPackage]) -> String {
 
 /// Which packages of `lock` must stay as they are when `set` is resolved again.
 ///
-/// `update`: `None` keeps everything; an empty list moves everything; names move these only.
+/// `update`: `None` keeps everything; an empty list moves everything; names move these packages and
+/// the others built from the same sources, which often require each other's exact version.
 pub fn kept<'a>(lock: &'a Lock, set: &str, update: Option<&[String]>) -> Vec<&'a LockedPackage> {
     let Some(names) = update else {
         return lock.set(set);
@@ -292,10 +311,23 @@ pub fn kept<'a>(lock: &'a Lock, set: &str, update: Option<&[String]>) -> Vec<&'a
     if names.is_empty() {
         return Vec::new();
     }
-    lock.set(set)
-        .into_iter()
-        .filter(|p| !names.contains(&p.name))
-        .collect()
+    let mut packages = lock.set(set);
+    let sources: Vec<&str> = packages
+        .iter()
+        .filter(|p| names.contains(&p.name))
+        .filter_map(|p| source_name(p))
+        .collect();
+    packages.retain(|p| {
+        !names.contains(&p.name) && source_name(p).is_none_or(|source| !sources.contains(&source))
+    });
+    packages
+}
+
+/// The source package, from a path in Debian's pool layout: `pool/main/o/openssh/FILE`.
+fn source_name(package: &LockedPackage) -> Option<&str> {
+    let mut directories = package.path.strip_prefix("pool/")?.rsplit('/').skip(1);
+    let (source, prefix) = (directories.next()?, directories.next()?);
+    source.starts_with(prefix).then_some(source)
 }
 
 /// A part of an address in the names of apt's lists (`URItoFileName` of apt-pkg).
