@@ -1,9 +1,11 @@
-//! Seconds since 1970 and dates, both ways, in UTC (RFC 3339; days after Howard Hinnant's civil calendar).
+//! Seconds since 1970 and dates, both ways, in UTC (RFC 3339).
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Seconds of a day.
-const DAY: i64 = 86_400;
+use jiff::civil::{self, Date, DateTime};
+use jiff::{SignedDuration, Timestamp};
+
+const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
 /// The system's clock, in seconds since 1970.
 pub fn now() -> u64 {
@@ -15,55 +17,33 @@ pub fn now() -> u64 {
 /// `2026-11-20T13:04:05Z`.
 pub fn rfc3339(seconds: u64) -> String {
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
-    let (year, month, day) = date(seconds.div_euclid(DAY));
-    let rest = seconds.rem_euclid(DAY);
     format!(
-        "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z",
-        rest / 3600,
-        rest / 60 % 60,
-        rest % 60
+        "{:.0}Z",
+        EPOCH.saturating_add(SignedDuration::from_secs(seconds))
     )
 }
 
 /// Reads what [`rfc3339`] wrote; `None` for anything else.
 pub fn from_rfc3339(text: &str) -> Option<u64> {
-    let number = |from: usize, to: usize| text.get(from..to)?.parse::<i64>().ok();
-    let clock = (number(11, 13)?, number(14, 16)?, number(17, 19)?);
-    let read = seconds(number(0, 4)?, number(5, 7)?, number(8, 10)?, clock);
+    let read = u64::try_from(text.parse::<Timestamp>().ok()?.as_second()).ok()?;
     (rfc3339(read) == text).then_some(read)
 }
 
-/// Seconds since 1970 of a moment; one before 1970 counts as 1970.
+/// Seconds since 1970 of a moment; an invalid date or one before 1970 counts as 1970.
 pub fn seconds(year: i64, month: i64, day: i64, clock: (i64, i64, i64)) -> u64 {
     let (hour, minute, second) = clock;
-    let seconds = days(year, month, day) * DAY + hour * 3600 + minute * 60 + second;
-    u64::try_from(seconds).unwrap_or(0)
-}
-
-/// Days since 1970. The year is taken to begin in March, so that the leap day is its last.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
-}
-
-/// Year, month and day of a number of days since 1970.
-fn date(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let of_era = days.rem_euclid(146_097);
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let from_march = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * from_march + 2) / 5 + 1;
-    let month = if from_march < 10 {
-        from_march + 3
-    } else {
-        from_march - 9
+    let date = || {
+        Date::new(
+            year.try_into().ok()?,
+            month.try_into().ok()?,
+            day.try_into().ok()?,
+        )
+        .ok()
     };
-    (year + era * 400 + i64::from(month <= 2), month, day)
+    let seconds = date().map_or(0, |date| {
+        date.duration_since(EPOCH.date()).as_secs() + hour * 3600 + minute * 60 + second
+    });
+    u64::try_from(seconds).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -113,9 +93,8 @@ mod tests {
 
     #[test]
     fn every_day_of_eight_centuries_is_its_own_inverse() {
-        for day in -146_097..146_097 {
-            let (year, month, of_month) = date(day);
-            assert_eq!(days(year, month, of_month), day);
+        for at in (0..800 * 366).map(|day| day * 86_400) {
+            assert_eq!(from_rfc3339(&rfc3339(at)), Some(at));
         }
     }
 }

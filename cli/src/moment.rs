@@ -2,46 +2,7 @@
 
 /// Seconds since 1970 of an RFC 3339 time (`2026-01-02T03:04:05.6Z`, `…+01:00`).
 pub fn seconds(text: &str) -> Option<u64> {
-    let number = |range: std::ops::Range<usize>| text.get(range)?.parse::<i64>().ok();
-    let bytes = text.as_bytes();
-    let marks = [(4, b'-'), (7, b'-'), (13, b':'), (16, b':')];
-    if !text.is_ascii() || marks.iter().any(|&(at, mark)| bytes.get(at) != Some(&mark)) {
-        return None;
-    }
-    if !matches!(bytes[10], b'T' | b't' | b' ') {
-        return None;
-    }
-    let (year, month, day) = (number(0..4)?, number(5..7)?, number(8..10)?);
-    let (hour, minute, second) = (number(11..13)?, number(14..16)?, number(17..19)?);
-    let in_range = (1..=12).contains(&month) && (1..=31).contains(&day);
-    if !in_range || hour > 23 || minute > 59 || second > 60 {
-        return None;
-    }
-    let rest = text
-        .get(19..)?
-        .trim_start_matches(|c: char| c == '.' || c.is_ascii_digit());
-    let offset = match rest.as_bytes() {
-        [b'Z' | b'z'] => 0,
-        [sign @ (b'+' | b'-'), _, _, b':', _, _] => {
-            let minutes = rest[1..3].parse::<i64>().ok()? * 60 + rest[4..6].parse::<i64>().ok()?;
-            if *sign == b'+' { minutes } else { -minutes }
-        }
-        _ => return None,
-    };
-    // Days of the civil calendar, counted from March so that the leap day comes last.
-    let (years, months) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let days = 365 * years + years.div_euclid(4) - years.div_euclid(100)
-        + years.div_euclid(400)
-        + (153 * months + 2) / 5
-        + day
-        - 1
-        - 719_468;
-    let total = ((days * 24 + hour) * 60 + minute - offset) * 60 + second;
-    u64::try_from(total).ok()
+    u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_second()).ok()
 }
 
 /// A length of time in its largest unit: `9 s`, `4 min`, `3 h`, `12 days`.

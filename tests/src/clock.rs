@@ -60,19 +60,10 @@ impl Cluster {
 
 /// Seconds since 1970 of a moment as Docker writes it: RFC 3339, in UTC.
 pub fn unix(text: &str) -> f64 {
-    let part = |range: std::ops::Range<usize>| text[range].parse::<i64>().unwrap();
-    assert!(text.ends_with('Z'), "`{text}` is not in UTC");
-    let (year, month, day) = (part(0..4), part(5..7), part(8..10));
-    // Years begin with March, so that the day of a leap year is the last one.
-    let (year, month) = match month {
-        1 | 2 => (year - 1, month + 9),
-        _ => (year, month - 3),
-    };
-    let leap_days = year / 4 - year / 100 + year / 400;
-    let days = 365 * year + leap_days + (153 * month + 2) / 5 + day - 1 - 719_468;
-    let minutes = (days * 24 + part(11..13)) * 60 + part(14..16);
-    let seconds: f64 = text[17..text.len() - 1].parse().unwrap();
-    minutes as f64 * 60.0 + seconds
+    text.parse::<jiff::Timestamp>()
+        .unwrap()
+        .as_duration()
+        .as_secs_f64()
 }
 
 #[cfg(test)]

@@ -1,9 +1,6 @@
 //! The few forms of DER (X.690) that a certificate is written with.
 
-use crate::calendar::civil;
-
-/// Seconds of a day.
-const DAY: i64 = 86_400;
+use crate::calendar::utc;
 
 /// A value with its tag and length.
 pub fn tlv(tag: u8, content: &[u8]) -> Vec<u8> {
@@ -87,14 +84,11 @@ pub fn ia5(text: &str) -> Vec<u8> {
 
 /// A time as certificates have it: UTCTime up to 2049, GeneralizedTime from there (RFC 5280, 4.1.2.5).
 pub fn time(unix: i64) -> Vec<u8> {
-    let (year, month, day) = civil(unix.div_euclid(DAY));
-    let seconds = unix.rem_euclid(DAY);
-    let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let rest = format!("{month:02}{day:02}{hour:02}{minute:02}{second:02}Z");
-    if (1950..2050).contains(&year) {
-        tlv(0x17, format!("{:02}{rest}", year % 100).as_bytes())
-    } else {
-        tlv(0x18, format!("{year:04}{rest}").as_bytes())
+    let time = utc(unix);
+    let digits = time.strftime("%Y%m%d%H%M%SZ").to_string();
+    match time.year() {
+        1950..2050 => tlv(0x17, &digits.as_bytes()[2..]),
+        _ => tlv(0x18, digits.as_bytes()),
     }
 }
 

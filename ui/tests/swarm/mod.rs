@@ -219,19 +219,5 @@ fn merge(under: &mut Value, over: Value) {
 
 /// A time in RFC 3339.
 fn written(instant: i64) -> String {
-    let seconds = instant.div_euclid(1000);
-    let (days, rest) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    // Years that begin in March, counted in eras of 400.
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day = shifted.rem_euclid(146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let of_year = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let date = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let year = year + era * 400 + i64::from(month <= 2);
-    let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
-    let thousandths = instant.rem_euclid(1000);
-    format!("{year}-{month:02}-{date:02}T{hour:02}:{minute:02}:{second:02}.{thousandths:03}000000Z")
+    format!("{:.9}", jiff::Timestamp::from_millisecond(instant).unwrap())
 }
