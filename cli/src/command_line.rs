@@ -50,6 +50,8 @@ pub enum Command {
     Flash(commands::flash::Flash),
     /// Boot hosts locally in QEMU
     Run(commands::run::Run),
+    /// Upload the baked image to AWS or Google Cloud
+    Publish(commands::publish::Publish),
     /// Log in to a host or run a command on it
     Ssh(commands::ssh::Ssh),
     /// Show the state of the hosts and the swarm

@@ -1,12 +1,14 @@
 //! The `hive` CLI. `command_line.rs` lists the subcommands, and `commands/` implements them.
 
 mod args;
+mod cloud;
 mod cluster;
 mod command_line;
 mod commands;
 mod confirmation;
 mod deployment;
 mod desired;
+mod exports;
 mod help;
 mod images;
 mod install_media;

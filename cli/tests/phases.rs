@@ -173,13 +173,13 @@ fn machines_at_a_cloud_are_not_made_and_nobody_pretends() {
     let site = Site::sample();
     fs::write(
         site.path("inventory/hive.yml"),
-        "plugin: hive_inventory\nname: hive.example\nstages:\n  private:\n    provider: aws\n    separate_repository: false\n    cidr: 192.0.2.0/24\n    region: r\n    subnets: [{cidr: 192.0.2.0/24, available_zone: a}]\n    instance_type: t\n",
+        "plugin: hive_inventory\nname: hive.example\nstages:\n  private:\n    provider: azure\n    separate_repository: false\n    cidr: 192.0.2.0/24\n    region: r\n    subnets: [{cidr: 192.0.2.0/24, available_zone: a}]\n    instance_type: t\n",
     )
     .unwrap();
     let text = site.hive(&["build-infra"]);
     assert!(text.starts_with("exit 1\n"), "{text}");
     assert!(
-        text.contains("makes no machines at aws") && text.contains("all -S setup-hosts"),
+        text.contains("makes no machines at azure") && text.contains("all -S setup-hosts"),
         "{text}"
     );
 }
@@ -188,14 +188,34 @@ fn machines_at_a_cloud_are_not_made_and_nobody_pretends() {
 fn machines_here_are_made_from_a_baked_image() {
     let site = Site::sample();
     let text = site.hive(&["build-infra", "-C"]);
-    assert!(
-        text.contains("would start: p-hive0, p-hive1, p-hive2"),
-        "{text}"
-    );
+    assert!(text.contains("start p-hive0, p-hive1, p-hive2"), "{text}");
     let text = site.hive(&["build-infra"]);
     assert!(
         text.starts_with("exit 1\n") && text.contains("has no baked image"),
         "{text}"
     );
     assert_eq!(start_phase(&site), "build-infra");
+}
+
+#[test]
+fn local_machines_are_deleted_after_confirmation() {
+    let site = Site::sample();
+    let files = ["run/p-hive0/disk.raw", "run/p-hive9/disk.raw", "swarm.json"];
+    let files = files.map(|name| site.path(".hive/private").join(name));
+    for file in &files {
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, "").unwrap();
+    }
+    for (args, expected, remaining) in [
+        (&["-C"][..], "delete p-hive0, p-hive9", [true; 3]),
+        (&[], "exit 2", [true; 3]),
+        (&["--yes", "-l", "typo"], "exit 2", [true; 3]),
+        (&["--yes", "-l", "p-hive9"], "exit 0", [true, false, true]),
+        (&["--yes"], "exit 0", [false; 3]),
+        (&[], "No changes.", [false; 3]),
+    ] {
+        let text = site.hive(&[&["build-infra", "-D"], args].concat());
+        assert!(text.contains(expected), "{text}");
+        assert_eq!(files.each_ref().map(|file| file.exists()), remaining);
+    }
 }

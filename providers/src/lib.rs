@@ -1,6 +1,14 @@
-//! Creates, stops and deletes a stage's machines.
+//! Creates, stops and deletes a stage's machines. [`Provider`] is the interface; [`qemu`] and
+//! [`cloud`] implement it.
 
+#[cfg(feature = "aws")]
+mod aws;
+pub mod cloud;
+mod gcp;
+mod provider;
 pub mod qemu;
+
+pub use provider::{Goal, Plan, Provider, Selection};
 
 use hive_context::{context_folder, error, output};
 use hive_seeds::{host_key, machines, seeds};

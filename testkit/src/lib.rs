@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a fixture fails its test by panicking")]
 
+pub mod cloud;
 mod engine;
 mod namespace;
 mod prerequisites;

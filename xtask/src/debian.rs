@@ -133,6 +133,16 @@ pub const FOR_STORIES: &[Need] = &[file_of(
     "container images of the stories",
 )];
 
+/// For `bench publish`.
+pub const FOR_PUBLISH: &[Need] = &[
+    program_of("time", "time", "measuring peak memory"),
+    file_of(
+        "/usr/share/doc/python3-venv",
+        "python3-venv",
+        "the cloud emulators",
+    ),
+];
+
 /// For the benchmarks' other side.
 pub const TO_COMPARE: &[Need] = &[
     program_of(

@@ -38,6 +38,7 @@ cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and s
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
+cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
 cargo xtask bench vip       how long a virtual IP is not answered for after failures, beside keepalived
 cargo xtask bench volumes   writing through a mirrored volume, beside plain DRBD and a disk without a mirror
 ";
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),
+        ["bench", "publish"] => bench::publish::run(),
         ["bench", "vip"] => bench::vip::run(),
         ["bench", "volumes"] => bench::volumes::run(),
         [] | ["help" | "--help" | "-h"] => {

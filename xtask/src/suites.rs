@@ -77,6 +77,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests repository"),
     ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
+    ("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),
     ("vip", "three VMs: virtual IPs", &[all("tests prober"), SERVICES.only("every_box_of_virtual_ips")]),

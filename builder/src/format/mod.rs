@@ -7,6 +7,7 @@
 
 pub mod disk;
 pub mod esp;
+pub mod gce;
 pub mod guid;
 pub mod initrd;
 pub mod iso;

@@ -15,6 +15,7 @@ use crate::admin_key::AdminKey;
 use crate::args::Global;
 use crate::context_folder::make_folder;
 use crate::error::Result;
+use crate::exports::{self, Export, ExportFormat};
 use crate::install_media;
 use crate::output;
 use crate::progress::{Reporter, seconds};
@@ -22,7 +23,7 @@ use crate::site_folder::SiteFolder;
 use crate::site_keys;
 
 /// Arguments.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(
     after_help = "Images are written to .hive/STAGE/images; hive.raw is a bootable disk image. \
      Unchanged steps are reused from the cache. The same hive binary, lock file, inventory and \
@@ -38,7 +39,7 @@ pub struct Bake {
     /// Fail rather than use the network
     #[arg(long)]
     offline: bool,
-    /// Image formats, comma-separated: raw, qcow2, iso (installer), pxe (network installer); raw is always written
+    /// Image formats, comma-separated: raw, qcow2, iso (installer), pxe (network installer), gce, ami (uploads to AWS); raw is always written
     #[arg(long, value_name = "FORMAT", value_delimiter = ',', value_parser = format, default_value = "raw")]
     format: Vec<Output>,
     /// Omit the stage's public admin key from the image, so that only a seed grants login
@@ -50,6 +51,9 @@ pub struct Bake {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+    /// Standard output belongs to the command that needs the image.
+    #[arg(skip)]
+    implied: bool,
 }
 
 /// A value of `--format`.
@@ -57,6 +61,7 @@ pub struct Bake {
 enum Output {
     Disk(Format),
     Media(MediaFormat),
+    Export(ExportFormat),
 }
 
 /// The result for `--json`.
@@ -66,6 +71,8 @@ struct Baked<'a> {
     report: &'a BakeReport,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     media: Vec<Media>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    exports: Vec<Export>,
 }
 
 fn format(word: &str) -> Result<Output, String> {
@@ -74,13 +81,25 @@ fn format(word: &str) -> Result<Output, String> {
         "qcow2" => Ok(Output::Disk(Format::Qcow2)),
         "iso" => Ok(Output::Media(MediaFormat::Iso)),
         "pxe" => Ok(Output::Media(MediaFormat::Pxe)),
+        "gce" => Ok(Output::Export(ExportFormat::Gce)),
+        "ami" => Ok(Output::Export(ExportFormat::Ami)),
         other => Err(format!(
-            "unknown format `{other}`; formats are raw, qcow2, iso and pxe"
+            "unknown format `{other}`; formats are raw, qcow2, iso, pxe, gce and ami"
         )),
     }
 }
 
 impl Bake {
+    /// Bakes with the default options, for another command that needs an image.
+    pub fn implied(global: &Global) -> Result<()> {
+        let bake = Self {
+            format: vec![Output::Disk(Format::Raw)],
+            implied: true,
+            ..Self::default()
+        };
+        bake.run(global).map(drop)
+    }
+
     /// Bakes, plans or compares.
     ///
     /// # Errors
@@ -92,13 +111,15 @@ impl Bake {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let cache = Cache::open(global.cache.as_deref())?;
-        let (mut disks, mut installers) = (Vec::new(), Vec::new());
+        let (mut disks, mut installers, mut exported) = (Vec::new(), Vec::new(), Vec::new());
         for output in &self.format {
             match *output {
                 Output::Disk(format) => disks.push(format),
                 Output::Media(format) => installers.push(format),
+                Output::Export(format) => exported.push(format),
             }
         }
+        exports::check(&exported, stage, self.offline)?;
         let mut request = request(&folder, stage, disks)?;
         request.locked = self.locked;
         request.offline = self.offline;
@@ -110,6 +131,7 @@ impl Bake {
             request.keys = site_keys::find_public(&context)?;
             let mut plan = bake::plan_with(&request, &layer(stage)?, &cache)?;
             let baked = plan.last().is_some_and(|step| step.cached);
+            plan.extend(exports::plan(&exported, &folder, baked));
             for format in installers {
                 let wanted = install_media::request(&folder, stage, &request, format);
                 plan.push(StepPlan {
@@ -145,12 +167,25 @@ impl Bake {
                 install_media::bake(&folder, stage, &request, format, &mut report, &cache)
             })
             .collect::<Result<Vec<_>>>()?;
-        if self.json {
+        let exports = exports::create(&exported, &folder, stage)?;
+        if self.implied {
+            output::say(&summary(&report, stage));
+        } else if self.json {
             let report = &report;
-            output::json("bake", &Baked { report, media })?;
+            output::json(
+                "bake",
+                &Baked {
+                    report,
+                    media,
+                    exports,
+                },
+            )?;
         } else {
             output::say(&summary(&report, stage));
             output::data(&files_text(&report))?;
+            for export in exports {
+                output::data(&format!("{export}\n"))?;
+            }
             for file in media {
                 let (path, size) = (file.path.display(), output::size(file.size));
                 output::data(&format!("{path}  {size}  sha256:{}\n", file.sha256))?;

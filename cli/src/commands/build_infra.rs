@@ -10,8 +10,9 @@ use crate::phases::{self, Options, infrastructure};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "On QEMU this starts what `hive run` starts. Machines of `prepared` are there already. For other providers \
-    this version makes nothing and says what to do instead."
+    after_help = "On qemu this starts the VMs, like `hive run`. On aws and gcp it publishes the image and creates the network, \
+    firewall, addresses and instances. Run it again to complete an interrupted run, to start halted hosts, or after changing \
+    published ports. -D deletes only what hive created."
 )]
 pub struct BuildInfra {
     #[command(flatten)]
@@ -24,6 +25,9 @@ pub struct BuildInfra {
     /// Delete the machines
     #[arg(short = 'D', long)]
     destroy: bool,
+    /// Delete without asking for confirmation
+    #[arg(long, requires = "destroy")]
+    yes: bool,
 }
 
 impl BuildInfra {
@@ -39,6 +43,8 @@ impl BuildInfra {
             limit: self.limit.names,
             ..Options::default()
         };
-        phases::run(global, "build-infra", options, infrastructure::build)
+        phases::run(global, "build-infra", options, |context| {
+            infrastructure::build_confirmed(context, self.yes)
+        })
     }
 }

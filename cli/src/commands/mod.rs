@@ -30,6 +30,7 @@ pub mod manual;
 pub mod phase_options;
 pub mod proxy;
 pub mod ps;
+pub mod publish;
 pub mod rebalance;
 pub mod rollback;
 pub mod run;
@@ -66,6 +67,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Seed(seed) => seed.run(&global),
         Command::Flash(flash) => flash.run(&global),
         Command::Run(run) => run.run(&global),
+        Command::Publish(publish) => publish.run(&global),
         Command::Ssh(ssh) => ssh.run(&global),
         Command::Status(status) => status.run(&global),
         Command::Vips(vips) => vips.run(&global),

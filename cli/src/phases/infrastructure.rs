@@ -1,89 +1,128 @@
-//! build-infra: the machines of a stage. On QEMU they are made here; other providers are told apart plainly.
+//! build-infra: selects the stage's provider, and prints or executes its plan.
 
-use std::process::ExitCode;
-
-use clap::{Args as _, Command, FromArgMatches as _};
+use hive_providers::qemu::Qemu;
+use hive_providers::qemu::machine::How;
+use hive_providers::{Goal, Selection};
+use hive_site::service::model::Port;
 use hive_site::{Host, Provider};
 
 use super::{Context, not_here};
-use crate::commands::run::Run;
+use crate::commands::bake::Bake;
+use crate::commands::run;
+use crate::desired::{self, Purpose};
 use crate::error::{CommandError, Result, Usage};
-use crate::machines::machine::Machine;
-use crate::{output, ssh_files};
+use crate::{cloud, confirmation, output, ssh_files};
 
-/// Makes, stops or lists the machines.
+/// Runs the phase for `hive all`.
 ///
 /// # Errors
-/// The provider's machines are not made by this program, or making them fails.
+/// The provider is not supported, or it fails.
 pub fn build(context: &Context<'_>) -> Result<()> {
+    build_confirmed(context, false)
+}
+
+/// Creates, stops or deletes the machines. `yes` skips the confirmation before deleting.
+///
+/// # Errors
+/// As [`build`], or deleting was not confirmed.
+pub fn build_confirmed(context: &Context<'_>, yes: bool) -> Result<()> {
     match context.stage.provider {
-        Provider::Qemu => qemu(context),
+        Provider::Qemu => qemu(context, yes),
+        Provider::Aws | Provider::Gcp => in_cloud(context, yes),
         Provider::Prepared => prepared(context),
         Provider::Kickstart => super::kickstart::build(context),
         other => Err(elsewhere(context, other)),
     }
 }
 
-fn qemu(context: &Context<'_>) -> Result<()> {
-    let stage = context.stage;
-    if context.options.destroy {
-        let what = format!(
-            "build-infra -D does not delete the machines of stage {}",
-            stage.name
-        );
-        return Err(not_here(
-            what,
-            format!(
-                "`hive -s {0} run --stop` powers them off; `hive -s {0} run --fresh` recreates their disks",
-                stage.name
-            ),
-        ));
+fn goal(context: &Context<'_>) -> Goal {
+    match (context.options.destroy, context.options.halt) {
+        (true, _) => Goal::Destroyed,
+        (_, true) => Goal::Halted,
+        _ => Goal::Running,
     }
-    let hosts = limited(context)?;
-    let mut off = Vec::new();
-    for host in &hosts {
-        let machine = Machine {
-            context: &context.private,
-            stage,
-            host,
-        };
-        if !machine.is_running() {
-            off.push(host.short_name());
-        }
-    }
-    if context.options.check {
-        let text = match off.as_slice() {
-            [] => "all hosts are running: nothing to create".to_owned(),
-            names => format!("would start: {}", names.join(", ")),
-        };
-        output::say(&text);
+}
+
+fn drive(context: &Context<'_>, provider: &dyn hive_providers::Provider, yes: bool) -> Result<()> {
+    let (stage, check) = (context.stage, context.options.check);
+    let hosts = Selection::new(stage, &context.options.limit);
+    let plan = match goal(context) {
+        Goal::Running if !check => return provider.apply(&hosts),
+        Goal::Halted if !check => return provider.halt(&hosts),
+        goal => provider.plan(goal, &hosts)?,
+    };
+    plan.warnings
+        .iter()
+        .for_each(|warning| output::warn(warning));
+    if plan.changes.is_empty() {
+        output::say("No changes.");
         return Ok(());
     }
-    if off.is_empty() && !context.options.halt {
-        output::say(&format!(
-            "All {} hosts of stage {} are running: nothing to create.",
-            hosts.len(),
-            stage.name
-        ));
+    if check {
+        return output::data(&plan.to_string());
+    }
+    let consequence = format!(
+        "{plan}All data on the deleted hosts of {} will be lost.",
+        stage.site
+    );
+    confirmation::ask(&consequence, stage.name.name(), yes)?;
+    provider.destroy(&hosts)
+}
+
+/// The ports that services publish. Stopping and deleting work even if the services have errors.
+fn published_ports(context: &Context<'_>) -> Result<Vec<Port>> {
+    if goal(context) != Goal::Running {
+        return Ok(Vec::new());
+    }
+    let services = desired::of(context, Purpose::WithoutContents)?
+        .services
+        .services;
+    Ok(services
+        .into_values()
+        .flat_map(|service| service.ports)
+        .collect())
+}
+
+fn in_cloud(context: &Context<'_>, yes: bool) -> Result<()> {
+    let bake = || Bake::implied(context.global);
+    cloud::with(
+        context.folder,
+        context.stage,
+        &published_ports(context)?,
+        &bake,
+        |cloud| drive(context, cloud, yes),
+    )
+}
+
+fn qemu(context: &Context<'_>, yes: bool) -> Result<()> {
+    let how = How {
+        fresh: false,
+        accelerator: run::default_accelerator()?,
+    };
+    let qemu = Qemu {
+        context: &context.private,
+        stage: context.stage,
+        how,
+    };
+    if goal(context) != Goal::Running || context.options.check {
+        return drive(context, &qemu, yes);
+    }
+    let machines: Vec<_> = limited(context)?
+        .into_iter()
+        .map(|host| qemu.machine(host))
+        .collect();
+    if machines.iter().all(|machine| machine.is_running()) {
+        output::say("All hosts are running.");
         return Ok(());
     }
-    // What `hive run` does with these words, the environment's say included.
-    let mut words = vec!["run"];
-    if context.options.halt {
-        words.push("--stop");
+    context.private.clone().made()?;
+    drive(context, &qemu, yes)?;
+    let mut running = Vec::new();
+    for machine in machines {
+        let directory = context.private.machine(machine.host.short_name());
+        running.push((machine, hive_qemu::Vm::attach(&directory)?));
     }
-    words.extend(hosts.iter().map(|host| host.short_name()));
-    let command = Run::augment_args(Command::new("run"));
-    let matches = command
-        .try_get_matches_from(words)
-        .map_err(anyhow::Error::new)?;
-    let run = Run::from_arg_matches(&matches).map_err(anyhow::Error::new)?;
-    match run.run(context.global)? {
-        ExitCode::SUCCESS => Ok(()),
-        _ => Err(
-            anyhow::anyhow!("the operation failed on some hosts of stage {}", stage.name).into(),
-        ),
-    }
+    run::wait_until_ready(&context.private, context.stage, running, false).map(drop)
 }
 
 /// The hosts that `-l` names, or all.

@@ -32,6 +32,12 @@ pub fn stop(context: &ContextFolder, hosts: &[&Host], everything: bool) -> Resul
                 .filter(|name| host(hosts, name).is_none()),
         );
     }
+    stop_named(context, &names)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Stops the machines with these short names.
+pub(super) fn stop_named(context: &ContextFolder, names: &[String]) -> Result<()> {
     let cpus = u32::try_from(names.len()).unwrap_or(u32::MAX);
     let bound = Patience::measured()?.shared_by(cpus).scale(SHUTDOWN);
     let outcomes: Vec<_> = std::thread::scope(|scope| {
@@ -61,7 +67,7 @@ pub fn stop(context: &ContextFolder, hosts: &[&Host], everything: bool) -> Resul
     {
         switch.stop()?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn host<'h>(hosts: &[&'h Host], short_name: &str) -> Option<&'h Host> {

@@ -3,6 +3,7 @@
 pub mod wiring;
 
 use std::fs;
+use std::path::Path;
 
 use hive_qemu::Vm;
 use hive_site::{Provider, Stage};
@@ -17,11 +18,19 @@ pub fn are_here(context: &ContextFolder, stage: &Stage) -> bool {
 
 /// Short names of all machines of a stage that run here, by their folders: the inventory may have lost some.
 pub fn running(context: &ContextFolder) -> Vec<String> {
+    names(context, |folder| Vm::runs_in(folder).unwrap_or(true))
+}
+
+/// Short names of all machines of a stage that were created here, running or not.
+pub fn created(context: &ContextFolder) -> Vec<String> {
+    names(context, |folder| folder != context.switch())
+}
+
+fn names(context: &ContextFolder, include: impl Fn(&Path) -> bool) -> Vec<String> {
     let folders = fs::read_dir(context.path("run"));
     let folders = folders.into_iter().flatten().flatten();
-    let folders = folders.filter(|folder| folder.path().is_dir());
-    let alive = folders.filter(|folder| Vm::runs_in(&folder.path()).unwrap_or(true));
-    let names = alive.map(|folder| folder.file_name().to_string_lossy().into_owned());
+    let folders = folders.filter(|folder| folder.path().is_dir() && include(&folder.path()));
+    let names = folders.map(|folder| folder.file_name().to_string_lossy().into_owned());
     let mut names: Vec<String> = names.collect();
     names.sort();
     names

@@ -1,12 +1,18 @@
 //! How real machines are reached: at the addresses that the inventory gives them, by the keys of their seeds.
 
+use std::fs;
+use std::net::IpAddr;
+
 use hive_site::{Host, Stage};
 
 use crate::admin_key::AdminKey;
-use crate::context_folder::ContextFolder;
+use crate::context_folder::{ContextFolder, write};
 use crate::error::Result;
 use crate::ssh_files::{self, Login};
 use crate::{host_key, machines};
+
+/// In a host's directory: the address that its cloud last reported.
+const PUBLIC_ADDRESS: &str = "public_address";
 
 /// Writes the stage's `ssh_config`. While machines here stand in for the provider's, the file leads to those.
 ///
@@ -17,17 +23,50 @@ pub fn save(context: &ContextFolder, stage: &Stage, admin: &AdminKey) -> Result<
         return Ok(());
     }
     let login = |host: &Host| {
-        let key = host_key::of_host(context, host.short_name(), &host.name)?;
-        Ok(Login {
-            host: host.name.clone(),
-            short_name: host.short_name().to_owned(),
-            address: address(stage, host),
-            port: stage.ssh_port(),
-            host_key: key.public,
-        })
+        let public = fs::read_to_string(context.host(host.short_name()).join(PUBLIC_ADDRESS));
+        let public = public
+            .ok()
+            .filter(|_| !stage.provider.may_be_metal())
+            .and_then(|text| text.parse::<IpAddr>().ok());
+        at(
+            context,
+            stage,
+            host,
+            public.map_or_else(|| address(stage, host), |ip| ip.to_string()),
+        )
     };
     let logins: Result<Vec<Login>> = stage.hosts().iter().map(login).collect();
     ssh_files::save_for_later(context, &stage.settings.admin, &admin.file, &logins?)
+}
+
+/// The login for a host at `address`.
+///
+/// # Errors
+/// The host key cannot be read or created.
+pub fn at(context: &ContextFolder, stage: &Stage, host: &Host, address: String) -> Result<Login> {
+    Ok(Login {
+        host: host.name.clone(),
+        short_name: host.short_name().to_owned(),
+        address,
+        port: stage.ssh_port(),
+        host_key: host_key::of_host(context, host.short_name(), &host.name)?.public,
+    })
+}
+
+/// Records the hosts' public addresses, so that [`save`] keeps them without querying the cloud.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn remember(context: &ContextFolder, stage: &Stage, logins: &[Login]) -> Result<()> {
+    for host in stage.hosts() {
+        let path = context.host(host.short_name()).join(PUBLIC_ADDRESS);
+        match logins.iter().find(|login| login.host == host.name) {
+            Some(login) => write(&path, 0o644, login.address.as_bytes())?,
+            None if path.exists() => fs::remove_file(path)?,
+            None => {}
+        }
+    }
+    Ok(())
 }
 
 /// The address on the network with the way out, if the stage describes its networks.
@@ -55,9 +94,9 @@ mod tests {
         assert_eq!(known.len(), stage.hosts().len());
         // What leads to machines that run now is not touched.
         let config = ssh_files::config_file(&context);
-        std::fs::write(&config, "Host mine\n").unwrap();
+        fs::write(&config, "Host mine\n").unwrap();
         save(&context, &stage, &admin).unwrap();
-        assert_eq!(std::fs::read_to_string(&config).unwrap(), "Host mine\n");
+        assert_eq!(fs::read_to_string(&config).unwrap(), "Host mine\n");
         assert!(context.path("ssh_config.hive").exists());
     }
 }

@@ -4,19 +4,18 @@ mod waiting;
 
 use std::process::ExitCode;
 
-use hive_builder::bake::record::Record;
-use hive_providers::qemu::stopping;
-use hive_qemu::{Accelerator, Error as VmError, Lifetime, Switch, Vm};
+use hive_providers::qemu::{Qemu, stopping};
+use hive_qemu::{Accelerator, Vm};
 use hive_site::{Host, Provider, Stage};
 
 use crate::admin_key::AdminKey;
 use crate::args::Global;
 use crate::context_folder::ContextFolder;
-use crate::error::{CommandError, Result, Usage};
+use crate::error::{Result, Usage};
 use crate::machines::machine::{How, Machine};
-use crate::seeds::{Machines, Seeder, logins};
+use crate::seeds::logins;
 use crate::site_folder::SiteFolder;
-use crate::{known_swarm, output, site_status, ssh_files};
+use crate::{output, site_status};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -83,104 +82,17 @@ impl Run {
             }
             return Ok(stopped);
         }
-        let machines: Vec<_> = hosts
-            .iter()
-            .map(|host| Machine {
-                context: &context,
-                stage,
-                host,
-            })
-            .collect();
-        self.start(&context, stage, &machines)
-    }
-
-    /// Starts a machine, unless it runs.
-    fn start_one(
-        &self,
-        machine: &Machine<'_>,
-        record: &Record,
-        seeder: &Seeder<'_>,
-        switch: &Switch,
-    ) -> Result<Vm> {
-        let name = machine.host.short_name();
-        let vm = match machine.running()? {
-            Some(vm) => {
-                machine.started(&vm)?;
-                // A switch that was started anew has none.
-                switch.port(name)?;
-                if vm.is_out_of_room()? {
-                    vm.resume()?;
-                    output::say(&format!(
-                        "{name} was paused because the local disk was full; resuming"
-                    ));
-                } else {
-                    output::say(&format!("{name} is already running"));
-                }
-                vm
-            }
-            None => {
-                let how = How {
-                    fresh: self.fresh,
-                    accelerator: self.accel,
-                };
-                let vm = machine.start(record, seeder, switch, how)?;
-                output::say(&format!("{name} started: {}", vm.accelerator()));
-                vm
-            }
+        let how = How {
+            fresh: self.fresh,
+            accelerator: self.accel,
         };
-        let baked = &record.image.image_version;
-        if let Some(made) = machine.made().filter(|m| m.image_version != *baked) {
-            output::say(&format!(
-                "{name} still uses image {}; the latest is {baked}. To erase its disks and boot \
-                 the new image: `hive run --stop {name} && hive run --fresh {name}`",
-                made.image_version
-            ));
+        let context = &context;
+        let running = Qemu {
+            context,
+            stage,
+            how,
         }
-        Ok(vm)
-    }
-
-    fn start(
-        &self,
-        context: &ContextFolder,
-        stage: &Stage,
-        machines: &[Machine<'_>],
-    ) -> Result<ExitCode> {
-        let Some(record) = Record::load(&context.images()) else {
-            let none = anyhow::anyhow!("stage {} has no baked image", stage.name);
-            return Err(CommandError::from(none)
-                .hint(format!("build it with `hive -s {} bake`", stage.name)));
-        };
-        if !stage.settings.ssh_source_ips.is_empty() {
-            output::warn(
-                "`hive_ssh_source_ips` is set: it must include 10.0.2.2, the source address of \
-                 ssh connections to local VMs",
-            );
-        }
-        if self.fresh {
-            refuse_fresh(machines, &record)?;
-            begin_again(context, stage, machines.len())?;
-        }
-        let seeder = Seeder::open(context, stage, Machines::Here)?;
-        let switch = switch(context)?;
-        let mut running: Vec<(Machine<'_>, Vm)> = Vec::new();
-        let mut failed = None;
-        for machine in machines {
-            match self.start_one(machine, &record, &seeder, &switch) {
-                Ok(vm) => running.push((*machine, vm)),
-                // The others start all the same, and are to be reached.
-                Err(error) => {
-                    let error = error.about(&format!("starting {}", machine.host.short_name()));
-                    if let Some(before) = failed.replace(error) {
-                        output::say(before.text().trim_end());
-                    }
-                }
-            }
-        }
-        drop(switch);
-        save_logins(context, stage, &seeder.admin)?;
-        if let Some(failed) = failed {
-            return Err(failed);
-        }
+        .start(&hosts)?;
         if self.no_wait {
             let names: String = running
                 .iter()
@@ -199,36 +111,28 @@ impl Run {
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let outcome = waiting::wait(context, stage, running)?;
-        if site_status::missing(stage, &outcome).is_empty() {
-            site_status::remember_swarm(context, stage, &outcome)?;
-        }
-        waiting::report(&outcome, self.json)
+        wait_until_ready(context, stage, running, self.json)
     }
 }
 
-/// Looks at all machines before anybody's disk is removed.
-fn refuse_fresh(machines: &[Machine<'_>], record: &Record) -> Result<()> {
-    for machine in machines {
-        if machine.is_running() {
-            let name = machine.host.short_name();
-            let runs = anyhow::anyhow!("{name} is running, so --fresh cannot recreate its disks");
-            return Err(
-                CommandError::from(runs).hint(format!("stop it first: `hive run --stop {name}`"))
-            );
-        }
-        machine.image(record)?;
+/// Waits for started machines and prints their status.
+pub fn wait_until_ready(
+    context: &ContextFolder,
+    stage: &Stage,
+    running: Vec<(Machine<'_>, Vm)>,
+    json: bool,
+) -> Result<ExitCode> {
+    let outcome = waiting::wait(context, stage, running)?;
+    if site_status::missing(stage, &outcome).is_empty() {
+        site_status::remember_swarm(context, stage, &outcome)?;
     }
-    Ok(())
+    waiting::report(&outcome, json)
 }
 
-/// With the disks of all hosts made anew, none is left that knows a swarm, and seeds that could only
-/// join it would wait for ever.
-fn begin_again(context: &ContextFolder, stage: &Stage, count: usize) -> Result<()> {
-    match count == stage.hosts().len() && stage.provider == Provider::Qemu {
-        true => known_swarm::forget(context),
-        false => Ok(()),
-    }
+/// The accelerator for commands that have no `--accel`.
+pub fn default_accelerator() -> Result<Accelerator> {
+    let name = std::env::var("HIVE_ACCEL").unwrap_or_else(|_| "tcg".into());
+    Ok(accelerator(&name).map_err(|error| Usage(format!("HIVE_ACCEL: {error}")))?)
 }
 
 /// The hosts that were named, or all.
@@ -248,29 +152,4 @@ pub(super) fn chosen<'a>(stage: &'a Stage, names: &[String]) -> Result<Vec<&'a H
         })
     };
     names.iter().map(find).collect()
-}
-
-/// The private network, started if it does not run yet.
-fn switch(context: &ContextFolder) -> Result<Switch> {
-    let dir = context.switch();
-    match Switch::attach(&dir) {
-        Err(VmError::NotRunning { .. }) => Ok(Switch::start(&dir, Lifetime::Detached)?),
-        other => Ok(other?),
-    }
-}
-
-/// Writes how all machines that were ever started are reached.
-fn save_logins(context: &ContextFolder, stage: &Stage, admin: &AdminKey) -> Result<()> {
-    let mut logins = Vec::new();
-    for host in stage.hosts() {
-        logins.extend(
-            Machine {
-                context,
-                stage,
-                host,
-            }
-            .login()?,
-        );
-    }
-    ssh_files::save(context, &stage.settings.admin, &admin.file, &logins)
 }

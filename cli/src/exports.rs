@@ -1,0 +1,103 @@
+//! The cloud formats of `hive bake`, which are derived from the finished raw image.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use anyhow::Context;
+use hive_builder::bake::record::Record;
+use hive_builder::bake::{Format, ImageFile, StepPlan};
+use hive_builder::format::gce;
+use hive_providers::cloud::{DEFAULT_JOBS, Published};
+use hive_site::{Provider, Stage};
+use serde::Serialize;
+
+use crate::error::{Result, Usage};
+use crate::progress::Reporter;
+use crate::site_folder::SiteFolder;
+use crate::{cloud, output};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExportFormat {
+    Gce,
+    Ami,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "format", rename_all = "lowercase")]
+pub enum Export {
+    Gce {
+        path: PathBuf,
+        size: u64,
+        sha256: String,
+    },
+    Ami(Published),
+}
+
+impl fmt::Display for Export {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gce { path, size, sha256 } => write!(
+                f,
+                "{}  {}  sha256:{sha256}",
+                path.display(),
+                output::size(*size)
+            ),
+            Self::Ami(published) => f.write_str(&published.image),
+        }
+    }
+}
+
+/// Rejects, before the bake, what could not be done after it.
+pub fn check(formats: &[ExportFormat], stage: &Stage, offline: bool) -> Result<()> {
+    let problem = match stage.provider {
+        _ if !formats.contains(&ExportFormat::Ami) => return Ok(()),
+        Provider::Aws if offline => "it cannot be used with --offline".to_owned(),
+        Provider::Aws => return Ok(()),
+        other => format!(
+            "it needs an aws stage; stage {} has provider {other}",
+            stage.name
+        ),
+    };
+    Err(Usage(format!("--format ami uploads the image, so {problem}")).into())
+}
+
+/// The steps for `--plan`. `baked` says whether the raw image is up to date.
+pub fn plan(formats: &[ExportFormat], folder: &SiteFolder, baked: bool) -> Vec<StepPlan> {
+    let step = |format: &ExportFormat| match format {
+        ExportFormat::Gce => StepPlan {
+            step: "gce".into(),
+            cached: baked && raw(folder).and_then(|raw| gce::current(&raw)).is_some(),
+            because: Vec::new(),
+        },
+        ExportFormat::Ami => StepPlan {
+            step: "ami".into(),
+            cached: false,
+            because: vec!["uploaded unless it is already published".into()],
+        },
+    };
+    formats.iter().map(step).collect()
+}
+
+/// Creates these formats from the image that was just baked.
+pub fn create(formats: &[ExportFormat], folder: &SiteFolder, stage: &Stage) -> Result<Vec<Export>> {
+    let raw = raw(folder).context("the bake recorded no raw image")?;
+    gce::remove_stale(&raw);
+    let create = |format: &ExportFormat| match format {
+        ExportFormat::Gce => {
+            let gce::Archive {
+                path, size, sha256, ..
+            } = gce::ensure(&raw, &Reporter::new())?;
+            Ok(Export::Gce { path, size, sha256 })
+        }
+        ExportFormat::Ami => cloud::with(folder, stage, &[], &|| Ok(()), |cloud| {
+            cloud.publish(DEFAULT_JOBS, false)
+        })
+        .map(Export::Ami),
+    };
+    formats.iter().map(create).collect()
+}
+
+fn raw(folder: &SiteFolder) -> Option<ImageFile> {
+    let files = Record::load(&folder.context().images())?.files;
+    files.into_iter().find(|file| file.format == Format::Raw)
+}

@@ -1,0 +1,69 @@
+//! Amazon EC2.
+
+use hive_testkit::cloud::AWS;
+
+use crate::fixture::{assert_contains, with};
+
+crate::common::provider_tests!(&AWS);
+
+#[test]
+fn variables_precede_the_credential_chain() {
+    with(&AWS, |site| {
+        let run = || {
+            site.run(
+                site.command("publish -C")
+                    .env_remove("AWS_ACCESS_KEY_ID")
+                    .env("HOME", site.path("")),
+            )
+        };
+        assert_contains(&run().unwrap_err(), "cannot load AWS credentials");
+        site.write(
+            ".aws/credentials",
+            "[default]\naws_access_key_id=test-key-id\naws_secret_access_key=test-secret\n",
+        );
+        run().unwrap();
+        site.ok("set aws_access_key_id test-key-id");
+        site.fails("publish", "only one of the variables");
+        site.ok("set aws_secret_access_key wrong");
+        site.fails("publish", "AuthFailure");
+        site.ok("set aws_secret_access_key test-secret");
+        site.ok("publish -C");
+    });
+}
+
+#[test]
+fn encryption_and_custom_rules_are_applied() {
+    with(&AWS, |site| {
+        let key = "arn:aws:kms:us-east-1:123456789012:key/1234abcd-12ab-34cd-56ef-1234567890ab";
+        site.stage(
+            1,
+            &format!("disk_encrypted: true\nmirrored_disk_encrypted: true\nkms_key_id: {key}"),
+        );
+        let rules = "hive_ec2_group_rules:
+- {proto: all, group_name: default}
+- {proto: tcp, from_port: 22, to_port: '23', cidr_ip: 192.0.2.0/24}
+";
+        site.write("inventory/group_vars/all.yml", rules);
+        site.ok("build-infra");
+        let keys: Vec<_> = site
+            .cloud
+            .state()
+            .instances
+            .remove(0)
+            .disks
+            .into_iter()
+            .flat_map(|disk| disk.key)
+            .collect();
+        assert_eq!(keys, [key, key]);
+        assert_eq!(site.rules(), ["22-23/tcp from 192.0.2.0/24", "internal"]);
+        site.changes_nothing("build-infra", "No changes.");
+    });
+}
+
+#[test]
+fn a_seed_beyond_the_user_data_limit_is_refused() {
+    with(&AWS, |site| {
+        site.stage(150, "");
+        site.fails("build-infra -l p-hive0", "user data is limited to 16384");
+    });
+}

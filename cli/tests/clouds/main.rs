@@ -1,0 +1,18 @@
+//! `publish` and `build-infra` against emulated clouds. Every cloud passes the tests in [`common`].
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+#[cfg(feature = "aws")]
+mod aws;
+mod common;
+mod fixture;
+mod gcp;
+
+#[cfg(not(feature = "aws"))]
+#[test]
+fn aws_needs_its_feature() {
+    fixture::with(&hive_testkit::cloud::AWS, |site| {
+        site.fails("publish", "does not support aws")
+    });
+    hive_testkit::skip("the AWS tests need the `aws` feature");
+}

@@ -1,0 +1,55 @@
+//! What each cloud implements.
+
+use anyhow::Result;
+use hive_builder::bake::ImageFile;
+use hive_builder::progress::Progress;
+
+use super::resource::{Observed, Resource};
+use super::spec::Machine;
+
+/// The name of the upload in progress reports.
+pub const UPLOAD: &str = "upload";
+
+/// An image to publish.
+pub struct Upload<'a> {
+    /// The name of the image resource, derived from the content.
+    pub name: &'a str,
+    pub raw: &'a ImageFile,
+    /// The number of concurrent requests.
+    pub jobs: usize,
+    pub progress: &'a dyn Progress,
+}
+
+/// What an instance is created from.
+pub struct Launch<'a> {
+    pub machine: &'a Machine<'a>,
+    pub image: &'a Resource,
+    pub seed: &'a str,
+}
+
+/// One cloud's API. Methods return when the change is complete. Resources must be tagged by the
+/// request that creates them, so that an interruption leaves nothing untagged.
+pub trait Api: Sync {
+    /// The resources that this cloud needs besides the common ones.
+    fn extra_resources(&self) -> Vec<Resource>;
+    /// The size limit of user data in bytes.
+    fn seed_limit(&self) -> usize;
+    /// Lists the stage's images and uploads.
+    fn images(&self) -> Result<Vec<Resource>>;
+    /// Lists the stage's other resources, and conflicts.
+    fn observe(&self) -> Result<Observed>;
+    /// Checks that the machine's instance type can boot the image.
+    fn check(&self, machine: &Machine<'_>) -> Result<()>;
+    /// Uploads and registers an image, reusing what `existing` holds of an earlier attempt.
+    fn publish(&self, upload: &Upload<'_>, existing: &[Resource]) -> Result<Resource>;
+    /// Creates a resource other than an instance or image.
+    fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource>;
+    /// Creates an instance with its disks, and returns its identifier.
+    fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String>;
+    /// Updates the seed and the instance type of a stopped instance, and starts it.
+    fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: &str) -> Result<()>;
+    /// Stops an instance.
+    fn stop(&self, instance: &Resource) -> Result<()>;
+    /// Deletes a resource.
+    fn delete(&self, resource: &Resource, observed: &Observed) -> Result<()>;
+}

@@ -1,0 +1,323 @@
+//! The [`Provider`] for clouds: observe by tag, plan, execute. There is no state file.
+//!
+//! To add a cloud, implement `api::Api` and list it in [`Cloud::connect`].
+
+pub(crate) mod api;
+mod execute;
+pub(crate) mod firewall;
+pub(crate) mod parallel;
+mod plan;
+mod publish;
+pub(crate) mod resource;
+pub(crate) mod retry;
+pub(crate) mod spec;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+
+use anyhow::{Context, anyhow};
+use hive_builder::progress::Progress;
+use hive_seeds::admin_key::AdminKey;
+use hive_seeds::known_swarm;
+use hive_site::Provider as Vendor;
+
+pub use publish::{DEFAULT_JOBS, Published};
+pub use spec::Spec;
+
+use crate::context_folder::ContextFolder;
+use crate::error::{CommandError, Result};
+use crate::seeds::{Machines, Seeder, logins};
+use crate::ssh_files::{self, Login};
+use crate::{Goal, Plan, Provider, Selection, machines, output};
+use api::Api;
+use execute::{Inputs, explain};
+use plan::Change;
+use resource::{Kind, Observed, Property, Resource};
+
+/// What a cloud provider needs from the operator's machine.
+pub struct Environment<'a> {
+    /// The site directory, which may hold credentials.
+    pub site: &'a Path,
+    /// The stage's private directory.
+    pub context: &'a ContextFolder,
+    /// Looks up a variable of `hive set`.
+    pub variable: &'a dyn Fn(&str) -> Option<String>,
+    /// Bakes the stage. Called if an image is needed and there is none.
+    pub bake: &'a dyn Fn() -> Result<()>,
+    /// Receives progress.
+    pub progress: &'a dyn Progress,
+}
+
+/// A stage in a cloud.
+pub struct Cloud<'a> {
+    spec: &'a Spec<'a>,
+    local: Environment<'a>,
+    api: Box<dyn Api + 'a>,
+}
+
+impl<'a> Cloud<'a> {
+    /// Whether stages of this provider are managed here.
+    pub fn supports(vendor: Vendor) -> bool {
+        matches!(vendor, Vendor::Aws | Vendor::Gcp)
+    }
+
+    /// Loads the credentials for the stage's cloud.
+    ///
+    /// # Errors
+    /// There are none, or this build does not support the cloud.
+    pub fn connect(spec: &'a Spec<'a>, local: Environment<'a>) -> Result<Self> {
+        let api: Box<dyn Api> = match spec.stage.provider {
+            #[cfg(feature = "aws")]
+            Vendor::Aws => Box::new(crate::aws::Aws::connect(spec, local.variable)?),
+            Vendor::Gcp => Box::new(crate::gcp::Gcp::connect(spec, local.site)?),
+            other => {
+                let error = anyhow!("this build of hive does not support {other}");
+                return Err(
+                    CommandError::from(error).hint("install hive with its default features")
+                );
+            }
+        };
+        Ok(Self { spec, local, api })
+    }
+
+    fn wanted(&self) -> Vec<Resource> {
+        let image = self.baked().map(|(name, _)| name);
+        let all = self
+            .spec
+            .resources()
+            .into_iter()
+            .chain(self.api.extra_resources());
+        all.map(|resource| match resource.kind {
+            Kind::Instance => resource.with(Property::Image, image.as_ref()),
+            _ => resource,
+        })
+        .collect()
+    }
+
+    fn observe(&self, with_images: bool) -> Result<Observed> {
+        let mut observed = self.api.observe().map_err(explain)?;
+        if with_images {
+            observed
+                .resources
+                .extend(self.api.images().map_err(explain)?);
+        }
+        for machine in &self.spec.machines {
+            let name = machine.host.short_name();
+            if let Some(ip) = machine
+                .reserved_ip
+                .filter(|_| observed.find(Kind::ReservedAddress, name).is_none())
+            {
+                observed.conflicts.push(format!("`hive_published_ip` {ip} of {name} is in use elsewhere, or is not reserved in {}", self.spec.region));
+            }
+        }
+        Ok(observed)
+    }
+
+    /// Observes, plans, and makes every check that precedes the first change.
+    fn prepare(&self, goal: Goal, hosts: &Selection) -> Result<(Observed, Vec<Change>)> {
+        let mut observed = self.observe(goal == Goal::Destroyed)?;
+        let exists = |name: &str| {
+            observed
+                .resources
+                .iter()
+                .any(|r| r.kind.is_per_host() && r.name == name)
+        };
+        hosts.check(self.spec.stage, |name| {
+            goal != Goal::Running && exists(name)
+        })?;
+        let wanted = self.wanted();
+        let changes = plan::changes(goal, hosts, &wanted, &observed);
+        if goal == Goal::Running {
+            observed.warnings = [
+                self.spec.warnings.clone(),
+                plan::review(&wanted, &observed)?,
+            ]
+            .concat();
+            for name in instances(&changes) {
+                self.api
+                    .check(self.spec.machine(name)?)
+                    .with_context(|| format!("checking host {name}"))
+                    .map_err(explain)?;
+            }
+        } else {
+            observed.warnings = observed.conflicts.clone();
+        }
+        Ok((observed, changes))
+    }
+
+    /// Keeps two commands on this machine from creating the same resources.
+    fn lock(&self) -> Result<File> {
+        let path = self.local.context.clone().made()?.path("cloud.lock");
+        let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;
+        file.try_lock()
+            .context("another hive command is changing this stage; wait for it to finish")?;
+        Ok(file)
+    }
+
+    fn seeds(&self, changes: &[Change]) -> Result<BTreeMap<String, String>> {
+        let seeder = Seeder::open(self.local.context, self.spec.stage, Machines::OfProvider)?;
+        let limit = self.api.seed_limit();
+        instances(changes)
+            .map(|name| {
+                let seed = seeder.text(self.spec.machine(name)?.host)?;
+                if seed.len() > limit {
+                    let error = anyhow!(
+                        "the seed of {name} has {} bytes, but user data is limited to {limit}",
+                        seed.len()
+                    );
+                    return Err(CommandError::from(error).hint("reduce `number_of_hosts`"));
+                }
+                Ok((name.to_owned(), seed))
+            })
+            .collect()
+    }
+
+    /// New keys would lock the operator out of existing hosts, and those would reject new hosts.
+    fn check_keys(&self, observed: &Observed) -> Result<()> {
+        if observed.all(Kind::Instance).next().is_none()
+            || AdminKey::find(self.local.context)?.is_some()
+        {
+            return Ok(());
+        }
+        let error = anyhow!(
+            "the stage has instances, but their keys are not in {}",
+            self.local.context.path("").display()
+        );
+        Err(CommandError::from(error)
+            .hint("copy that directory from the machine that created them"))
+    }
+
+    /// Seeds that name a swarm can only join it, so it is forgotten with its last member.
+    fn forget_lost_swarm(&self, observed: &Observed) -> Result<()> {
+        let is_member = |i: &Resource| {
+            self.spec
+                .stage
+                .host(&i.name)
+                .is_none_or(|host| host.is_hive())
+        };
+        match observed.all(Kind::Instance).any(is_member) {
+            true => Ok(()),
+            false => known_swarm::forget(self.local.context),
+        }
+    }
+
+    fn logins(&self, observed: &Observed) -> Result<Vec<Login>> {
+        let login = |host: &hive_site::Host| {
+            let instance = observed.find(Kind::Instance, host.short_name())?;
+            let ip = instance
+                .get(Property::PublicIp)
+                .or_else(|| observed.address(&instance.name)?.get(Property::PublicIp))?;
+            Some(logins::at(
+                self.local.context,
+                self.spec.stage,
+                host,
+                ip.to_owned(),
+            ))
+        };
+        self.spec.stage.hosts().iter().filter_map(login).collect()
+    }
+
+    fn save_logins(&self, observed: &Observed) -> Result<()> {
+        let (context, stage) = (self.local.context, self.spec.stage);
+        let Some(admin) = AdminKey::find(context)? else {
+            return Ok(());
+        };
+        let logins = self.logins(observed)?;
+        logins::remember(context, stage, &logins)?;
+        match machines::are_here(context, stage) {
+            true => Ok(()),
+            false => ssh_files::save(context, &stage.settings.admin, &admin.file, &logins),
+        }
+    }
+
+    fn warn(&self, observed: &Observed) {
+        observed
+            .warnings
+            .iter()
+            .for_each(|warning| self.local.progress.warn(warning));
+    }
+}
+
+fn instances(changes: &[Change]) -> impl Iterator<Item = &str> {
+    changes
+        .iter()
+        .filter(|change| change.resource.kind == Kind::Instance)
+        .map(|change| change.resource.name.as_str())
+}
+
+impl Provider for Cloud<'_> {
+    fn plan(&self, goal: Goal, hosts: &Selection) -> Result<Plan> {
+        let (observed, changes) = self.prepare(goal, hosts)?;
+        let mut lines = match changes.iter().any(Change::creates_instance) {
+            true => self.plan_publish(false)?.changes,
+            false => Vec::new(),
+        };
+        lines.extend(changes.iter().map(Change::to_string));
+        Ok(Plan {
+            changes: lines,
+            warnings: observed.warnings,
+        })
+    }
+
+    fn apply(&self, hosts: &Selection) -> Result<()> {
+        if machines::are_here(self.local.context, self.spec.stage) {
+            let error = anyhow!("local VMs are standing in for the hosts of this stage");
+            return Err(CommandError::from(error).hint("stop them with `hive run --stop`"));
+        }
+        let _lock = self.lock()?;
+        let (mut observed, changes) = self.prepare(Goal::Running, hosts)?;
+        self.warn(&observed);
+        self.check_keys(&observed)?;
+        self.forget_lost_swarm(&observed)?;
+        let inputs = Inputs {
+            seeds: self.seeds(&changes)?,
+            image: match changes.iter().any(Change::creates_instance) {
+                true => Some(self.ensure_image(DEFAULT_JOBS)?.0),
+                false => None,
+            },
+        };
+        let wanted = self.wanted();
+        self.converge(&mut observed, &inputs, &|now| {
+            plan::changes(Goal::Running, hosts, &wanted, now)
+        })?;
+        if changes.is_empty() {
+            output::say("No changes.");
+        }
+        for login in self.logins(&observed)? {
+            output::say(&format!("{} is at {}", login.host, login.address));
+        }
+        self.save_logins(&observed)
+    }
+
+    fn halt(&self, hosts: &Selection) -> Result<()> {
+        let _lock = self.lock()?;
+        let (mut observed, _) = self.prepare(Goal::Halted, hosts)?;
+        self.warn(&observed);
+        self.converge(&mut observed, &Inputs::default(), &|now| {
+            plan::changes(Goal::Halted, hosts, &[], now)
+        })
+    }
+
+    fn destroy(&self, hosts: &Selection) -> Result<()> {
+        let _lock = self.lock()?;
+        let (mut observed, changes) = self.prepare(Goal::Destroyed, hosts)?;
+        let wanted = self.wanted();
+        let result = self.converge(&mut observed, &Inputs::default(), &|now| {
+            plan::changes(Goal::Destroyed, hosts, &wanted, now)
+        });
+        // Otherwise the local files may describe hosts that hive did not create.
+        if changes
+            .iter()
+            .any(|change| !change.resource.kind.is_published())
+        {
+            self.forget_lost_swarm(&observed)?;
+            self.save_logins(&observed)?;
+        }
+        result
+    }
+
+    fn addresses(&self) -> Result<Vec<Login>> {
+        self.logins(&self.observe(false)?)
+    }
+}

@@ -1,0 +1,197 @@
+//! Cloud resources in a form that is common to all clouds.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use anyhow::{Context, Result};
+
+/// Resource types in creation order. A cloud uses only those that it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(
+    not(feature = "aws"),
+    allow(dead_code, reason = "only EC2 has some of them")
+)]
+pub enum Kind {
+    /// Temporary storage for an upload.
+    Bucket,
+    /// Backs the image of the same name.
+    Snapshot,
+    Image,
+    Network,
+    Gateway,
+    Attachment,
+    Route,
+    Subnet,
+    SecurityGroup,
+    Rule,
+    /// The operator's `hive_published_ip`: used, but never created or deleted.
+    ReservedAddress,
+    Address,
+    Instance,
+    Association,
+}
+
+impl Kind {
+    /// Whether resources of this type belong to one host and have its short name.
+    pub fn is_per_host(self) -> bool {
+        self >= Self::ReservedAddress
+    }
+
+    /// Whether publishing creates resources of this type.
+    pub fn is_published(self) -> bool {
+        self <= Self::Image
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bucket => "bucket",
+            Self::Snapshot => "snapshot",
+            Self::Image => "image",
+            Self::Network => "network",
+            Self::Gateway => "internet gateway",
+            Self::Attachment => "gateway attachment",
+            Self::Route => "default route",
+            Self::Subnet => "subnet",
+            Self::SecurityGroup => "security group",
+            Self::Rule => "firewall rule",
+            Self::ReservedAddress => "reserved address",
+            Self::Address => "public address",
+            Self::Instance => "instance",
+            Self::Association => "address association",
+        })
+    }
+}
+
+/// An attribute that is compared with the inventory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Property {
+    Cidr,
+    Zone,
+    InstanceType,
+    PrivateIp,
+    PublicIp,
+    Disks,
+    Image,
+}
+
+impl fmt::Display for Property {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Cidr => "address range",
+            Self::Zone => "zone",
+            Self::InstanceType => "instance type",
+            Self::PrivateIp => "private address",
+            Self::PublicIp => "public address",
+            Self::Disks => "disks",
+            Self::Image => "image",
+        })
+    }
+}
+
+/// A resource that exists or is wanted. Type and name identify it within its stage.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resource {
+    pub kind: Kind,
+    pub name: String,
+    /// The cloud's identifier; empty until the resource exists.
+    pub id: String,
+    /// False for a stopped instance and for an unusable image or snapshot.
+    pub ready: bool,
+    pub properties: BTreeMap<Property, String>,
+}
+
+impl Resource {
+    pub fn new(kind: Kind, name: impl ToString) -> Self {
+        Self {
+            kind,
+            name: name.to_string(),
+            id: String::new(),
+            ready: true,
+            properties: BTreeMap::new(),
+        }
+    }
+
+    pub fn id(self, id: &str) -> Self {
+        Self {
+            id: id.to_owned(),
+            ..self
+        }
+    }
+
+    pub fn ready(self, ready: bool) -> Self {
+        Self { ready, ..self }
+    }
+
+    pub fn with(mut self, property: Property, value: Option<impl ToString>) -> Self {
+        self.properties
+            .extend(value.map(|value| (property, value.to_string())));
+        self
+    }
+
+    pub fn get(&self, property: Property) -> Option<&str> {
+        self.properties.get(&property).map(String::as_str)
+    }
+
+    pub fn is(&self, kind: Kind, name: &str) -> bool {
+        self.kind == kind && self.name == name
+    }
+}
+
+impl fmt::Display for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind, self.name)
+    }
+}
+
+/// What a stage has in its cloud.
+#[derive(Debug, Clone, Default)]
+pub struct Observed {
+    pub resources: Vec<Resource>,
+    /// Resources of others that prevent creating the stage.
+    pub conflicts: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Observed {
+    pub fn all(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
+        self.resources
+            .iter()
+            .filter(move |resource| resource.kind == kind)
+    }
+
+    pub fn find(&self, kind: Kind, name: &str) -> Option<&Resource> {
+        self.resources
+            .iter()
+            .find(|resource| resource.is(kind, name))
+    }
+
+    /// The identifier of a resource that an earlier step created.
+    pub fn id(&self, kind: Kind, name: &str) -> Result<&str> {
+        Ok(&self
+            .find(kind, name)
+            .with_context(|| format!("{kind} {name} does not exist"))?
+            .id)
+    }
+
+    /// The public address that is intended for a host.
+    pub fn address(&self, host: &str) -> Option<&Resource> {
+        self.find(Kind::ReservedAddress, host)
+            .or_else(|| self.find(Kind::Address, host))
+    }
+
+    /// Records a resource of others that has a name which the stage needs.
+    pub fn foreign(&mut self, kind: Kind, name: &str) {
+        self.conflicts.push(format!(
+            "{kind} {name} exists, but hive did not create it for this stage"
+        ));
+    }
+
+    /// Records hive-builder's network. It is no conflict, because other stages may still use it.
+    pub fn legacy_network(&mut self, name: &str) {
+        self.warnings.push(format!(
+            "hive-builder's network {name} is left unchanged; this stage uses a separate one"
+        ));
+    }
+}

@@ -1,0 +1,207 @@
+//! What the inventory requests from a cloud.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use anyhow::{Context, Result, ensure};
+use hive_site::service::model::Port;
+use hive_site::{Evaluation, Host, Stage};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::firewall::{self, Rule};
+use super::resource::{Kind, Property, Resource};
+
+/// Leaves room for both slots and for container images.
+const DEFAULT_DISK_GIB: u64 = 25;
+
+/// A stage together with the variables that concern its cloud.
+#[derive(Debug)]
+pub struct Spec<'a> {
+    pub(crate) stage: &'a Stage,
+    pub(crate) region: &'a str,
+    /// The network's name in the cloud.
+    pub(crate) network: String,
+    pub(crate) machines: Vec<Machine<'a>>,
+    pub(crate) rules: BTreeSet<Rule>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// A host as a cloud instance.
+#[derive(Debug)]
+pub struct Machine<'a> {
+    pub host: &'a Host,
+    pub instance_type: &'a str,
+    pub disk_gib: u64,
+    pub mirror_gib: Option<u64>,
+    pub reserved_ip: Option<Ipv4Addr>,
+}
+
+impl<'a> Spec<'a> {
+    /// Reads the stage's variables. `published` are the ports of its services.
+    ///
+    /// # Errors
+    /// A setting is missing or invalid.
+    pub fn new(stage: &'a Stage, evaluation: &Evaluation, published: &[Port]) -> Result<Self> {
+        let variables = Variables { stage, evaluation };
+        let mut warnings = Vec::new();
+        if stage.image_name.is_some() {
+            warnings.push("`image_name` has no effect: hosts boot the baked image".to_owned());
+        }
+        for (name, reason) in [
+            (
+                "hive_osdisk_device",
+                "the baked image defines its root device",
+            ),
+            (
+                "hive_aws_key_name",
+                "hosts get the admin key from their seeds",
+            ),
+            (
+                "hive_firewall_name",
+                "each firewall rule is named after its content",
+            ),
+        ] {
+            if variables.of_stage::<String>(name)?.is_some() {
+                warnings.push(format!("`{name}` has no effect: {reason}"));
+            }
+        }
+        let mut machines: Vec<Machine<'a>> = Vec::new();
+        for host in stage.hosts() {
+            let reserved_ip = variables.of_host(&host.name, "hive_published_ip")?;
+            ensure!(
+                reserved_ip.is_none()
+                    || machines
+                        .iter()
+                        .all(|other| other.reserved_ip != reserved_ip),
+                "{} shares its `hive_published_ip` with another host; set it per host in host_vars/",
+                host.name
+            );
+            machines.push(Machine {
+                host,
+                instance_type: host.instance_type.as_deref().with_context(|| {
+                    format!("{} has no instance type; set `instance_type` and `repository_instance_type` in the stage", host.name)
+                })?,
+                disk_gib: host.disk_gb.unwrap_or(DEFAULT_DISK_GIB),
+                mirror_gib: host.mirrored_disk_gb.filter(|_| host.mirrors),
+                reserved_ip,
+            });
+        }
+        Ok(Self {
+            stage,
+            region: stage
+                .region
+                .as_deref()
+                .with_context(|| format!("stage {} has no `region`", stage.name))?,
+            network: variables
+                .of_stage("hive_vpc_name")?
+                .unwrap_or_else(|| format!("vpc-{}-{}", stage.site, stage.name)),
+            rules: firewall::rules(stage, &variables, published, &mut warnings)?,
+            machines,
+            warnings,
+        })
+    }
+
+    /// `SITE-STAGE`: the name of the resources that a stage has one of.
+    pub(crate) fn name(&self) -> String {
+        format!("{}-{}", self.stage.site, self.stage.name)
+    }
+
+    /// The name of hive-builder's network for this site.
+    pub(crate) fn legacy_network(&self) -> String {
+        format!("vpc-{}", self.stage.site)
+    }
+
+    pub(crate) fn machine(&self, name: &str) -> Result<&Machine<'a>> {
+        let machine = self
+            .machines
+            .iter()
+            .find(|machine| machine.host.short_name() == name);
+        machine.with_context(|| format!("host {name} is not in the inventory"))
+    }
+
+    /// The machine whose `hive_published_ip` is `ip`.
+    pub(crate) fn reserved_for(&self, ip: Option<&str>) -> Option<&Machine<'a>> {
+        let ip = ip?.parse().ok()?;
+        self.machines
+            .iter()
+            .find(|machine| machine.reserved_ip == Some(ip))
+    }
+
+    pub(crate) fn rule(&self, name: &str) -> Result<&Rule> {
+        let rule = self.rules.iter().find(|rule| rule.to_string() == name);
+        rule.with_context(|| format!("firewall rule {name} is not in the inventory"))
+    }
+
+    /// The resources that the stage needs in any cloud.
+    pub(crate) fn resources(&self) -> Vec<Resource> {
+        let mut all = vec![
+            Resource::new(Kind::Network, self.name())
+                .with(Property::Cidr, Some(self.stage.cidr.trunc())),
+        ];
+        for subnet in &self.stage.subnets {
+            all.push(
+                Resource::new(Kind::Subnet, &subnet.name)
+                    .with(Property::Cidr, Some(subnet.cidr.trunc()))
+                    .with(Property::Zone, subnet.available_zone.as_ref()),
+            );
+        }
+        all.extend(
+            self.rules
+                .iter()
+                .map(|rule| Resource::new(Kind::Rule, rule)),
+        );
+        for machine in &self.machines {
+            let name = machine.host.short_name();
+            if machine.reserved_ip.is_none() {
+                all.push(Resource::new(Kind::Address, name));
+            }
+            all.push(
+                Resource::new(Kind::Instance, name)
+                    .with(Property::InstanceType, Some(machine.instance_type))
+                    .with(Property::Zone, machine.host.zone.as_ref())
+                    .with(Property::PrivateIp, Some(machine.host.private_ip))
+                    .with(Property::PublicIp, machine.reserved_ip)
+                    .with(Property::Disks, Some(machine.disks())),
+            );
+        }
+        all
+    }
+}
+
+impl Machine<'_> {
+    /// A summary that is stored with the instance, to detect later changes to the inventory.
+    pub fn disks(&self) -> String {
+        let disk =
+            |gib, encrypted| format!("{gib} GiB{}", if encrypted { " encrypted" } else { "" });
+        let boot = disk(self.disk_gib, self.host.disk_encrypted);
+        match self.mirror_gib {
+            Some(gib) => format!("{boot} + {}", disk(gib, self.host.mirrored_disk_encrypted)),
+            None => boot,
+        }
+    }
+}
+
+/// Typed access to inventory variables.
+pub struct Variables<'a> {
+    stage: &'a Stage,
+    evaluation: &'a Evaluation,
+}
+
+impl Variables<'_> {
+    /// hive-builder reads these for the operator's machine; those of the hosts are accepted too.
+    pub fn of_stage<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        match (
+            self.of_host(&self.stage.mother(), name)?,
+            self.stage.hosts().first(),
+        ) {
+            (None, Some(host)) => self.of_host(&host.name, name),
+            (value, _) => Ok(value),
+        }
+    }
+
+    fn of_host<T: DeserializeOwned>(&self, host: &str, name: &str) -> Result<Option<T>> {
+        let value = serde_json::to_value(self.evaluation.variable(host, name).transpose()?)?;
+        Option::<T>::deserialize(&value).with_context(|| format!("variable `{name}` has the invalid value {value}; correct it in group_vars/ or host_vars/"))
+    }
+}

@@ -1,0 +1,168 @@
+//! Authorized requests, paging and Compute Engine operations.
+
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use anyhow::{Context, Result};
+use reqwest::Method;
+use reqwest::blocking::{Client, RequestBuilder};
+use reqwest::header::CONTENT_LENGTH;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::Gcp;
+use super::credentials::{Credentials, environment};
+use super::http::{Failure, exchange};
+use crate::cloud::retry::{CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, class, poll, retry};
+use crate::cloud::spec::Spec;
+use crate::error::CommandError;
+
+pub const STORAGE: &str = "https://storage.googleapis.com";
+const COMPUTE: &str = "https://compute.googleapis.com/compute/v1";
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Page<T> {
+    items: Option<T>,
+    next_page_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Operation {
+    self_link: String,
+    status: String,
+    error: Option<Failure>,
+    http_error_status_code: Option<u16>,
+}
+
+impl<'a> Gcp<'a> {
+    pub fn connect(spec: &'a Spec<'a>, site: &Path) -> Result<Self, CommandError> {
+        let (credentials, project) = Credentials::find(site).map_err(|error| {
+            CommandError::from(error).about("cannot load Google Cloud credentials").hint(
+                "save a service account key as gcp_credential.json in the site directory, run `gcloud auth application-default login`, or set CLOUDSDK_AUTH_ACCESS_TOKEN",
+            )
+        })?;
+        // Fails only if a provider is installed already.
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let endpoint = |names, default: &str| {
+            let url = environment(names).unwrap_or_else(|| default.to_owned());
+            url.trim_end_matches('/')
+                .trim_end_matches("/storage/v1")
+                .to_owned()
+        };
+        // HTTP/2 would put all parts of an upload on one TCP connection.
+        let http = Client::builder()
+            .http1_only()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT);
+        Ok(Self {
+            spec,
+            http: http.build().context("creating the HTTP client")?,
+            compute: endpoint(&["CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE"][..], COMPUTE),
+            storage: endpoint(
+                &[
+                    "CLOUDSDK_API_ENDPOINT_OVERRIDES_STORAGE",
+                    "STORAGE_EMULATOR_HOST",
+                ],
+                STORAGE,
+            ),
+            credentials,
+            project,
+            token: Mutex::default(),
+        })
+    }
+
+    /// Sends an idempotent request, renewing the token when it expires.
+    pub(super) fn send<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(&Client) -> Result<RequestBuilder>,
+    ) -> Result<T> {
+        let cache = || self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        retry(&[Class::Uncertain], || {
+            let token = match &mut *cache() {
+                Some(token) => token.clone(),
+                empty => empty.insert(self.credentials.token(&self.http)?).clone(),
+            };
+            exchange(request(&self.http)?.bearer_auth(&token)).inspect_err(|error| {
+                cache().take_if(|cached| *cached == token && class(error) == Some(Class::Expired));
+            })
+        })
+    }
+
+    /// Returns the `items` of each page.
+    pub(super) fn pages<T: DeserializeOwned>(
+        &self,
+        url: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Vec<T>> {
+        let (mut pages, mut token) = (Vec::new(), None);
+        loop {
+            let page: Page<T> =
+                self.send(|http| Ok(http.get(url).query(query).query(&[("pageToken", &token)])))?;
+            pages.extend(page.items);
+            token = page.next_page_token.filter(|token| !token.is_empty());
+            if token.is_none() {
+                return Ok(pages);
+            }
+        }
+    }
+
+    /// The identifier of a resource or collection of the project.
+    pub(super) fn path(&self, relative: &str) -> String {
+        format!("projects/{}/{relative}", self.project)
+    }
+
+    pub(super) fn url(&self, path: &str) -> String {
+        format!("{}/{path}", self.compute)
+    }
+
+    pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.send(|http| Ok(http.get(self.url(path))))
+    }
+
+    /// Starts an operation and waits for its result. The request ID makes repeating it safe.
+    pub(super) fn operate(&self, method: &Method, path: &str, body: Option<&Value>) -> Result<()> {
+        // An operation that was accepted and then failed for now needs a new request ID.
+        retry(&[], || match self.run_operation(method, path, body) {
+            Ok(Operation {
+                error: Some(failure),
+                http_error_status_code: status,
+                ..
+            }) => Err(failure
+                .into_error(format!("{method} {path}"), status.unwrap_or(400))
+                .into()),
+            result => Ok(result.map(drop)),
+        })?
+    }
+
+    fn run_operation(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Operation> {
+        let id = uuid::Uuid::new_v4().to_string();
+        let started: Operation = self.send(|http| {
+            let request = http
+                .request(method.clone(), self.url(path))
+                .query(&[("requestId", &id)]);
+            Ok(match body {
+                Some(body) => request.json(body),
+                None => request.header(CONTENT_LENGTH, 0),
+            })
+        })?;
+        let wait = format!("{}/wait", self.url(path_of(&started.self_link)));
+        poll(path, || {
+            let operation: Operation =
+                self.send(|http| Ok(http.post(&wait).header(CONTENT_LENGTH, 0)))?;
+            Ok((operation.status == "DONE").then_some(operation))
+        })
+    }
+}
+
+/// Strips the endpoint from a link, which always names the public one.
+pub fn path_of(link: &str) -> &str {
+    link.find("projects/").map_or(link, |start| &link[start..])
+}

@@ -1,0 +1,120 @@
+//! The VPC network, subnets, firewall rules and static addresses.
+
+use anyhow::{Result, bail};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Gcp;
+use super::client::path_of;
+use super::naming::valid;
+use crate::cloud::firewall::Source;
+use crate::cloud::resource::{Kind, Observed, Property, Resource};
+use crate::cloud::retry::poll;
+
+/// The fields that hive reads of any of these resources.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Item {
+    name: String,
+    self_link: String,
+    description: String,
+    status: String,
+    ip_cidr_range: Option<String>,
+    address: Option<String>,
+    users: Vec<String>,
+}
+
+fn collection(gcp: &Gcp<'_>, kind: Kind) -> Result<String> {
+    Ok(gcp.path(&match kind {
+        Kind::Network => "global/networks".to_owned(),
+        Kind::Rule => "global/firewalls".to_owned(),
+        Kind::Subnet => format!("regions/{}/subnetworks", gcp.spec.region),
+        Kind::Address => format!("regions/{}/addresses", gcp.spec.region),
+        _ => bail!("{kind} is not a Compute Engine network resource"),
+    }))
+}
+
+/// Call after the instances have been observed.
+pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
+    let wanted = gcp.spec.resources();
+    for kind in [Kind::Network, Kind::Subnet, Kind::Rule, Kind::Address] {
+        let items = poll("an address to be reserved", || {
+            let items: Vec<_> = gcp
+                .pages::<Vec<Item>>(&gcp.url(&collection(gcp, kind)?), &[])?
+                .into_iter()
+                .flatten()
+                .collect();
+            let busy = items
+                .iter()
+                .any(|item| item.status == "RESERVING" && gcp.owned(&item.description).is_some());
+            Ok((!busy).then_some(items))
+        })?;
+        for item in items {
+            let reserved = gcp
+                .spec
+                .reserved_for(item.address.as_deref())
+                .map(|machine| machine.host.short_name());
+            let available = |host: &&str| {
+                item.users.iter().all(|user| {
+                    observed
+                        .id(Kind::Instance, host)
+                        .is_ok_and(|id| id == path_of(user))
+                })
+            };
+            let resource = match (reserved.filter(available), gcp.owned(&item.description)) {
+                (Some(host), _) => Resource::new(Kind::ReservedAddress, host),
+                (None, Some(tags)) => Resource::new(kind, tags.name),
+                (None, None) => {
+                    if wanted
+                        .iter()
+                        .any(|w| w.kind == kind && gcp.name(kind, &w.name) == item.name)
+                    {
+                        observed.foreign(kind, &item.name);
+                    } else if kind == Kind::Network
+                        && item.name == valid(&gcp.spec.legacy_network())
+                    {
+                        observed.legacy_network(&item.name);
+                    }
+                    continue;
+                }
+            };
+            observed.resources.push(
+                resource
+                    .id(path_of(&item.self_link))
+                    .with(Property::Cidr, item.ip_cidr_range)
+                    .with(Property::PublicIp, item.address),
+            );
+        }
+    }
+    Ok(())
+}
+
+pub fn create(gcp: &Gcp<'_>, wanted: &Resource, observed: &Observed) -> Result<Resource> {
+    let collection = collection(gcp, wanted.kind)?;
+    let network = || observed.id(Kind::Network, &gcp.spec.name());
+    let mut body = match wanted.kind {
+        Kind::Network => json!({"autoCreateSubnetworks": false, "mtu": 1500}),
+        Kind::Subnet => json!({"network": network()?, "ipCidrRange": wanted.get(Property::Cidr)}),
+        Kind::Rule => {
+            let rule = gcp.spec.rule(&wanted.name)?;
+            let Source::Network(source) = rule.source else {
+                bail!("Compute Engine has no security groups");
+            };
+            let allowed =
+                json!({"IPProtocol": rule.protocol, "ports": rule.port_range().as_slice()});
+            json!({"network": network()?, "direction": "INGRESS", "sourceRanges": [source.to_string()], "allowed": [allowed]})
+        }
+        _ => json!({"addressType": "EXTERNAL"}),
+    };
+    let name = gcp.name(wanted.kind, &wanted.name);
+    let created = wanted.clone().id(&format!("{collection}/{name}"));
+    body["name"] = name.into();
+    body["description"] = serde_json::to_string(&gcp.tags(&wanted.name))?.into();
+    gcp.operate(&Method::POST, &collection, Some(&body))?;
+    let address = match wanted.kind {
+        Kind::Address => gcp.get::<Item>(&created.id)?.address,
+        _ => None,
+    };
+    Ok(created.with(Property::PublicIp, address))
+}
