@@ -106,9 +106,7 @@ fn flow(world: &World, node: &Node) -> String {
     match &node.value {
         Value::Null => "null".to_owned(),
         Value::Text(text) if scalar::is_encrypted(text) => format!("!vault {}", quoted(text)),
-        Value::Text(text)
-            if hive_templates::is_template(text) && scalar::is_unsafe(node, &world.sources) =>
-        {
+        Value::Text(text) if hive_templates::is_template(text) && world.is_unsafe(node) => {
             format!("!unsafe {}", quoted(text))
         }
         Value::List(items) => format!("[{}]", list(items.iter().map(|item| flow(world, item)))),
