@@ -20,12 +20,12 @@ pub const FIRST: &[Item<Cluster>] = &[
     },
     Item {
         id: "S2",
-        name: "every host answers for every service of the mesh",
+        name: "every routing mesh service is reachable on every host",
         how: How::Run(reached),
     },
     Item {
         id: "S3",
-        name: "each service is what its definition says",
+        name: "each service matches its definition",
         how: How::Run(as_defined),
     },
     Item {
@@ -39,12 +39,12 @@ pub const FIRST: &[Item<Cluster>] = &[
 pub const LATER: &[Item<Cluster>] = &[
     Item {
         id: "S5",
-        name: "what was changed by hand is in the plan, and is put right",
+        name: "manual changes appear in the plan and are reverted",
         how: How::Run(drift),
     },
     Item {
         id: "S6",
-        name: "more replicas in the definition; those by hand are kept where it names none",
+        name: "replicas follow the definition; manual scaling is kept if it sets none",
         how: How::Run(scaled),
     },
     Item {
@@ -54,7 +54,7 @@ pub const LATER: &[Item<Cluster>] = &[
     },
     Item {
         id: "S8",
-        name: "a drained host: its service is reached as before",
+        name: "a service stays reachable when its host is drained",
         how: How::Run(drained),
     },
     Item {
@@ -69,7 +69,7 @@ pub const LATER: &[Item<Cluster>] = &[
     },
     Item {
         id: "S11",
-        name: "the manager that carries out a deployment loses its power: a clear end, and a second run completes",
+        name: "the manager loses power during a deployment; a second run completes it",
         how: How::Run(manager_lost),
     },
 ];
@@ -77,7 +77,7 @@ pub const LATER: &[Item<Cluster>] = &[
 /// Hosts without services are what other boxes start from.
 pub const LAST: &[Item<Cluster>] = &[Item {
     id: "S12",
-    name: "deploy-services -D takes everything away",
+    name: "deploy-services -D removes everything",
     how: How::Run(removed),
 }];
 

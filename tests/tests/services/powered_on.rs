@@ -13,12 +13,12 @@ use memchr::memmem;
 pub const BOXES: &[Item<Site>] = &[
     Item {
         id: "P1",
-        name: "in any order they become one swarm of three managers, and the image stays as it is",
+        name: "hosts started in any order form one swarm of three managers; the image is unchanged",
         how: How::Run(in_any_order),
     },
     Item {
         id: "P2",
-        name: "a label that was taken away comes back, and one that was given by hand stays",
+        name: "a removed group label is restored, and a manual label is kept",
         how: How::Run(labels_are_kept_true),
     },
     Item {

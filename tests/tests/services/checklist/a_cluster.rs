@@ -14,7 +14,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "A2",
-        name: "authority, certificates and raft's files are there; nobody without a certificate is heard",
+        name: "CA, certificates and Raft files exist; clients without a certificate are rejected",
         how: How::Run(certificates),
     },
     Item {
@@ -24,7 +24,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "A4",
-        name: "tokens differ and rotate; a host leaves, is inactive, is no more let in with the old token, and comes back with hive rejoin",
+        name: "join tokens rotate; a host that left is refused with the old token and returns with hive rejoin",
         how: How::Run(tokens),
     },
     Item {
@@ -39,7 +39,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "A7",
-        name: "labels by hand are kept and taken away; a manager is neither removed nor leaves",
+        name: "manual labels can be added and removed; a manager cannot be removed or leave",
         how: How::Run(labels),
     },
     Item {
@@ -49,7 +49,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "A9",
-        name: "without the leader another leads; without a majority nothing is managed and all runs on",
+        name: "a new leader is elected; without quorum, management fails and tasks keep running",
         how: How::Run(quorum),
     },
     Item {
@@ -64,12 +64,12 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "A12",
-        name: "the swarm's authority is replaced",
+        name: "the swarm CA is rotated",
         how: How::Run(authority),
     },
     Item {
         id: "A13",
-        name: "another UDP port for overlays, and the site's network of two that each host has",
+        name: "overlays use a custom UDP port and the site's interface",
         how: How::Run(addresses),
     },
 ];

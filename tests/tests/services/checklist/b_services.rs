@@ -74,7 +74,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "B13",
-        name: "an image that is nowhere is told with the host",
+        name: "a missing image is reported with its host",
         how: How::Run(no_image),
     },
     Item {

@@ -32,7 +32,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "C5",
-        name: "the mesh hides who asks, host mode shows it",
+        name: "the routing mesh hides the client address, and host mode preserves it",
         how: How::Run(source),
     },
     Item {

@@ -32,7 +32,7 @@ pub const BOXES: &[Item<Cluster>] = &[
     },
     Item {
         id: "D6",
-        name: "secrets of a stack: from a file, and made by somebody else",
+        name: "stack secrets from a file, and external secrets",
         how: How::Run(stack_secrets),
     },
 ];

@@ -12,7 +12,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "V7",
-    name: "one virtual IP for two, two replicas, and labels that make no sense: complaints of these services, others go on",
+    name: "duplicate addresses, multiple replicas and invalid labels affect only their own services",
     how: How::Run(complaints),
 }];
 

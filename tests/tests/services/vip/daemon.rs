@@ -10,7 +10,7 @@ use super::stage::{SERVICE, Stage, VIP};
 pub const BOXES: &[Item<Stage>] = &[
     Item {
         id: "V9",
-        name: "the daemon is killed and restarted, and the virtual IP stays; the host is shut down, and it goes in order",
+        name: "the virtual IP survives a daemon restart and is released at shutdown",
         how: How::Run(ends),
     },
     Item {

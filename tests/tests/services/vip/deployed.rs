@@ -11,7 +11,7 @@ use super::stage::{SERVICE, Stage, VIP};
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "V1",
-    name: "deploy-services: the virtual IP answers, and hive vips says who holds it since when",
+    name: "a deployed virtual IP responds, and hive vips shows its holder",
     how: How::Run(answers),
 }];
 

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 pub const BOXES: &[Item<Stage>] = &[
     Item {
         id: "V2",
-        name: "the container is killed: the virtual IP is where the next one is",
+        name: "the virtual IP follows the replacement of a killed container",
         how: How::Run(|stage| moved(stage, Failure::Kill)),
     },
     Item {
@@ -22,12 +22,12 @@ pub const BOXES: &[Item<Stage>] = &[
     },
     Item {
         id: "V4",
-        name: "the host loses its power: another has service and virtual IP, and it stays so",
+        name: "service and virtual IP fail over after a power failure and do not fail back",
         how: How::Run(|stage| moved(stage, Failure::PowerCut)),
     },
     Item {
         id: "V5",
-        name: "the host is cut off: it drops the virtual IP before another may have it",
+        name: "a partitioned host releases the virtual IP before another acquires it",
         how: How::Run(cut_off),
     },
 ];

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "V8",
-    name: "ports of the virtual IP lead to the container, the next one too, and what it sends out comes from there",
+    name: "port forwarding and source NAT follow the container",
     how: How::Run(both_ways),
 }];
 

@@ -9,7 +9,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W14",
-    name: "a volume whose copy is broken at boot: Docker starts, the others are up, and it is told whose it is",
+    name: "a broken replica at boot is reported and blocks neither Docker nor other volumes",
     how: How::Run(broken),
 }];
 

@@ -13,7 +13,7 @@ use super::stage::Stage;
 pub const BOXES: &[Item<Stage>] = &[
     Item {
         id: "W1",
-        name: "build-volumes makes them on all hosts, and a second run changes nothing",
+        name: "build-volumes creates volumes on all hosts and is idempotent",
         how: How::Run(made),
     },
     Item {

@@ -12,7 +12,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W15",
-    name: "all copies are the same, byte by byte",
+    name: "all replicas are identical",
     how: How::Run(|stage| {
         stage.same_by_drbd(RECORDS);
         stage.same_below_drbd();

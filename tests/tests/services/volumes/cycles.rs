@@ -14,7 +14,7 @@ use super::watch::Watch;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W10",
-    name: "made, used and removed again and again: nobody stands alone, nothing is filled anew, and nothing is left",
+    name: "repeated create, use and remove cause no disconnect, resync or leftovers",
     how: How::Run(cycles),
 }];
 

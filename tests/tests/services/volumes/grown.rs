@@ -10,7 +10,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W9",
-    name: "a volume grows while it is written to, and one that nobody uses; shrinking is refused, with the way out",
+    name: "busy and unused volumes grow; shrinking is refused",
     how: How::Run(grows),
 }];
 

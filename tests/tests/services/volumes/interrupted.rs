@@ -13,7 +13,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W12",
-    name: "hived is killed at any moment of making, mounting, growing, unmounting and removing: it is done all the same, and nothing is left",
+    name: "create, mount, grow, unmount and remove complete when hived is killed during them",
     how: How::Run(killed),
 }];
 

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 pub const BOXES: &[Item<Stage>] = &[
     Item {
         id: "W16",
-        name: "a host that is only written to loses power and returns",
+        name: "a secondary loses power and returns",
         how: How::Run(returns),
     },
     Item {
@@ -23,12 +23,12 @@ pub const BOXES: &[Item<Stage>] = &[
     },
     Item {
         id: "W18",
-        name: "a copy is declared void while nobody writes, and is filled",
+        name: "an idle replica is invalidated and resyncs",
         how: How::Run(void_idle),
     },
     Item {
         id: "W19",
-        name: "a copy is declared void under the writer, which moves while the copy is filled",
+        name: "a replica is invalidated under load, and the writer moves during the resync",
         how: How::Run(void_in_use),
     },
 ];

@@ -15,12 +15,12 @@ use crate::failure::Failure;
 pub const BOXES: &[Item<Stage>] = &[
     Item {
         id: "W22",
-        name: "two hosts die, the volume's last, and the other returns first: its copy is whole, all are the same afterwards",
+        name: "two hosts fail, the primary last, and the secondary returns first; replicas match",
         how: How::Run(other_first),
     },
     Item {
         id: "W23",
-        name: "two hosts die, the writer's last, and the writer's returns first: both fill the other, all are the same afterwards",
+        name: "two hosts fail, the primary last, and the primary returns first; replicas match",
         how: How::Run(user_first),
     },
 ];

@@ -13,7 +13,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W21",
-    name: "a pool that counts parts as used that nothing uses, as a power cut leaves it, comes up all the same",
+    name: "a thin pool with leaked blocks activates",
     how: How::Run(|stage| {
         let told = stage.cluster.sh(HOSTS[0], &script());
         println!("{told}");

@@ -7,7 +7,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W20",
-    name: "the power goes for all hosts at once: they are the same swarm afterwards, and have every record",
+    name: "the swarm and all records survive a power failure of all hosts",
     how: How::Run(all_at_once),
 }];
 

@@ -23,12 +23,12 @@ pub const ONCE: &[Item<Stage>] = &[Item {
 pub const AGAIN: &[Item<Stage>] = &[
     Item {
         id: "W11",
-        name: "rolling reboots under the writer, again and again: DRBD finds no byte that differs",
+        name: "replicas match after repeated rolling reboots under load",
         how: How::Run(|stage| again(stage, REBOOTS, reboots)),
     },
     Item {
         id: "W25",
-        name: "power cuts under the writer, again and again: DRBD finds no byte that differs",
+        name: "replicas match after repeated power failures under load",
         how: How::Run(|stage| again(stage, CUT, cut)),
     },
 ];

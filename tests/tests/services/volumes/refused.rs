@@ -8,7 +8,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W13",
-    name: "wrong input is refused, says what to do, and changes nothing",
+    name: "invalid input is refused with a next step and changes nothing",
     how: How::Run(refused),
 }];
 

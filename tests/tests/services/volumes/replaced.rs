@@ -12,7 +12,7 @@ use crate::failure::Failure;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W8",
-    name: "the founder, which carries the writer, is replaced by one with blank disks: containers elsewhere go on, its copy is filled without a command, and it can carry the writer again",
+    name: "the bootstrap host is replaced with blank disks, resyncs and runs the writer again",
     how: How::Run(replaced),
 }];
 

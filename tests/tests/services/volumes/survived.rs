@@ -15,12 +15,12 @@ use crate::failure::Failure;
 pub const ALONE: &[Item<Stage>] = &[
     Item {
         id: "W3",
-        name: "the container is killed: the next one goes on where it ended",
+        name: "the replacement of a killed container sees all its data",
         how: How::Run(|stage| survive(stage, Failure::Kill)),
     },
     Item {
         id: "W4",
-        name: "its host is drained: the volume goes along to another, and back is nothing to fear",
+        name: "the volume follows its service off a drained host and back",
         how: How::Run(|stage| survive(stage, Failure::Drain)),
     },
 ];
@@ -28,14 +28,14 @@ pub const ALONE: &[Item<Stage>] = &[
 /// Without power.
 pub const POWERLESS: &[Item<Stage>] = &[Item {
     id: "W5",
-    name: "its host loses power: the volume is taken elsewhere, and the host's copy is filled when it is back",
+    name: "the volume fails over after a power failure, and the old replica resyncs",
     how: How::Run(|stage| survive(stage, Failure::PowerCut)),
 }];
 
 /// What sets hosts against each other.
 pub const TOGETHER: &[Item<Stage>] = &[Item {
     id: "W6",
-    name: "its host is cut off: nothing is acknowledged there that the other side lacks",
+    name: "a partitioned host acknowledges no write that its peers lack",
     how: How::Run(|stage| survive(stage, Failure::Partition)),
 }];
 

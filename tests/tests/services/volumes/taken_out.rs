@@ -13,7 +13,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W24",
-    name: "a host is taken out of the inventory: not while it uses a volume; then it lets go, and back again its old copy is filled",
+    name: "a host can be removed only while it uses no volume, and resyncs when added back",
     how: How::Run(taken_out),
 }];
 
