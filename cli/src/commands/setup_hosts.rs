@@ -90,7 +90,8 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
     loop {
         let hosts = following.hosts();
         let missing = missing(context, &hosts);
-        for news in missing.iter().filter(|line| !told.contains(*line)) {
+        let lines = progress(&hosts, &missing, since.elapsed());
+        for news in lines.iter().filter(|line| !told.contains(*line)) {
             output::say(news);
         }
         if missing.is_empty() {
@@ -118,9 +119,23 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             return Err(CommandError::from(error)
                 .hint("the hosts keep trying; follow them with `hive status --watch`"));
         }
-        told = missing;
+        told = lines;
         following.wait(PAUSE);
     }
+}
+
+/// One line per pending host. A normal boot passes through states that read like errors, so the
+/// details in `missing` appear only once it is late.
+fn progress(hosts: &[HostStatus], missing: &[String], elapsed: Duration) -> Vec<String> {
+    const NORMAL_BOOT: Duration = Duration::from_secs(120);
+    if elapsed > NORMAL_BOOT {
+        return missing.to_vec();
+    }
+    hosts
+        .iter()
+        .filter(|host| missing.iter().any(|line| line.starts_with(&host.host)))
+        .map(|host| format!("waiting for {}", host.host))
+        .collect()
 }
 
 /// What keeps the stage, or the hosts of `-l`, from being set up.
@@ -140,4 +155,22 @@ fn missing(context: &Context<'_>, hosts: &[HostStatus]) -> Vec<String> {
         .filter(|host| !host.status.as_ref().is_some_and(|status| status.ready))
         .map(|host| format!("{} is not ready yet", host.host))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn boot_details_appear_only_when_a_host_is_late() {
+        let hosts = ["a.example", "b.example"].map(|name| HostStatus {
+            host: name.into(),
+            status: None,
+            error: None,
+        });
+        let missing = ["a.example is not ready: Docker is not responding".to_owned()];
+        let after = |seconds| progress(&hosts, &missing, Duration::from_secs(seconds));
+        assert_eq!(after(30), ["waiting for a.example"]);
+        assert_eq!(after(300), missing);
+    }
 }
