@@ -128,6 +128,8 @@ pub enum Command {
     List(commands::variables::List),
     /// Print the expanded inventory: groups, hosts and variables
     Inventory(commands::inventory::Inventory),
+    /// Print the JSON Schema of an inventory file, for editors
+    Schema(commands::schema::Schema),
     /// List the hosts of a stage
     #[command(name = "list-hosts")]
     ListHosts(commands::listing::Listing),

@@ -9,6 +9,8 @@ mod confirmation;
 mod deployment;
 mod desired;
 mod exports;
+#[cfg(test)]
+mod docs_tests;
 mod help;
 mod images;
 mod install_media;

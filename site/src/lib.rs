@@ -17,6 +17,7 @@ mod extensions;
 mod hive;
 mod neighbours;
 pub mod sample;
+pub mod schema;
 pub mod service;
 mod variables;
 mod vault;

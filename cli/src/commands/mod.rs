@@ -34,6 +34,7 @@ pub mod publish;
 pub mod rebalance;
 pub mod rollback;
 pub mod run;
+pub mod schema;
 pub mod seed;
 pub mod setup_hosts;
 pub mod ssh;
@@ -102,6 +103,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Unset(unset) => unset.run(&global),
         Command::List(list) => list.run(&global),
         Command::Inventory(inventory) => inventory.run(&global),
+        Command::Schema(schema) => schema.run(),
         Command::ListHosts(listing) => listing.hosts(&global),
         Command::ListServices(listing) => listing.services(&global),
         Command::ListVolumes(listing) => listing.volumes(&global),
