@@ -8,9 +8,9 @@ mod commands;
 mod confirmation;
 mod deployment;
 mod desired;
-mod exports;
 #[cfg(test)]
 mod docs_tests;
+mod exports;
 mod help;
 mod images;
 mod install_media;

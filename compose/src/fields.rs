@@ -179,7 +179,7 @@ impl<'n> Fields<'n> {
         for item in self.list(key, report) {
             match item.as_text() {
                 Some(text) => texts.push(text.to_owned()),
-                None => self.wrong(item, key, "a list of texts", report),
+                None => self.wrong(item, key, "a list of strings", report),
             }
         }
         texts

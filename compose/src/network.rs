@@ -87,7 +87,7 @@ pub(crate) fn named<'n>(
         report.error(
             node.place,
             format!("`{section}` is {}", node.kind()),
-            "it has to be a mapping: names, and below each what is to be said of it; services name theirs in a list",
+            "it must be a mapping of names to definitions; only services use a list of names",
         );
     }
     let entries = node.entries().iter();
@@ -127,7 +127,7 @@ pub(crate) fn external(
             if !fits && !entry.node.is_null() {
                 report.error(
                     entry.place,
-                    format!("{what} is external: `{}` can't be said of it", entry.key),
+                    format!("{what} is external, so `{}` cannot be set", entry.key),
                     "remove this, or `external`",
                 );
             }

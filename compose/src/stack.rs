@@ -166,7 +166,7 @@ fn read(
             (true, false) => desired.networks.push(network.desired.clone()),
             (false, _) if network.written => report.warn(
                 network.place,
-                format!("no service uses network `{key}`, so it is not made"),
+                format!("no service uses network `{key}`, so it is not created"),
                 "",
             ),
             _ => {}
@@ -287,7 +287,7 @@ fn check_top(node: &Node, path: &str, report: &mut Report<'_>) -> bool {
                 && (entry.node.get("image").is_some() || entry.node.get("build").is_some())
         });
         if let Some(entry) = old {
-            let message = format!("service `{}` stands at the top of the file", entry.key);
+            let message = format!("service `{}` is at the top level of the file", entry.key);
             report.error(entry.place, message, "put it below `services:`");
             return false;
         }
@@ -300,7 +300,7 @@ fn check_top(node: &Node, path: &str, report: &mut Report<'_>) -> bool {
         "1" | "2" => {
             report.error(
                 version.node.place,
-                format!("version {written} of compose files knows no swarm"),
+                format!("Compose file version {written} does not support Swarm"),
                 "write version: \"3.8\", or no version, and what a swarm needs below `deploy`",
             );
             false

@@ -198,9 +198,9 @@ fn choose_first_hive(
         let hives = section.stage.hosts().iter().filter(|host| host.is_hive());
         let hives: Vec<String> = hives.map(|host| host.index.to_string()).collect();
         report.error_anywhere(
-            format!("the variable `first_hive` is {number}, but host {number} of stage `{name}` is no hive"),
+            format!("the variable `first_hive` is {number}, but host {number} of stage `{name}` is not a swarm node"),
             format!(
-                "hives are {}: `hive -s {name} set first_hive NUMBER` chooses one",
+                "swarm nodes are {}: choose one with `hive -s {name} set first_hive NUMBER`",
                 hives.join(", ")
             ),
         );

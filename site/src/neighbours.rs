@@ -27,7 +27,7 @@ pub(crate) fn judge(strangers: &[Node], alone: bool, report: &mut Report<'_>) {
         }
         let message = match written {
             Some(written) => format!("unknown plugin `{written}`"),
-            None => "the file does not say what it is".to_owned(),
+            None => "the file has no `plugin` key".to_owned(),
         };
         let help = format!(
             "write `plugin: {HIVE_PLUGIN}` for a hive definition, `plugin: {SERVICES_PLUGIN}` for services"

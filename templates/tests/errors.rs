@@ -183,7 +183,7 @@ fn each_mistake_has_its_message_its_place_and_a_way_out() {
         ),
         (
             "{% for x in 5 %}{% endfor %}",
-            "the number 5 has no items to go through",
+            "the number 5 is not iterable",
             "5",
             "",
         ),

@@ -259,7 +259,7 @@ temp_dir: {private: /p, staging: /t}
             "{error}"
         );
         assert!(
-            error.contains("hint: `hive -s private set first_hive VALUE`"),
+            error.contains("hint: correct it with `hive -s private set first_hive VALUE`"),
             "{error}"
         );
         // A stage that the command does not work on does not stop it.

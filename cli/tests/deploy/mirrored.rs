@@ -53,7 +53,7 @@ fn refused(operator: &Operator, good: &str, with: &dyn Fn(&str) -> String) {
             with("fstype: xfs, size: 100K"),
             "too small for a file system",
         ),
-        (with(all), "names every hive of the stage"),
+        (with(all), "lists every node of the stage"),
         (many, "there is no device id left for volume `v255`"),
     ] {
         operator.write_services(&services);
@@ -93,7 +93,7 @@ fn planned_and_written(operator: &Operator) {
     assert_eq!(made.status.code(), Some(1), "{}", err(&made));
     assert!(out(&made).contains(NEW), "{}", out(&made));
     for words in [
-        "volume db: the swarm knows",
+        "volume db: recorded in the swarm",
         "mirrored volumes are not ready after",
         "db on p-hive0: no status",
         "db on p-hive1: no status",

@@ -169,7 +169,7 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
             }
             _ => report.error(
                 node.place,
-                format!("`{text}` is no host with its address"),
+                format!("`{text}` is not a host name and address"),
                 "write \"NAME:ADDRESS\"",
             ),
         }

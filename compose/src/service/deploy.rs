@@ -199,7 +199,12 @@ fn update(
         delay: fields.duration("delay", report),
         failure_action: fields.choice("failure_action", &ACTIONS, report),
         monitor: fields.duration("monitor", report),
-        max_failure_ratio: fields.parsed("max_failure_ratio", "a share from 0 to 1", share, report),
+        max_failure_ratio: fields.parsed(
+            "max_failure_ratio",
+            "a fraction from 0 to 1",
+            share,
+            report,
+        ),
         order: fields.choice("order", &ORDERS, report),
     })
 }
@@ -235,7 +240,7 @@ fn rollback(node: &Node, what: &str, report: &mut Report<'_>) -> Option<ServiceS
 fn resources(node: &Node, what: &str, report: &mut Report<'_>) -> Option<TaskSpecResources> {
     let what = format!("`resources` of {what}");
     let fields = Fields::of(node, &what, &["limits", "reservations"], &NOTHING, report)?;
-    let shall = "a share of processors: 0.5";
+    let shall = "a number of CPUs: 0.5";
     let limits = fields.get("limits").and_then(|node| {
         let what = format!("`limits` of {what}");
         let fields = Fields::of(node, what, &["cpus", "memory", "pids"], &NOTHING, report)?;

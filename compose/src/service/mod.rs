@@ -128,7 +128,7 @@ pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>
         report.error(
             *place,
             format!("{what} has endpoint_mode dnsrr and publishes a port on all hosts"),
-            "publish it with mode: host, or leave endpoint_mode away",
+            "publish it with mode: host, or omit endpoint_mode",
         );
     }
     Some(Read {

@@ -152,7 +152,7 @@ fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
     if target.is_empty() || (parts.len() > 1 && source.is_empty()) {
         report.error(
             place,
-            format!("`{text}` is no volume"),
+            format!("`{text}` is not a valid volume"),
             "write NAME:/path, /host/path:/path, or either with :ro behind it",
         );
         return None;
@@ -284,7 +284,7 @@ fn memory(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
         };
         if !known {
             let help = "size=64m and mode=1777 are known";
-            report.error(place, format!("`{option}` is no option of a tmpfs"), help);
+            report.error(place, format!("`{option}` is not a tmpfs option"), help);
         }
     }
     Some(one)
@@ -364,7 +364,7 @@ fn host_path(wanted: &Wanted, context: &Context<'_>, report: &mut Report<'_>) ->
     let source = wanted.source.as_str();
     let path = if let Some(below) = source.strip_prefix('~') {
         let Some(home) = context.surroundings.home() else {
-            let message = format!("`{source}`: there is no home folder here");
+            let message = format!("`{source}`: the home directory is unknown");
             report.error(wanted.place, message, "write the whole path");
             return None;
         };
@@ -377,7 +377,7 @@ fn host_path(wanted: &Wanted, context: &Context<'_>, report: &mut Report<'_>) ->
     let path = plain(&path).display().to_string();
     report.warn(
         wanted.place,
-        format!("`{source}` is {path} on every host that runs a task; this computer's folder is not copied there"),
+        format!("`{source}` is {path} on every host that runs a task; the local directory is not copied there"),
         "put files into configs or images, data into volumes",
     );
     Some(path)

@@ -169,7 +169,7 @@ fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<EndpointPortCo
     };
     let Some(targets) = range(target).filter(|targets| *targets.start() != 0) else {
         return wrong(format!(
-            "`{text}` is no port: `{target}` is not a number from 1 to 65535"
+            "`{text}` is not a port: `{target}` is not a number from 1 to 65535"
         ));
     };
     let mode = PublishMode::INGRESS;
@@ -180,7 +180,7 @@ fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<EndpointPortCo
         Some(published) => {
             let Some(published) = range(published) else {
                 return wrong(format!(
-                    "`{text}` is no port: `{published}` is not a number from 1 to 65535"
+                    "`{text}` is not a port: `{published}` is not a number from 1 to 65535"
                 ));
             };
             if targets.len() == 1 {

@@ -45,7 +45,7 @@ pub(crate) fn custom_hostname(
         report.error(
             entry.node.place,
             format!("`custom_hostname` can't be `{base}`"),
-            "use small letters, digits and inner hyphens, two characters at least",
+            "use at least two lowercase letters, digits and inner hyphens",
         );
     } else if base.len() + around.site.len() > LONGEST_NAMES {
         report.error(
@@ -55,9 +55,7 @@ pub(crate) fn custom_hostname(
                 around.site,
                 base.len() + around.site.len()
             ),
-            format!(
-                "shorten one of them: {LONGEST_NAMES} is the most that host names have room for"
-            ),
+            format!("shorten one of them: host names allow at most {LONGEST_NAMES}"),
         );
     }
     base
@@ -79,9 +77,9 @@ pub(crate) fn internal(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<I
     if parts.is_none() {
         report.error(
             fields.entry("internal_cidr")?.node.place,
-            format!("`{whole}` is too small to be shared out among docker's networks"),
+            format!("`{whole}` is too small to divide among Docker's networks"),
             format!(
-                "take a prefix length of {LONGEST_PREFIX} or less, such as `{INTERNAL_EXAMPLE}`"
+                "use a prefix length of {LONGEST_PREFIX} or less, such as `{INTERNAL_EXAMPLE}`"
             ),
         );
     }
@@ -98,7 +96,7 @@ pub(crate) fn filestore(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<
                 "`filestore_cidr` can't have the prefix length {}",
                 net.prefix_len()
             ),
-            format!("take /24 or /26, such as `{FILESTORE_EXAMPLE}`"),
+            format!("use /24 or /26, such as `{FILESTORE_EXAMPLE}`"),
         );
     }
     Some(net)

@@ -49,7 +49,7 @@ pub(crate) fn read(
             let names: Vec<String> = hosts.iter().map(|h| h.short_name().to_owned()).collect();
             report.error(
                 entry.place,
-                format!("`machines` describes `{}`, which is no host", entry.key),
+                format!("`machines` describes `{}`, which is not a host", entry.key),
                 format!("hosts of this stage are: {}", names.join(", ")),
             );
             continue;
@@ -102,7 +102,7 @@ fn read_machine(keys: &Fields<'_>, report: &mut Report<'_>) -> Hardware {
             report.error(
                 entry.node.place,
                 format!("`mirrored_disk` can't be `{path}`"),
-                "write a path below /dev, best one of /dev/disk/by-id, which names the same disk at every start",
+                "use a path under /dev, preferably in /dev/disk/by-id, which is stable across boots",
             );
             return None;
         }

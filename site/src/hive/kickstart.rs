@@ -116,7 +116,7 @@ fn read_network(
         report.error(
             entry.place,
             format!("`ips` has {} addresses for {hosts} hosts", ips.len()),
-            "give one address a host, in the order of the hosts",
+            "list one address per host, in host order",
         );
     }
     let address = |key: &str, report: &mut Report<'_>| {

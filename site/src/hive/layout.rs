@@ -50,7 +50,7 @@ impl Layout {
         {
             report.warn(
                 entry.place,
-                "`ip_address_list` is not consulted, because `subnets` is given",
+                "`ip_address_list` is ignored because `subnets` is set",
                 "remove one of them",
             );
             addresses.clear();
@@ -77,14 +77,14 @@ impl Layout {
                     counted(addresses.len(), "address", "addresses"),
                     counted(count, "host", "hosts"),
                 ),
-                "give one address a host, or leave out `number_of_hosts`",
+                "list one address per host, or omit `number_of_hosts`",
             );
             return None;
         }
         if count == 1 && separate && stage != StageName::Private {
             report.error(
                 entry.map_or(fields.place, |entry| entry.place),
-                "the only host would be the repository, and there would be no hive",
+                "the only host would be the repository, leaving no swarm node",
                 "add `separate_repository: False`, or give more hosts",
             );
             return None;
@@ -137,7 +137,7 @@ impl Layout {
                         counted(self.count, "host", "hosts"),
                         fields.what
                     ),
-                    "take a network with a shorter prefix; its first addresses are kept for routers and clouds",
+                    "use a shorter prefix; the first addresses are reserved for routers and cloud services",
                 );
                 None
             }
@@ -204,7 +204,7 @@ fn read_addresses(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<Vec<Ip
         if addresses.contains(&address) {
             report.error(
                 item.place,
-                format!("`{address}` stands twice in `{key}`"),
+                format!("`{address}` is listed twice in `{key}`"),
                 "give every host its own address",
             );
         }

@@ -70,7 +70,7 @@ pub(crate) fn packages(
             report.error(
                 item.place,
                 format!("`{name}` is not the name of a Debian package"),
-                "names have small letters, digits and `+-.`; versions are kept in the lock",
+                "names consist of lowercase letters, digits and `+-.`; versions are pinned in the lock",
             );
         }
     }
@@ -91,7 +91,7 @@ pub(crate) fn debs(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<Vec<S
             report.error(
                 item.place,
                 format!("`{path}` is not a package file of the site"),
-                "give the path of a .deb file, relative to the site folder",
+                "give the path of a .deb file, relative to the site directory",
             );
         }
     }
@@ -112,7 +112,7 @@ pub(crate) fn archives(
             report.error(
                 item.place,
                 format!("two archives are called `{}`", archive.name),
-                "give each its own name: the lock tells them apart by it",
+                "give each a unique name, which identifies it in the lock",
             );
         }
         archives.push(archive);

@@ -90,15 +90,15 @@ impl Provider {
             ),
             "repository_memory_size" => fits(
                 self.is_local(),
-                Fit::Refuses("it goes with `qemu` and `vagrant` only"),
+                Fit::Refuses("it applies only to `qemu` and `vagrant`"),
             ),
             "cpus" | "repository_cpus" => fits(self.is_local(), Fit::Ignores),
             "bridge" | "dev" => fits(
                 self == Self::Vagrant,
-                Fit::Refuses("it goes with `vagrant` only"),
+                Fit::Refuses("it applies only to `vagrant`"),
             ),
             "instance_type" | "region" if self.is_local() => {
-                Fit::Refuses("its machines are made here; give `memory_size` and `cpus`")
+                Fit::Refuses("its machines are local VMs; set `memory_size` and `cpus`")
             }
             "instance_type" | "repository_instance_type" | "region" | "az_suffix_list" => {
                 fits(self.is_cloud(), Fit::Ignores)
@@ -113,12 +113,12 @@ impl Provider {
             | "kms_key_id" => fits(self == Self::Aws, Fit::Ignores),
             "prepared_resource_group" | "not_support_az" => fits(
                 self == Self::Azure,
-                Fit::Refuses("it goes with `azure` only"),
+                Fit::Refuses("it applies only to `azure`"),
             ),
             "filestore_cidr" => fits(self == Self::Gcp, Fit::Ignores),
             "kickstart_config" => fits(
                 self == Self::Kickstart,
-                Fit::Refuses("it goes with `kickstart` only"),
+                Fit::Refuses("it applies only to `kickstart`"),
             ),
             "nameservers" => fits(self == Self::Kickstart, Fit::Ignores),
             _ => Fit::Takes,

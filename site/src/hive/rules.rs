@@ -58,7 +58,7 @@ pub(crate) fn keys(fields: &Fields<'_>, provider: Option<Provider>, report: &mut
             ),
             Fit::Refuses(reason) => report.error(
                 entry.place,
-                format!("`{key}` does not go with provider `{provider}`"),
+                format!("`{key}` is not supported by provider `{provider}`"),
                 format!("remove it: {reason}"),
             ),
         }
@@ -125,7 +125,7 @@ pub(crate) fn places(
             if !cidr.contains(&subnet.cidr) {
                 report.warn(
                     entry.place,
-                    format!("the subnet `{}` lies outside `cidr`, {cidr}", subnet.cidr),
+                    format!("the subnet `{}` is outside `cidr`, {cidr}", subnet.cidr),
                     "`cidr` is the whole network of the stage: make it hold every subnet",
                 );
             }
@@ -136,7 +136,7 @@ pub(crate) fn places(
             if !cidr.contains(address) {
                 report.warn(
                     entry.place,
-                    format!("`{address}` lies outside `cidr`, {cidr}"),
+                    format!("`{address}` is outside `cidr`, {cidr}"),
                     "make `cidr` the network that holds every address",
                 );
             }

@@ -166,7 +166,7 @@ impl Sealed {
                 DrbdModule::Deb if drbd.debs.is_empty() => report.error(
                     place,
                     "`module: deb` needs package files",
-                    "name them under `debs` of `drbd`, relative to the site folder",
+                    "list them under `debs` of `drbd`, relative to the site directory",
                 ),
                 DrbdModule::Kernel | DrbdModule::Linbit if !drbd.debs.is_empty() => report.warn(
                     place,

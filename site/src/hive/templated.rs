@@ -52,7 +52,7 @@ pub(crate) fn refuse(stage: &Node, report: &mut Report<'_>) -> bool {
             report.error(
                 node.place,
                 format!("`{}` can't be a template", entry.key),
-                "write the value itself: which hosts there are has to be known before any variable",
+                "write a literal value: hosts are determined before variables are evaluated",
             );
         }
     }

@@ -307,7 +307,7 @@ fn working_dir(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {
     if !dir.starts_with('/') {
         report.error(
             fields.entry("working_dir")?.node.place,
-            format!("`working_dir` can't be `{dir}`: it is no absolute path"),
+            format!("`working_dir` can't be `{dir}`: it is not an absolute path"),
             format!("write `/{dir}`"),
         );
     }

@@ -58,7 +58,7 @@ fn script(item: &Node, report: &mut Report<'_>) -> Option<BackupScript> {
         if let Some(entry) = fields.entry("backup_command") {
             report.error(
                 entry.place,
-                "`directory` and `backup_command` both say what is saved",
+                "`directory` and `backup_command` are mutually exclusive",
                 "keep one of them",
             );
         }
@@ -69,7 +69,7 @@ fn script(item: &Node, report: &mut Report<'_>) -> Option<BackupScript> {
         {
             report.error(
                 directory.node.place,
-                "`directory` is no absolute path",
+                "`directory` is not an absolute path",
                 "write the path in the container, with a slash in front",
             );
         }

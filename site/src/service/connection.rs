@@ -131,7 +131,7 @@ pub(crate) fn dns(fields: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
         if text.trim().parse::<IpAddr>().is_err() {
             report.error(
                 item.place,
-                format!("`{text}` in `dns` is no address"),
+                format!("`{text}` in `dns` is not an IP address"),
                 "write the address of a name server, such as `192.168.10.2`",
             );
         }
@@ -163,7 +163,7 @@ pub(crate) fn hosts(
             if text.trim() != "host-gateway" && text.trim().parse::<IpAddr>().is_err() {
                 report.error(
                     host.node.place,
-                    format!("`{text}` of `{}` in `hosts` is no address", host.key),
+                    format!("`{text}` of `{}` in `hosts` is not an IP address", host.key),
                     "write an address, such as `192.168.10.2`",
                 );
             }

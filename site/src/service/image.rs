@@ -133,9 +133,9 @@ pub(crate) fn reference(node: &Node, key: &str, report: &mut Report<'_>) -> Opti
     let reason = if text.is_empty() {
         "it is empty"
     } else if text.contains(char::is_whitespace) {
-        "it has a blank inside"
+        "it contains whitespace"
     } else if path.chars().any(|c| c.is_ascii_uppercase()) {
-        "repository names are written in small letters"
+        "repository names must be lowercase"
     } else if name.ends_with(':') || name.ends_with('/') || text.ends_with('@') {
         "something is missing at its end"
     } else if let Err(reason) = super::validate::image_reference(text) {
@@ -207,7 +207,7 @@ fn expose(fields: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
             report.error(
                 item.place,
                 format!("`{text}` in `expose` is not a port"),
-                "write a number from 1 to 65535, with `/udp` behind it if need be",
+                "write a number from 1 to 65535, optionally followed by `/udp`",
             );
         }
     }

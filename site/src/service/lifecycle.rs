@@ -73,7 +73,7 @@ fn test(fields: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
     if let Some(reason) = reason {
         report.error(
             entry.node.place,
-            format!("`test` is no test: {reason}"),
+            format!("`test` is not a valid health check: {reason}"),
             "write `[CMD, program, argument]`, `[CMD-SHELL, \"a shell command\"]`, a text for the shell, or `[NONE]`",
         );
     }

@@ -67,7 +67,7 @@ pub(crate) fn read(
         if !names::is_object(name) || name.len() > LONGEST_NAME {
             report.error(
                 definition.place,
-                format!("the swarm takes no {} called `{name}`", kind.word()),
+                format!("invalid {} name `{name}`", kind.word()),
                 format!("use letters, digits, dots, hyphens and underscores, {LONGEST_NAME} at the most, a letter or digit first"),
             );
         }
@@ -94,7 +94,7 @@ fn material(
         [] => {
             report.error(
                 definition.place,
-                format!("{what} does not say where its bytes come from"),
+                format!("{what} has no content source"),
                 format!("write one of {} below it", SOURCES.join(", ")),
             );
             return None;
@@ -151,7 +151,7 @@ fn material(
         report.error(
             entry.node.place,
             format!("`{}` of {what} is empty", entry.key),
-            "write a path in the site folder, or the name of a variable",
+            "write a path in the site directory, or the name of a variable",
         );
         return None;
     }

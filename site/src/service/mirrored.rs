@@ -56,7 +56,7 @@ pub(crate) fn read(
                 Some(host) => report.error(
                     item.place,
                     format!(
-                        "host `{}` hosts no containers, so it has no part in volumes",
+                        "host `{}` is not a swarm node, so it has no volumes",
                         host.name
                     ),
                     "remove it from `diskless`",
@@ -81,7 +81,7 @@ pub(crate) fn read(
         report.error(
             entry.place,
             format!(
-                "volume `{source}` has a copy nowhere: `diskless` names every hive of the stage"
+                "volume `{source}` would have no replica: `diskless` lists every node of the stage"
             ),
             "leave at least one of them out, two so that it is mirrored",
         );

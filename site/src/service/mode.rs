@@ -24,7 +24,7 @@ pub(crate) fn read(fields: &Fields<'_>, report: &mut Report<'_>) -> Mode {
                 "`replicas` must be a whole number, found {}",
                 entry.node.kind()
             ),
-            "write how many tasks shall run, or -1 to leave what is there",
+            "write the number of tasks, or -1 to keep the current number",
         );
     }
     if global {

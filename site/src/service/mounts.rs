@@ -207,7 +207,10 @@ fn read_one(
     if let [first, second, ..] = makers[..] {
         report.error(
             second.place,
-            format!("`{}` and `{}` both make the volume", first.key, second.key),
+            format!(
+                "`{}` and `{}` both define the volume",
+                first.key, second.key
+            ),
             "keep one of them",
         );
         return None;
@@ -241,7 +244,7 @@ fn read_one(
     if !target.starts_with('/') {
         report.error(
             target_entry.node.place,
-            format!("`target` can't be `{target}`: it is no absolute path"),
+            format!("`target` can't be `{target}`: it is not an absolute path"),
             format!("write `/{target}`"),
         );
     }
@@ -287,16 +290,16 @@ fn check_source(
         MountKind::Tmpfs if !source.is_empty() => report.error(
             place,
             format!("a tmpfs has no source, and `{source}` is given"),
-            "remove `source`, or take another `type`",
+            "remove `source`, or use another `type`",
         ),
         _ if made && source.is_empty() => report.error(
             place,
-            "a volume that is to be made has no name",
+            "the volume definition has no name",
             "write its name as `source`",
         ),
         _ if made && kind != MountKind::Volume => report.error(
             item.get("type").map_or(place, |entry| entry.node.place),
-            format!("the volume `{source}` is to be made, but what is mounted is no volume"),
+            format!("`{source}` has a volume definition, but the mount type is not `volume`"),
             volume,
         ),
         MountKind::Bind if source.is_empty() => report.error(
@@ -306,7 +309,7 @@ fn check_source(
         ),
         MountKind::Bind if !source.starts_with('/') => report.error(
             place,
-            format!("`{source}` is no absolute path, as a bind mount needs it"),
+            format!("`{source}` is not an absolute path, which a bind mount requires"),
             if typed {
                 format!("write an absolute path; if it is a volume, {volume}")
             } else {
@@ -315,7 +318,7 @@ fn check_source(
         ),
         MountKind::Volume if !source.is_empty() && !names::is_object(source) => report.error(
             place,
-            format!("docker takes no volume called `{source}`"),
+            format!("invalid volume name `{source}`"),
             if source.starts_with('/') {
                 "write `type: bind` to mount a path of the hosts".to_owned()
             } else {
@@ -365,7 +368,7 @@ fn declare(
                     report.warn(
                         maker.place,
                         format!(
-                            "volume `{source}` is an ordinary one on stage `{stage}`: {host} is its only hive, and there is nobody to mirror to"
+                            "volume `{source}` is not mirrored on stage `{stage}`: {host} is its only swarm node"
                         ),
                         "",
                     );

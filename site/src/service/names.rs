@@ -11,7 +11,7 @@ pub(crate) fn service(name: &str, place: Place, report: &mut Report<'_>) -> bool
         report.error(
             place,
             format!(
-                "a service can't be called `{name}`: names that begin with `hive-` are hive's own"
+                "a service can't be called `{name}`: names that begin with `hive-` are reserved"
             ),
             format!("call it `{}`", name.trim_start_matches("hive-")),
         );
@@ -37,7 +37,7 @@ pub(crate) fn service(name: &str, place: Place, report: &mut Report<'_>) -> bool
         report.warn(
             place,
             format!(
-                "`{name}` is no valid host name, though docker takes it: some programs will not"
+                "`{name}` is not a valid host name; Docker accepts it, but some programs do not"
             ),
             format!("call it `{}`", name.replace('_', "-")),
         );

@@ -36,7 +36,7 @@ pub(crate) fn read(
         if !names::is_object(name) {
             report.error(
                 definition.place,
-                format!("docker takes no network called `{name}`"),
+                format!("invalid network name `{name}`"),
                 "use letters, digits, dots, hyphens and underscores, a letter or digit first",
             );
         }
@@ -61,8 +61,13 @@ pub(crate) fn read(
             && driver != DRIVER
         {
             report.warn(
-                fields.entry("driver").map_or(definition.place, |e| e.node.place),
-                format!("network `{name}` is made with the driver `{DRIVER}`, not `{driver}`: services reach each other across hosts through no other"),
+                fields
+                    .entry("driver")
+                    .map_or(definition.place, |e| e.node.place),
+                format!(
+                    "network `{name}` uses the driver `{DRIVER}`, not `{driver}`: no other \
+                 driver connects services across hosts"
+                ),
                 format!("write `driver: {DRIVER}`, or leave it out"),
             );
         }
@@ -148,7 +153,7 @@ fn read_pool(
     {
         report.error(
             entry.node.place,
-            format!("`{range}` does not lie in the subnet `{subnet}`"),
+            format!("`{range}` is not within the subnet `{subnet}`"),
             "write a part of the subnet, or leave it out",
         );
     }
@@ -210,7 +215,7 @@ fn inside(node: &Node, key: &str, subnet: &IpNet, report: &mut Report<'_>) -> Op
     if address.is_none_or(|address| !subnet.contains(&address)) {
         report.error(
             node.place,
-            format!("`{key}` can't be `{text}`: it is no address of the subnet `{subnet}`"),
+            format!("`{key}` can't be `{text}`: it is not in the subnet `{subnet}`"),
             "write an address of the subnet, or leave it out",
         );
         return None;

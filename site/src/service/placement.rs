@@ -77,7 +77,7 @@ fn constraint(text: &str, node: &Node, around: &Surroundings<'_>, report: &mut R
     if value.is_empty() || !value.chars().all(is_value) {
         return wrong(
             report,
-            format!("the swarm takes no value `{value}`"),
+            format!("Swarm does not accept the value `{value}`"),
             EXAMPLE.into(),
         );
     }

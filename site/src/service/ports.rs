@@ -93,7 +93,7 @@ fn short(node: &Node, report: &mut Report<'_>) -> Option<Wanted> {
         let words: Vec<&str> = PROTOCOLS.iter().map(|(word, _)| *word).collect();
         report.error(
             node.place,
-            format!("`{text}` names the protocol `{protocol}`, which nobody publishes"),
+            format!("`{text}` has the unsupported protocol `{protocol}`"),
             spelling::advice(protocol, &words),
         );
         return None;

@@ -55,7 +55,11 @@ pub(crate) fn number<'t>(
         let Some(number) = number else {
             report.error(
                 port.place,
-                format!("there is no port left for service `{service}`: all from {} to {} are given away", port_numbers::AUTOMATIC.start(), port_numbers::AUTOMATIC.end()),
+                format!(
+                    "there is no port left for service `{service}`: all from {} to {} are assigned",
+                    port_numbers::AUTOMATIC.start(),
+                    port_numbers::AUTOMATIC.end()
+                ),
                 "write which port to publish, or remove what is gone from `published_port_map`",
             );
             continue;

@@ -38,7 +38,7 @@ pub(crate) fn read(fields: &Fields<'_>, report: &mut Report<'_>) -> (Resources, 
             {
                 report.error(
                     entry.node.place,
-                    format!("more is reserved with `{key}` than `{limit_key}` allows to take"),
+                    format!("the reservation `{key}` exceeds the limit `{limit_key}`"),
                     format!("raise `{limit_key}`, or reserve less"),
                 );
             }
@@ -64,7 +64,7 @@ fn pair(fields: &Fields<'_>, cpus: &str, memory: &str, report: &mut Report<'_>) 
         if let Some(entry) = fields.entry(key).filter(|_| little) {
             report.error(
                 entry.node.place,
-                format!("`{key}` is less than the swarm takes"),
+                format!("`{key}` is below Swarm's minimum"),
                 format!("write `{least}` at least"),
             );
         }

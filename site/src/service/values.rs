@@ -31,12 +31,12 @@ pub(crate) fn text_map(
                     None if matches!(entry.node.value, Value::Null) => report.error(
                         entry.place,
                         format!("`{}` in `{name}` has no value", entry.key),
-                        format!("write `{}: \"\"` if it shall be empty", entry.key),
+                        format!("write `{}: \"\"` for an empty value", entry.key),
                     ),
                     None => report.error(
                         entry.node.place,
                         format!(
-                            "`{}` in `{name}` must be a text, found {}",
+                            "`{}` in `{name}` must be a string, found {}",
                             entry.key,
                             entry.node.kind()
                         ),
@@ -194,10 +194,7 @@ pub(crate) fn nano_cpus(fields: &Fields<'_>, key: &str, report: &mut Report<'_>)
     if cpus.is_none() {
         report.error(
             node.place,
-            format!(
-                "`{key}` must be a number of processors, found {}",
-                node.kind()
-            ),
+            format!("`{key}` must be a number of CPUs, found {}", node.kind()),
             "write a number greater than 0, such as `0.5` or `2`",
         );
     }

@@ -182,7 +182,7 @@ fn give_ids(
                 {
                     report.warn(
                         volume.place,
-                        format!("volume `{}` had the device id {before} so far, and shall have {given}", volume.name),
+                        format!("the device id of volume `{}` changes from {before} to {given}", volume.name),
                         "if the volume exists on the hosts, leave its id as it is",
                     );
                 }
@@ -201,12 +201,12 @@ fn give_ids(
                         id.unwrap_or_default(),
                         volume.name
                     ),
-                    "leave `device_id` out, and a free one is taken",
+                    "omit `device_id` to get a free one",
                 );
             }
             Err(Refused::Exhausted) => report.error(
                 volume.place,
-                format!("there is no device id left for volume `{}`: all {} are given away", volume.name, device_ids::GREATEST),
+                format!("there is no device id left for volume `{}`: all {} are assigned", volume.name, device_ids::GREATEST),
                 "volumes that are gone keep theirs in `drbd_device_map`; remove those that no host has any more",
             ),
         }

@@ -313,7 +313,7 @@ impl StageVariables<'_> {
                 report.warn(
                     entry.place,
                     format!(
-                        "`{key}` is the same on every host of a stage, so this value is not taken"
+                        "`{key}` must be the same on every host of a stage, so this value is ignored"
                     ),
                     format!("set it in group_vars/{}.yml", self.stage),
                 );

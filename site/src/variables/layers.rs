@@ -108,8 +108,8 @@ pub(crate) fn counting<'f>(
         };
         report.warn(
             place,
-            "another file or folder of the same name counts, so this one is not read",
-            "keep one of them, or move this file into the folder",
+            "another file or directory of the same name takes precedence, so this one is not read",
+            "keep one of them, or move this file into the directory",
         );
     }
     found

@@ -83,7 +83,7 @@ pub(crate) fn advice(error: &Error) -> String {
                 "define `{root}` in inventory/group_vars/all.yml, or give a value for when it is missing: {{{{ {name} | default('…') }}}}"
             )
         }
-        ErrorKind::Syntax => "mend the template at this place".into(),
+        ErrorKind::Syntax => "fix the template here".into(),
         _ => "correct the template at this place".into(),
     }
 }

@@ -270,7 +270,7 @@ impl<'t> Reader<'t, '_, '_> {
                 self.report.warn(
                     entry.place,
                     message,
-                    "the last one counts; remove the others",
+                    "the last one is used; remove the others",
                 );
             }
             own.push(entry);

@@ -169,7 +169,7 @@ pub(crate) fn text(node: &Node, name: &str, report: &mut Report<'_>) -> Option<S
     if text.is_none() {
         report.error(
             node.place,
-            format!("`{name}` must be a text, found {}", node.kind()),
+            format!("`{name}` must be a string, found {}", node.kind()),
             string_hint(node),
         );
     }

@@ -297,7 +297,7 @@ services:
     assert_eq!(reading.services.services["web"].mounts[0].source, "data");
     let warnings: Vec<String> = reading.warnings.iter().map(ToString::to_string).collect();
     assert!(
-        warnings[0].contains("p-hive0 is its only hive"),
+        warnings[0].contains("p-hive0 is its only swarm node"),
         "{warnings:?}"
     );
     let three = hive.replace("number_of_hosts: 1", "number_of_hosts: 3");

@@ -69,11 +69,7 @@ fn new_salt(evaluator: &Evaluator<'_>) -> Result<String, Error> {
         .surroundings
         .random_bytes(&mut bytes)
         .map_err(|cause| {
-            Error::new(
-                ErrorKind::Operation,
-                "random bytes can't be had from this machine",
-            )
-            .with_cause(cause)
+            Error::new(ErrorKind::Operation, "the random number generator failed").with_cause(cause)
         })?;
     Ok(bytes
         .iter()

@@ -130,7 +130,7 @@ fn read(evaluator: &Evaluator<'_>, path: &str) -> Result<String, Error> {
         .find_map(|path| evaluator.surroundings.read_file(path).ok())
         .ok_or_else(|| {
             Error::new(ErrorKind::Operation, format!("there is no file `{path}`"))
-                .with_next_step("say which with `file=…`, relative to the site's folder")
+                .with_next_step("name it with `file=…`, relative to the site directory")
         })?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -21,7 +21,7 @@ fn read(evaluator: &Evaluator<'_>, path: &str, folder: &str) -> Result<String, E
             format!("there is no file `{path}`"),
         )
         .with_next_step(format!(
-            "create it, or correct the path: it is relative to the site's folder or its `{folder}/`"
+            "create it, or correct the path: it is relative to the site directory or its `{folder}/`"
         )));
     };
     let bytes = evaluator.surroundings.read_file(&place).map_err(|cause| {
@@ -30,7 +30,7 @@ fn read(evaluator: &Evaluator<'_>, path: &str, folder: &str) -> Result<String, E
             format!("the file `{place}` can't be read"),
         )
         .with_cause(cause)
-        .with_next_step("look at its permissions")
+        .with_next_step("check its permissions")
     })?;
     let text = String::from_utf8(bytes).map_err(|_| {
         Error::new(

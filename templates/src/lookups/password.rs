@@ -194,5 +194,5 @@ fn failed(path: &str, what: &str, cause: io::Error) -> Error {
         format!("the password's file `{path}` can't be {what}"),
     )
     .with_cause(cause)
-    .with_next_step("look at the permissions of the file and its folder")
+    .with_next_step("check the permissions of the file and its directory")
 }

@@ -55,7 +55,7 @@ impl Random {
         surroundings.random_bytes(&mut bytes).map_err(|cause| {
             Error::new(
                 crate::ErrorKind::Operation,
-                "random bytes can't be had from this machine",
+                "the random number generator failed",
             )
             .with_cause(cause)
         })?;

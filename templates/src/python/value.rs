@@ -90,7 +90,7 @@ pub(crate) fn items(value: &Value) -> Result<Vec<Value>, Error> {
     let not_iterable = || {
         Error::new(
             ErrorKind::Operation,
-            format!("{} has no items to go through", described(value)),
+            format!("{} is not iterable", described(value)),
         )
     };
     if value.is_none() || !(is_list(value) || is_map(value) || value.as_str().is_some()) {
