@@ -48,8 +48,9 @@ impl Page {
     }
 }
 
-fn workspace() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+fn workspace() -> PathBuf {
+    let package = std::env::var("CARGO_MANIFEST_DIR");
+    Path::new(package.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR"))).join("..")
 }
 
 fn markdown_files(directory: &Path) -> Vec<PathBuf> {
@@ -126,7 +127,7 @@ fn link_resolves(page: &Path, link: &str) -> bool {
 #[test]
 fn documented_command_lines_parse() {
     let (mut count, mut failures) = (0, Vec::new());
-    for path in markdown_files(workspace()) {
+    for path in markdown_files(&workspace()) {
         let mut page = Page::read(&path);
         // Its code blocks are usage patterns that clap generated.
         if path.ends_with("docs/reference/hive.md") {
@@ -149,7 +150,7 @@ fn documented_command_lines_parse() {
 #[test]
 fn relative_links_resolve() {
     let mut broken = Vec::new();
-    for path in markdown_files(workspace()) {
+    for path in markdown_files(&workspace()) {
         for link in Page::read(&path).links {
             if !link.contains("://") && !link_resolves(&path, &link) {
                 broken.push(format!("{}: {link}", path.display()));

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 const PROBE: &str = "qqqqqqqq";
 
 fn workspace() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    let package = std::env::var("CARGO_MANIFEST_DIR");
+    Path::new(package.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR"))).join("..")
 }
 
 /// For each object below `node`: a document with [`PROBE`] in that object, and the object's keys.
