@@ -48,7 +48,7 @@ mod tests {
             "hive stack deploy --context-dir d -c f s",
             "hive -c d stack deploy -c f s",
         ] {
-            let args = crate::args::Args::parse_from(line.split(' '));
+            let args = crate::command_line::Args::parse_from(line.split(' '));
             assert_eq!(args.global.context_dir, Some("d".into()), "{line}");
         }
     }
