@@ -40,8 +40,8 @@ pub struct Run {
     /// Start the hosts without waiting
     #[arg(long, overrides_with = "wait")]
     no_wait: bool,
-    /// What executes the machines: tcg (software, works everywhere) or kvm (fast, needs /dev/kvm)
-    #[arg(long, env = "HIVE_ACCEL", value_name = "ACCEL", value_parser = accelerator, default_value = "tcg")]
+    /// Accelerator: kvm, tcg (software emulation), or auto, which uses KVM if a test guest boots with it
+    #[arg(long, env = "HIVE_ACCEL", value_name = "ACCEL", value_parser = accelerator, default_value = "auto")]
     accel: Accelerator,
     /// Print the hosts' status as JSON
     #[arg(long)]
@@ -50,10 +50,11 @@ pub struct Run {
 
 fn accelerator(word: &str) -> Result<Accelerator, String> {
     match word {
+        "auto" => Ok(Accelerator::detect()),
         "tcg" => Ok(Accelerator::Tcg),
         "kvm" => Ok(Accelerator::Kvm),
         other => Err(format!(
-            "there is no accelerator `{other}`; take tcg or kvm"
+            "there is no accelerator `{other}`; take auto, kvm or tcg"
         )),
     }
 }
@@ -131,7 +132,7 @@ pub fn wait_until_ready(
 
 /// The accelerator for commands that have no `--accel`.
 pub fn default_accelerator() -> Result<Accelerator> {
-    let name = std::env::var("HIVE_ACCEL").unwrap_or_else(|_| "tcg".into());
+    let name = std::env::var("HIVE_ACCEL").unwrap_or_else(|_| "auto".into());
     Ok(accelerator(&name).map_err(|error| Usage(format!("HIVE_ACCEL: {error}")))?)
 }
 
