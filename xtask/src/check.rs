@@ -4,11 +4,23 @@
 use crate::step::{self, Parts, Result, cargo};
 use crate::{arrows, test};
 
-/// Runs all checks; the unit tests with `tests`.
-fn run_parts(parts: &mut Parts, tests: bool) {
+/// Runs the checks that compile nothing.
+pub fn without_build() -> Parts {
+    let mut parts = Parts::default();
     parts.run("format", || {
         step::run(&mut cargo(&["fmt", "--all", "--check"]))
     });
+    parts.run("licences, bans, sources", || {
+        deny(&["bans", "licenses", "sources"])
+    });
+    parts.run("advisories", advisories);
+    parts.run("arrows", arrows::check);
+    parts
+}
+
+/// Runs all checks and reports. Without `tests`, for those who run `cargo xtask test` next.
+pub fn run(tests: bool) -> Result {
+    let mut parts = without_build();
     parts.run("lints", || {
         step::run(&mut cargo(&[
             "clippy",
@@ -21,20 +33,9 @@ fn run_parts(parts: &mut Parts, tests: bool) {
             "warnings",
         ]))
     });
-    parts.run("licences, bans, sources", || {
-        deny(&["bans", "licenses", "sources"])
-    });
-    parts.run("advisories", advisories);
-    parts.run("arrows", arrows::check);
     if tests {
         parts.run("tests", test::without_machines);
     }
-}
-
-/// Runs all checks and reports. Without `tests`, for those who run `cargo xtask test` next.
-pub fn run(tests: bool) -> Result {
-    let mut parts = Parts::default();
-    run_parts(&mut parts, tests);
     parts.finish()
 }
 

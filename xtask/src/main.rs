@@ -25,6 +25,7 @@ cargo xtask demo            install what is missing, build, bake the sample site
 cargo xtask test            run the tests that need no VM, then one bake and one VM boot
 cargo xtask check           what has to be clean before a push: format, lints, licences, tests, docs, arrows
 cargo xtask check --no-tests  the same without unit tests, which `test` runs too
+cargo xtask check --no-build  the same without unit tests and clippy
 cargo xtask build           target/release/hive, with the programs of the node inside
 cargo xtask dist            build a Debian package and a tarball in target/dist
 cargo xtask e2e             list the suites of slow tests
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
         ["test"] => test::run(),
         ["check"] => check::run(true),
         ["check", "--no-tests"] => check::run(false),
+        ["check", "--no-build"] => check::without_build().finish(),
         ["build"] => build::run().map(drop),
         ["dist"] => dist::build(),
         ["e2e"] => {
