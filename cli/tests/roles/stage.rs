@@ -43,7 +43,7 @@ mount -t tmpfs tmpfs ~root
 install -D registry.crt /etc/docker/certs.d/p-hive1.roles.test:5000/ca.crt
 /usr/sbin/sshd -f "$1/sshd_config"
 if [ "$2" = p-hive1 ]; then docker-registry serve registry.yml & fi
-exec_dockerd "$1/$2" /run --bridge= --bip 198.51.100.1/24
+exec_dockerd "$1/$2" /run --default-cgroupns-mode=private --bridge= --bip 198.51.100.1/24
 "#;
 
 pub struct Stage {

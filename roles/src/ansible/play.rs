@@ -5,8 +5,6 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::shell::quote;
-
 /// Roles of hive-builder name `HOME/docker/bin/python3` as the interpreter for Docker modules.
 const DOCKER_PYTHON: &str = "mkdir -p ~/docker/bin && { [ -e ~/docker/bin/python3 ] || \
     { ln -sf /usr/bin/python3 ~/docker/bin/python3 && ln -sf python3 ~/docker/bin/python; }; }";
@@ -43,7 +41,8 @@ pub struct Play {
 impl Play {
     /// Applies `roles` in a container.
     pub fn in_container(container: Container<'_>, roles: &[String]) -> Self {
-        let engine = quote(&format!("unix://{}", container.socket.display()));
+        // The connection plugin splits its arguments at spaces and does not remove quotes.
+        let engine = format!("unix://{}", container.socket.display());
         let wait = container
             .standalone
             .then(|| preparation("Wait for systemd", WAIT_FOR_INIT));

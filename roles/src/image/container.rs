@@ -18,7 +18,16 @@ use super::engine::{Engine, found, message};
 use super::{Job, Source};
 
 const IDLE: &str = "while :; do sleep 3600; done";
-const BOOT: &str = "export container=docker; exec /sbin/init";
+const BOOT: &str =
+    "mount -t cgroup2 cgroup2 /sys/fs/cgroup && export container=docker && exec /sbin/init";
+/// What a deployed standalone service has, so that systemd also boots without `privileged`.
+const CAPABILITIES: [&str; 5] = [
+    "NET_ADMIN",
+    "SYS_ADMIN",
+    "SYSLOG",
+    "SYS_PTRACE",
+    "AUDIT_CONTROL",
+];
 /// Asks systemd to shut down (systemd(1)).
 const HALT: &str = "SIGRTMIN+3";
 /// Time for the services of a standalone container to stop.
@@ -41,7 +50,10 @@ pub(super) async fn create<'a>(
     let (docker, build) = (&engine.docker, &job.build);
     let name = format!("build_{}", job.name);
     remove(docker, &name).await?;
-    let script = if build.standalone { BOOT } else { IDLE };
+    let (script, host_config) = match build.standalone {
+        true => (BOOT, for_systemd()),
+        false => (IDLE, HostConfig::default()),
+    };
     let body = ContainerCreateBody {
         image: base.id.clone(),
         hostname: Some(job.name.chars().take(63).collect()),
@@ -60,12 +72,9 @@ pub(super) async fn create<'a>(
             .filter(|_| matches!(job.source, Source::Reference(_))),
         working_dir: build.working_dir.clone(),
         host_config: Some(HostConfig {
-            privileged: Some(build.privileged || build.standalone),
+            privileged: Some(build.privileged),
             extra_hosts: Some(hosts.to_vec()),
-            tmpfs: build
-                .standalone
-                .then(|| HashMap::from([("/run".to_owned(), "exec".to_owned())])),
-            ..Default::default()
+            ..host_config
         }),
         ..Default::default()
     };
@@ -84,6 +93,16 @@ pub(super) async fn create<'a>(
         id,
         name,
     })
+}
+
+fn for_systemd() -> HostConfig {
+    let tmpfs = ["/run", "/sys/fs/cgroup"].map(|path| (path.to_owned(), "exec".to_owned()));
+    HostConfig {
+        cap_add: Some(CAPABILITIES.map(str::to_owned).into()),
+        security_opt: Some(vec!["apparmor=unconfined".to_owned()]),
+        tmpfs: Some(tmpfs.into()),
+        ..Default::default()
+    }
 }
 
 impl BuildContainer<'_> {

@@ -160,7 +160,7 @@ fn layers_survive_a_power_cut_and_can_be_removed() {
 fn a_standalone_image_is_built_from_packages_under_systemd() {
     let Some(site) = site() else { return };
     let services = "plugin: hive_services\nservices:\n  machine:\n    standalone: true\n    image:\n      \
-        packages: [python3, rsyslog, systemd-sysv]\n      roles: [python-aptk, hive-syslog, check]\n";
+        packages: [mount, python3, rsyslog, systemd-sysv]\n      roles: [python-aptk, hive-syslog, check]\n";
     write(&site, "inventory/services.yml", services);
     write(
         &site,

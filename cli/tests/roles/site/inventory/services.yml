@@ -17,6 +17,6 @@ services:
     initialize_roles: [python-aptk, greet]
   machine:
     standalone: true
-    image: {from: base, roles: [booted]}
+    image: {from: base, roles: [booted], privileged: false}
   derived:
     image: {build: derived, user: "1000"}
