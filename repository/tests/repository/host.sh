@@ -2,7 +2,7 @@
 set -e
 hostname "$2"
 mount -t tmpfs tmpfs /run
-mkdir -p /run/hive /run/sshd /run/etc/work "$1/var/log" "$1/var/tmp" "$1/home/admin"
+mkdir -p /run/hive /run/sshd /run/etc/work "$1/var/lib/hive" "$1/var/log" "$1/var/tmp" "$1/home/admin"
 ln -s /run "$1/var/run"
 cp -r "$1/etc" /run/etc/upper
 cp "$1"/*.json /run/hive
