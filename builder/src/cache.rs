@@ -394,14 +394,15 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
 /// # Errors
 /// The file can't be read.
 pub fn sha256_file(path: &Path) -> std::io::Result<(String, u64)> {
-    let mut hash = Sha256::new();
+    // ring has assembly for CPUs without SHA extensions, and this hashes whole images.
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
     let mut file = File::open(path)?;
     let mut buffer = vec![0; 1 << 20];
     let mut total = 0;
     loop {
         let n = std::io::Read::read(&mut file, &mut buffer)?;
         if n == 0 {
-            return Ok((hex(&hash.finalize()), total));
+            return Ok((hex(hash.finish().as_ref()), total));
         }
         hash.update(&buffer[..n]);
         total += n as u64;

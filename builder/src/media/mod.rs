@@ -166,9 +166,10 @@ pub fn bake(
     };
     let installer =
         content::write(&tree, parts).context("collecting the files of the installer")?;
+    copy_payload(&tree, &payload).context("copying the payload")?;
     match format {
         MediaFormat::Iso => {
-            let task = iso_task(work, tools, &installer, &payload).context("preparing the ISO")?;
+            let task = iso_task(work, tools, &installer).context("preparing the ISO")?;
             namespace::run(program, &Task::Tool(task), progress)
                 .context("writing the ISO (xorriso)")?;
             let file = File::options()
@@ -177,9 +178,7 @@ pub fn bake(
                 .open(format.main_file(work))?;
             iso::name_partitions(&file, key.as_bytes()).context("naming the ISO's partitions")?;
         }
-        MediaFormat::Pxe => {
-            pxe(&tree, &installer, &payload).context("writing the network boot files")?
-        }
+        MediaFormat::Pxe => pxe(&tree, &installer).context("writing the network boot files")?,
     }
     let media = record::publish(work, &bake.out, format, key)?;
     progress.end(format.name());
@@ -213,24 +212,14 @@ fn key(
         .key())
 }
 
-fn iso_task(
-    work: &Path,
-    tools: PathBuf,
-    installer: &[u8],
-    payload: &[PayloadFile],
-) -> Result<ToolTask> {
+fn iso_task(work: &Path, tools: PathBuf, installer: &[u8]) -> Result<ToolTask> {
     let size = (installer.len() as u64 + 2 * MIB).next_multiple_of(MIB);
     let mut volume = Volume::open(fat(&work.join("esp"), size, "HIVE-BOOT")?)?;
     volume.add_file(esp::BOOT_LOADER, installer)?;
     volume.finish()?;
     seed_volume::write(&content::create(&work.join("seed"))?, None)?;
     let tree = MediaFormat::Pxe.output();
-    let mut binds = vec![(work.to_owned(), "out".to_owned())];
-    // Mounted over empty files, which saves a copy of gigabytes.
-    for PayloadFile { source, file } in payload {
-        content::create(&work.join(tree).join(&file.path))?;
-        binds.push((source.clone(), format!("out/{tree}/{}", file.path)));
-    }
+    let binds = vec![(work.to_owned(), "out".to_owned())];
     let command = iso::command(
         &format!("/out/{tree}"),
         "/out/esp",
@@ -244,10 +233,13 @@ fn iso_task(
     })
 }
 
-fn pxe(tree: &Path, installer: &[u8], payload: &[PayloadFile]) -> Result<()> {
+fn pxe(tree: &Path, installer: &[u8]) -> Result<()> {
     fs::write(tree.join(BOOT_FILE), installer)?;
     // Enough for hundreds of seeds, and quick over TFTP.
-    fat(&tree.join(MEDIA_SEEDS), 4 * MIB, NAME_SEED)?;
+    fat(&tree.join(MEDIA_SEEDS), 4 * MIB, NAME_SEED).map(drop)
+}
+
+fn copy_payload(tree: &Path, payload: &[PayloadFile]) -> Result<()> {
     for PayloadFile { source, file } in payload {
         let size = std::io::copy(
             &mut File::open(source)?,

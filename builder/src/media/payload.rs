@@ -56,7 +56,7 @@ fn collect(directory: &Path, prefix: &str, files: &mut Vec<(String, PathBuf)>) -
                 metadata.is_file(),
                 "payload {shown} is not a regular file; remove it"
             );
-            files.push((path, source.canonicalize()?));
+            files.push((path, source));
         }
     }
     Ok(())
