@@ -25,6 +25,7 @@ done"#;
 fn site() -> Site {
     let site = Site::new();
     fs::write(site.path("inventory/external.yml"), EXTERNAL).unwrap();
+    site.ok(&["set", "zabbix", "false"]);
     let output = Command::new("sh")
         .args(["-ec", ARCHIVES])
         .current_dir(site.path(""))
