@@ -16,8 +16,8 @@ async fn blocked_ports_and_a_small_mtu_are_found() {
     let stage = &hive_site::parse(&[file]).unwrap().site.stages[&StageName::Private];
     let switch = Switch::new();
     let hosts = [
-        machine(&switch, "a", "192.0.2.4/24"),
-        machine(&switch, "b", "192.0.2.5/24"),
+        machine(&switch, "port0", "192.0.2.4/24"),
+        machine(&switch, "port1", "192.0.2.5/24"),
     ];
     hosts.iter().for_each(|host| load_firewall(host, "{}"));
     let run = async |host: &Host, script: String| {
