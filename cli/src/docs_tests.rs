@@ -85,6 +85,7 @@ fn commands(script: &str) -> Vec<String> {
 
 /// Parses one invocation. A mention in prose (`partial`) may omit required arguments.
 fn check_command(command: &str, partial: bool) -> Result<(), String> {
+    let digest = format!("sha256:{:064}", 0);
     let words = shlex::split(command).ok_or("unbalanced quotes")?;
     let words = words
         .iter()
@@ -92,6 +93,7 @@ fn check_command(command: &str, partial: bool) -> Result<(), String> {
             "STAGE" => "private",
             "PHASE" => "setup-hosts",
             "SECONDS" | "PORT" | "N" => "1",
+            "sha256:..." => digest.as_str(),
             word => word,
         });
     let Err(error) = <Args as clap::Parser>::try_parse_from(words) else {

@@ -17,7 +17,7 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     ("Hosts", "run ssh status volumes vips ui addons proxy"),
     ("Services", "stack ps logs exec cp rollback rebalance"),
-    ("Recovery", "doctor backup restore found recover rejoin"),
+    ("Recovery", "doctor backup found recover rejoin"),
     (
         "Inventory",
         "inventory list-hosts list-services list-volumes schema",

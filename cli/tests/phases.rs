@@ -179,7 +179,8 @@ fn machines_at_a_cloud_are_not_made_and_nobody_pretends() {
     let text = site.hive(&["build-infra"]);
     assert!(text.starts_with("exit 1\n"), "{text}");
     assert!(
-        text.contains("makes no machines at azure") && text.contains("all -S setup-hosts"),
+        text.contains("cannot create machines with provider azure")
+            && text.contains("all -S setup-hosts"),
         "{text}"
     );
 }

@@ -181,11 +181,14 @@ fn prepared(context: &Context<'_>) -> Result<()> {
 
 fn elsewhere(context: &Context<'_>, provider: Provider) -> CommandError {
     let name = context.stage.name;
-    let what = format!(
-        "this version of hive makes no machines at {provider}, which stage {name} belongs to"
-    );
+    let what =
+        format!("hive cannot create machines with provider {provider}, which stage {name} uses");
     let instead = format!(
-        "make them there from the image of `hive -s {name} bake` and the seeds of `hive -s {name} seed`, then go on with `hive -s {name} all -S setup-hosts`. `.hive/{name}/ssh_config` leads to their private addresses: where those are out of reach, write others there, and remove the file's first line, upon which it stays as it is. `hive -s {name} run` tries the same image here"
+        "create them from the image of `hive -s {name} bake` and the seeds of `hive -s {name} \
+         seed`, then continue with `hive -s {name} all -S setup-hosts`. \
+         `.hive/{name}/ssh_config` uses their private addresses; to use others, edit it and \
+         remove its first line so that hive keeps your changes. `hive -s {name} run` boots the \
+         same image locally"
     );
     not_here(what, instead)
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use hive_site::schema::{Definition, Schema};
 use hive_site::service::{HiveWide, Kept};
-use hive_site::{Provider, SourceFile, StageName};
+use hive_site::{SourceFile, StageName};
 use serde_json::{Value, json};
 
 /// Resembles no key, so the parser responds with every key it accepts at that position.
@@ -70,9 +70,10 @@ fn diagnostics(definition: Definition, provider: &str, patch: &Value) -> String 
         "stages": {"private": stage, "staging": stage, "production": stage},
     });
     let mount = json!({"source": "data", "target": "/data", "type": "volume"});
+    let backup = json!({"name": "data", "directory": "/data"});
     let mut services = json!({
         "plugin": "hive_services",
-        "services": {"entry": {"image": "nginx", "volumes": [mount]}},
+        "services": {"entry": {"image": "nginx", "volumes": [mount], "backup_scripts": [backup]}},
     });
     match definition {
         Definition::Hive => merge(&mut hive, patch),
@@ -88,7 +89,14 @@ fn diagnostics(definition: Definition, provider: &str, patch: &Value) -> String 
         site.services_as_written(stage, &wide, &Kept::default())
             .unwrap()
     });
-    result.err().map(|e| e.to_string()).unwrap_or_default()
+    match result {
+        Ok(reading) => reading
+            .warnings
+            .iter()
+            .map(|w| w.to_string() + "\n")
+            .collect(),
+        Err(errors) => errors.to_string(),
+    }
 }
 
 #[test]
@@ -100,11 +108,8 @@ fn every_object_has_exactly_the_keys_of_the_parser() {
         assert!(probes.len() > schema["definitions"].as_object().unwrap().len());
         for (patch, keys) in probes {
             let mut accepted = BTreeSet::new();
-            for provider in Provider::ALL
-                .map(Provider::name)
-                .into_iter()
-                .chain(["unknown"])
-            {
+            // With an unknown provider, the parser lists the stage keys of all providers.
+            for provider in ["qemu", "kickstart", "unknown"] {
                 let text = diagnostics(definition, provider, &patch);
                 let list = text
                     .split_once(&format!("`{PROBE}`"))

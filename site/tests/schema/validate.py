@@ -33,6 +33,13 @@ def errors(text):
     return list(validators[document["plugin"]].iter_errors(document))
 
 
+def parser_warns(path, message):
+    """Whether the fixture's expected output has a warning about the same unknown key."""
+    key = re.match(r"'(\w+)' does not match any", message)
+    expected = path.with_suffix(".txt")
+    return key and expected.exists() and f"warning: unknown key `{key[1]}`" in expected.read_text()
+
+
 sources = [(path, path.read_text()) for root in VALID for path in Path(root).rglob("*.yml")]
 for page in Path("docs").rglob("*.md"):
     sources += [(page, block) for block in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)]
@@ -43,5 +50,6 @@ failures = [f"accepted: {text}" for text in INVALID if not errors(text)]
 for path, text in sources:
     for error in errors(text):
         cause = best_match([error])
-        failures.append(f"{path}: {cause.json_path}: {cause.message}")
+        if not parser_warns(path, cause.message):
+            failures.append(f"{path}: {cause.json_path}: {cause.message}")
 sys.exit("\n".join(failures) or 0)
