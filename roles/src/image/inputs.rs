@@ -112,8 +112,13 @@ impl<'a> Inputs<'a> {
             }
             None => Some(path.clone()),
         };
+        // Ansible lists these to find plugins; only the files that it then opens count.
+        let searched = ["library", "collections_path"]
+            .map(|name| ansible.search_path(name))
+            .concat();
         let is_input = |path: &PathBuf| {
             path.exists()
+                && !(path.is_dir() && searched.iter().any(|base| path.starts_with(base)))
                 && !path
                     .iter()
                     .any(|part| part == "__pycache__" || part == ".ansible")
