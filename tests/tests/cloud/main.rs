@@ -13,9 +13,7 @@ fn hive(cloud: &Emulator, site: &Site, args: &[&str]) -> String {
     let mut command = cloud.command(hive_program());
     command.env(
         "HIVE_CACHE",
-        site.json(&["cache", "ls", "--json"])["cache"]["folder"]
-            .as_str()
-            .unwrap(),
+        site.json(&["cache", "ls"])["folder"].as_str().unwrap(),
     );
     let output = command
         .args(args)
