@@ -123,6 +123,13 @@ async fn health_checks_and_drivers_survive_a_round_trip() {
         "golang"
     );
 
+    // The Compose schema allows dots in service names, but the engine does not.
+    let dotted = engine.output(&["service", "create", "-d", "--name=a.b", IMAGE]);
+    assert!(
+        String::from_utf8_lossy(&dotted.stderr).contains("DNS name"),
+        "{dotted:?}"
+    );
+
     // No secret plugin is installed; the engine's response shows that it received the driver.
     let text = stack("secrets: [k]") + "secrets: {k: {driver: store, driver_opts: {a: b}}}";
     let error = try_deploy(&engine, &text).await.unwrap_err().to_string();

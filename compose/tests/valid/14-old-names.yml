@@ -1,6 +1,6 @@
 version: "3"
 services:
-  web.front-end_1:
+  web-front-end_1:
     image: x
     networks: [default]
 networks:

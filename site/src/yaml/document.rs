@@ -108,7 +108,18 @@ impl<'t> Reader<'t, '_, '_> {
 
     fn next(&mut self) -> Option<(Event<'t>, Place)> {
         match self.events.next()? {
-            Ok((event, span)) => Some((event, self.place(span))),
+            Ok((mut event, span)) => {
+                // The parser adds a line break to a block scalar that ends the file without one; libyaml does not.
+                if let Event::Scalar(text, ScalarStyle::Literal | ScalarStyle::Folded, ..) =
+                    &mut event
+                    && span.end.byte_offset() == Some(self.text.len())
+                    && !self.text.trim_end_matches(' ').ends_with(['\n', '\r'])
+                    && text.ends_with('\n')
+                {
+                    text.to_mut().pop();
+                }
+                Some((event, self.place(span)))
+            }
             Err(error) => {
                 syntax_error::report(&error, self.file, self.text, self.report);
                 None
