@@ -47,6 +47,24 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())
 }
 
+/// apt splits `signed-by` at spaces and commas even if they are escaped, so such a path gets a link in `root`.
+fn link_keyring(archive: &Archive, root: &Path) -> Result<Archive> {
+    let mut archive = archive.clone();
+    if let Some(keyring) = &mut archive.keyring
+        && keyring.to_string_lossy().contains([' ', '\t', '\n', ','])
+    {
+        let name = sha256_hex(keyring.as_os_str().as_encoded_bytes());
+        let link = root
+            .join(name)
+            .with_extension(keyring.extension().unwrap_or_default());
+        if !link.is_symlink() {
+            symlink(&*keyring, &link).with_context(|| format!("linking {}", link.display()))?;
+        }
+        *keyring = link;
+    }
+    Ok(archive)
+}
+
 impl Resolver {
     /// Makes the root for these archives, with local packages beside them, and updates it.
     ///
@@ -106,6 +124,10 @@ impl Resolver {
             local_names: Vec::new(),
         };
         let local_line = resolver.index_local(site, debs)?;
+        let linked = archives
+            .iter()
+            .map(|archive| Ok(lines(&link_keyring(archive, &root)?)));
+        let sources = linked.collect::<Result<String>>()?;
         // A mirror may ask for a login, which stands there.
         let list = root.join("sources.list");
         write_private(&list, &format!("{sources}{local_line}"))
