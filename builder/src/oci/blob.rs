@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use crate::cache::{hex, sha256_file, sha256_hex};
 
@@ -174,17 +173,17 @@ impl fmt::Display for Blob {
 }
 
 /// A writer that hashes what passes through it.
-pub(super) struct Hashing<W>(W, Sha256);
+pub(super) struct Hashing<W>(W, ring::digest::Context);
 
 impl<W> Hashing<W> {
     pub fn new(inner: W) -> Self {
-        Self(inner, Sha256::new())
+        Self(inner, ring::digest::Context::new(&ring::digest::SHA256))
     }
 
     pub fn finish(self) -> (W, Digest) {
         (
             self.0,
-            Digest(format!("sha256:{}", hex(&self.1.finalize()))),
+            Digest(format!("sha256:{}", hex(self.1.finish().as_ref()))),
         )
     }
 }
