@@ -213,7 +213,7 @@ pub(super) mod tests {
             let found = examine(&counting(marks.0, marks.1), Some(&records("drbd9")));
             assert_eq!(found[0].steps[0].host.as_deref(), Some("h1"));
             let advice = found[0].advice.as_ref().unwrap();
-            assert!(advice.contains("what h0 has"), "{advice}");
+            assert!(advice.contains("resyncs h1 from h0"), "{advice}");
         }
     }
 
