@@ -66,6 +66,23 @@ fn a_snapshot_resolves_and_an_update_moves_the_whole_source_package() {
         return hive_testkit::skip(reason);
     }
     let site = tempfile::tempdir().unwrap();
+    // This machine's apt configuration may disable expiry checks, so the test reruns itself without it.
+    if !std::env::var("APT_CONFIG").is_ok_and(|path| path.ends_with("isolated.conf")) {
+        let config = site.path().join("isolated.conf");
+        fs::write(
+            &config,
+            "Dir::Etc { parts \"/dev/null\"; main \"/dev/null\"; };\n",
+        )
+        .unwrap();
+        let output = std::process::Command::new("/proc/self/exe")
+            .arg("mirror_tests::a_snapshot_resolves")
+            .env("APT_CONFIG", config)
+            .output()
+            .unwrap();
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(stdout.contains(" 1 passed;"), "{stdout}");
+        return;
+    }
     Program::new("sh")
         .args(["-c", SNAPSHOT])
         .dir(site.path())
