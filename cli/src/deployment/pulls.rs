@@ -216,8 +216,9 @@ fn judge(pulls: &[Pull]) -> Result<()> {
         .context("images are missing on every host and cannot be pulled; nothing was deployed");
     Err(CommandError::from(error).hint(
         "check the image names and that the registry is reachable; credentials go in the \
-         variable hive_ext_repositories. Without a registry, load the images: `hive ssh -t HOST \
-         -- docker load < FILE`",
+         variable hive_ext_repositories. `hive images push SOURCE` copies an image to the site \
+         registry and prints the reference to use. Without a registry, load the images: \
+         `hive ssh -t HOST -- docker load < FILE`",
     ))
 }
 
