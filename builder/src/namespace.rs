@@ -150,7 +150,7 @@ pub fn probe(program: &Path) -> Result<()> {
 }
 
 /// Waits until the child has entered its namespaces, maps its IDs and returns its output.
-fn handshake(child: &mut Child) -> Result<BufReader<std::process::ChildStdout>> {
+fn handshake(child: &mut Child) -> Result<BufReader<ChildStdout>> {
     let mut lines = BufReader::new(
         child
             .stdout
