@@ -122,8 +122,7 @@ impl<'a> Rack<'a> {
         let list =
             |address: fn(u32) -> String| (0..hosts).map(address).collect::<Vec<_>>().join(", ");
         let private = list(|index| format!("192.168.77.{}", index + 4));
-        // Each VM has a user-mode network of its own.
-        let outside = list(|_| "10.0.2.15".to_owned());
+        let outside = list(outside_address);
         let definition = format!(
             "plugin: hive_inventory
 name: hive.example
@@ -169,6 +168,9 @@ stages:
             .into_iter()
             .map(|config| Vm::start(config).unwrap())
             .collect();
+        for (vm, index) in vms.iter().zip(0..) {
+            forward_to(vm, &outside_address(index));
+        }
         let forward = |vm: &Vm| {
             format!(
                 "Host {0} {0}.*\n  HostName 127.0.0.1\n  Port {1}\n",
@@ -201,6 +203,28 @@ stages:
                 Mac::local(2 * index + 1),
                 self.switch.port(&name).unwrap(),
             ))
+    }
+}
+
+fn outside_address(index: u32) -> String {
+    format!("10.0.2.{}", index + 15)
+}
+
+/// Points the forwards of the first interface at a static address instead of QEMU's DHCP lease.
+fn forward_to(vm: &Vm, address: &str) {
+    let monitor = |line: String| {
+        vm.execute(
+            "human-monitor-command",
+            serde_json::json!({"command-line": line}),
+        )
+        .unwrap()
+    };
+    for Forward { host, guest, .. } in vm.config().forwards() {
+        monitor(format!("hostfwd_remove net0 tcp:127.0.0.1:{host}"));
+        let error = monitor(format!(
+            "hostfwd_add net0 tcp:127.0.0.1:{host}-{address}:{guest}"
+        ));
+        assert_eq!(error, "");
     }
 }
 
