@@ -152,6 +152,15 @@ async fn a_machine_of_another_site_is_not_heard_and_both_sides_say_so() {
     in_trouble(&two, "h1.example", "another site").await;
     assert!(to_one.try_recv().is_none() && to_two.try_recv().is_none());
     for (peers, address) in [(&one, "127.0.78.2"), (&two, "127.0.78.1")] {
+        // The listener may record the failed handshake later than the caller does.
+        for _ in 0..200 {
+            if !peers.notices().is_empty() {
+                break;
+            }
+            one.send("h2.example", grant(7));
+            two.send("h1.example", grant(7));
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         let notices = peers.notices();
         assert!(
             notices.len() == 1

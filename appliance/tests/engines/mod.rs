@@ -125,6 +125,8 @@ impl Machine {
         let space = File::open(format!("/proc/{inner}/ns/net")).unwrap();
         spawn(move || {
             move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+            // The port is free for milliseconds, which a thread at normal priority misses on a busy machine.
+            let _ = rustix::process::setpriority_process(None, -20);
             let start = Instant::now();
             while start.elapsed() < Duration::from_secs(60) {
                 if let Ok(listener) = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)) {
