@@ -153,7 +153,7 @@ fn a_value_of_the_wrong_type_is_refused_and_nothing_is_written() {
         ),
         ("tls_logging", "perhaps", "`perhaps` is not true or false"),
         ("drbd_device_map", "db=1", "as JSON has them"),
-        ("inventory_path", "nowhere", "[SITE]/nowhere is not there"),
+        ("inventory_path", "nowhere", "[SITE]/nowhere does not exist"),
     ] {
         let text = site.hive(&["set", name, word]);
         assert!(

@@ -113,7 +113,7 @@ fn a_format_that_hive_does_not_write() {
     let site = Site::sample();
     let text = site.hive(&["bake", "--format", "raw,vmdk"]);
     assert!(
-        text.starts_with("exit 2\n") && text.contains("hive writes no `vmdk`"),
+        text.starts_with("exit 2\n") && text.contains("unknown format `vmdk`"),
         "{text}"
     );
 }

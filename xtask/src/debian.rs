@@ -107,7 +107,6 @@ pub const TO_TEST: &[Need] = &[
     program_of("iptables", "iptables", "emulates Docker's packet filter"),
     program_of("mdadm", "mdadm", "a member of somebody's RAID"),
     program_of("ip", "iproute2", "networks of their own"),
-    program_of("ping", "iputils-ping", "path MTU tests"),
     program_of("nft", "nftables", "packet filters of virtual IPs"),
     program_of("conntrack", "conntrack", "flows that are older than they"),
     program_of("chromium", "chromium", "looks at the page of `hive ui`"),

@@ -103,7 +103,7 @@ mod tests {
         account.begins("create service db".into());
         let words = account.words();
         assert!(
-            words.contains("1 of 3 steps were done; whether \"create service db\""),
+            words.contains("1 of 3 steps were done; the result of \"create service db\""),
             "{words}"
         );
         account.is(State::Waiting(vec!["web".into()]));

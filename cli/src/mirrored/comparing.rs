@@ -202,7 +202,7 @@ mod tests {
         assert!(why.contains("on h1 is Outdated"), "{why}");
         reports.insert("h1".into(), Err("refused".into()));
         let why = who(&record(), &reports).unwrap_err();
-        assert!(why.contains("h1 says nothing"), "{why}");
+        assert!(why.contains("no status of volume data from h1"), "{why}");
     }
 
     #[test]

@@ -153,7 +153,7 @@ mod tests {
             ..goal()
         };
         assert_eq!(at(&told, &removal), At::Done);
-        assert_eq!(at(&volume(), &removal), At::Works("at work".into()));
+        assert_eq!(at(&volume(), &removal), At::Works("in progress".into()));
     }
 
     #[test]

@@ -114,9 +114,9 @@ mod tests {
         ];
         assert_eq!(
             text(&hosts),
-            "HOST       STATE      SWARM  BOOT  ROOT      SLOT  DOCKER     IMAGE\n\
-             a.example  not ready  -      -     verified  -     no answer  -\n\
-             b.example  no answer\n\n\
+            "HOST       STATE        SWARM  BOOT  ROOT      SLOT  DOCKER       IMAGE\n\
+             a.example  not ready    -      -     verified  -     unreachable  -\n\
+             b.example  unreachable\n\n\
              a.example: not ready: docker.service: starting\nb.example: refused\n"
         );
     }

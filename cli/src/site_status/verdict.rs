@@ -209,7 +209,11 @@ pub(super) mod tests {
                 swarm(&mut hosts[0]).managers_reachable = Some(managers);
             })
         };
-        assert!(count(1).contains("1 of the 3 managers"), "{}", count(1));
+        assert!(
+            count(1).contains("1 of 3 expected managers"),
+            "{}",
+            count(1)
+        );
         assert!(count(4).contains("4 managers"), "{}", count(4));
         let reach = told(&|hosts| swarm(&mut hosts[0]).managers_reachable = Some(2));
         assert!(reach.contains("2 of 3"), "{reach}");
@@ -220,7 +224,10 @@ pub(super) mod tests {
         });
         assert!(untold.contains("no manager has reported"), "{untold}");
         let worker = told(&|hosts| swarm(&mut hosts[1]).role = SwarmRole::Worker);
-        assert!(worker.contains("2 of the 3 hosts"), "{worker}");
+        assert!(
+            worker.contains("2 of the 3 designated managers"),
+            "{worker}"
+        );
         let none = told(&|hosts| hosts[0].status.as_mut().unwrap().swarm = None);
         assert!(none.contains("is in no swarm"), "{none}");
         let waits = told(&|hosts| {

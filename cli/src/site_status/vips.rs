@@ -250,8 +250,11 @@ mod tests {
         };
         let (held, elsewhere) = (AddressState::Held, AddressState::Elsewhere);
         assert_eq!(row_of(elsewhere, elsewhere), "nobody");
-        assert_eq!(row_of(AddressState::Claiming, elsewhere), "a takes it");
-        assert_eq!(row_of(AddressState::Waiting, elsewhere), "nobody, a waits");
+        assert_eq!(row_of(AddressState::Claiming, elsewhere), "a acquiring");
+        assert_eq!(
+            row_of(AddressState::Waiting, elsewhere),
+            "nobody, a waiting"
+        );
         assert_eq!(row_of(held, held), "a.example AND b.example");
         assert_eq!(text(&Vips::default()), "");
     }
