@@ -295,7 +295,7 @@ fn another_hive_may_be_the_first() {
     // The last host is the repository.
     let error = with(2).unwrap_err().to_string();
     assert!(
-        error.contains("`first_hive` is 2") && error.contains("hives are 0, 1"),
+        error.contains("`first_hive` is 2") && error.contains("swarm nodes are 0, 1"),
         "{error}"
     );
 }
