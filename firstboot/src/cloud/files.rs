@@ -9,7 +9,8 @@ use crate::etc_layer::EtcFile;
 
 const AWS_TIME: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 123);
 /// Network-attached disks can pause for longer than the kernel's 30 s, and recover.
-const NVME_TIMEOUT: &str = "ACTION==\"add|change\", KERNEL==\"nvme*n*\", ENV{DEVTYPE}==\"disk\", ATTR{queue/io_timeout}=\"4294967295\"\n";
+/// With NVMe multipath the attribute belongs to hidden path devices, for which udev gets no event.
+const NVME_TIMEOUT: &str = "ACTION==\"add|change\", KERNEL==\"nvme*n*\", ENV{DEVTYPE}==\"disk\", RUN+=\"/bin/sh -c 'echo 4294967295 | tee /sys/block/nvme*/queue/io_timeout'\"\n";
 const TIME_SOURCES: &str = "chrony/sources.d/hive.sources";
 
 impl Cloud {
