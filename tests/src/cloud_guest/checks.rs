@@ -37,7 +37,7 @@ fn aws(host: &Host<'_>) {
             ),
             // The step that `hive doctor volumes` advises.
             (
-                "lvextend --extents +50%FREE drbdvg/drbdpool_tmeta >&2; lvs --noheadings -o chunk_size drbdvg/drbdpool",
+                "lvextend --extents +$(($(sudo lvs --noheadings -o vg_free_count drbdvg/drbdpool) / 2)) drbdvg/drbdpool_tmeta >&2; lvs --noheadings -o chunk_size drbdvg/drbdpool",
                 "128.00k",
             ),
             (include_str!("thin_resync.sh"), "1048576 full 131072 thin"),

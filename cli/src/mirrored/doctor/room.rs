@@ -57,7 +57,8 @@ pub(super) fn pool(host: &str, report: &VolumesReport, reports: &Reports) -> Opt
             &[
                 "lvextend",
                 "--extents",
-                "+50%FREE",
+                // lvextend reads +50%FREE as 50 extents here. The quotes leave the expansion to the host's shell.
+                &format!("'+$(($(sudo lvs --noheadings -o vg_free_count {path}) / 2))'"),
                 &format!("{path}_tmeta"),
             ],
         ));
@@ -112,7 +113,7 @@ mod tests {
         let commands: Vec<String> = found[0].steps.iter().map(Step::command).collect();
         assert_eq!(commands[0], "hive ssh -t h0 -- sudo lvs -a drbdvg");
         assert!(commands[1].contains("fstrim"));
-        assert!(commands[2].ends_with("lvextend --extents +50%FREE drbdvg/drbdpool_tmeta"));
+        assert!(commands[2].ends_with("lvextend --extents '+$(($(sudo lvs --noheadings -o vg_free_count drbdvg/drbdpool) / 2))' drbdvg/drbdpool_tmeta"));
     }
 
     #[test]
