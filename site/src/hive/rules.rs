@@ -112,14 +112,8 @@ pub(crate) fn provider_needs(
     }
 }
 
-/// Warns of addresses and zones that a network or cloud will not take.
-pub(crate) fn places(
-    fields: &Fields<'_>,
-    provider: Provider,
-    layout: &Layout,
-    cidr: Ipv4Net,
-    report: &mut Report<'_>,
-) {
+/// Warns of addresses that a network or cloud will not take.
+pub(crate) fn places(fields: &Fields<'_>, layout: &Layout, cidr: Ipv4Net, report: &mut Report<'_>) {
     if let Some(entry) = fields.entry("subnets") {
         for subnet in &layout.subnets {
             if !cidr.contains(&subnet.cidr) {
@@ -141,21 +135,5 @@ pub(crate) fn places(
                 );
             }
         }
-    }
-    let zoned = !layout.subnets.is_empty()
-        && layout
-            .subnets
-            .iter()
-            .all(|subnet| subnet.available_zone.is_some());
-    if provider == Provider::Aws
-        && !zoned
-        && fields.entry("az_suffix_list").is_none()
-        && let Some(region) = fields.entry("region")
-    {
-        report.warn(
-            region.place,
-            "the zones would be called like `ap-northeast-1-a`, which AWS does not know",
-            "give each entry of `subnets` its `available_zone`, or add `az_suffix_list: [a, c, d]`",
-        );
     }
 }

@@ -103,7 +103,7 @@ pub(crate) fn read(
     let (layout, cidr) = (layout?, cidr?);
     super::network_checks::check(&fields, cidr, report);
     let seats = layout.seats(&fields, cidr, report)?;
-    rules::places(&fields, provider, &layout, cidr, report);
+    rules::places(&fields, &layout, cidr, report);
     let zones = Zones {
         provider,
         region: region.filter(|_| provider.is_cloud()),
