@@ -50,8 +50,7 @@ const SMOKE: Selection = SERVICES.only("smoke_test");
 const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
 
 /// The bake and VM boot of `cargo xtask test`.
-pub const FIRST_BOOT: Selection =
-    all("tests boot").only("a_host_becomes_ready_and_keeps_only_its_state");
+pub const FIRST_BOOT: Selection = all("tests boot").only("a_host_boots_and_runs_a_container");
 
 /// Name, description and contents of each suite.
 #[rustfmt::skip]

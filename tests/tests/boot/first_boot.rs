@@ -3,8 +3,12 @@
 use hive_tests::Site;
 
 #[test]
-fn a_host_becomes_ready_and_keeps_only_its_state() {
-    let site = Site::alone();
+fn a_host_boots_and_runs_a_container() {
+    first_boot(&Site::alone());
+}
+
+/// Boots the host, checks it, and leaves files and a container on it. Returns its machine ID.
+fn first_boot(site: &Site) -> String {
     let host = site.host("p-hive0");
     host.run();
     let status = host.ready();
@@ -57,7 +61,14 @@ fn a_host_becomes_ready_and_keeps_only_its_state() {
         format!("hive_{}.efi", boot.image.image_version),
         "the boot entry is not marked as good"
     );
+    machine_id
+}
 
+#[test]
+fn a_host_becomes_ready_and_keeps_only_its_state() {
+    let site = Site::alone();
+    let machine_id = first_boot(&site);
+    let host = site.host("p-hive0");
     host.sh("sync");
     let image = host.sh("tar -C /usr/bin -c hived bash | docker import - late");
     host.power_cut();
