@@ -187,7 +187,7 @@ fn a_box_that_skips_itself_is_neither_ok_nor_failed_and_nothing_is_mended() {
         how: How::Run(look),
     };
     let items = [
-        item("A1", |()| skip("no time")),
+        item("A1", |()| skip("simulated skip")),
         item("A2", |()| panic!("broken")),
     ];
     let (mut list, mended) = (Checklist::default(), std::cell::Cell::new(0));

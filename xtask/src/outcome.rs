@@ -67,7 +67,10 @@ impl Outcome {
                     };
                 }
             }
-            if let Some((case, reason)) = line.split_once("SKIPPED: ") {
+            // The unit test of the checklist prints a simulated skip.
+            if let Some((case, reason)) = line.split_once("SKIPPED: ")
+                && reason != "simulated skip"
+            {
                 // A checklist prints the title of the test case first, and its other cases still run.
                 if let Some(case) = case.strip_suffix(": ") {
                     self.skips.insert(skip(case, reason));
