@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::{Site, skipped};
+use crate::Site;
 
 /// Names the files, separated by colons: drbd-dkms, and utilities if they are not Debian's.
 pub const PACKAGES: &str = "HIVE_DRBD_DEB";
@@ -23,9 +23,10 @@ pub fn named() -> Vec<PathBuf> {
 pub fn used_if_named(site: &Site) {
     let packages = named();
     if packages.is_empty() {
-        skipped(&format!(
-            "{PACKAGES} names no package files with DRBD 9 (drbd-dkms, separated by colons): hosts have the kernel's 8.4"
-        ));
+        // With a title, the report counts it as one skipped case and the test as run.
+        println!(
+            "DRBD 9: SKIPPED: {PACKAGES} names no package files with DRBD 9 (drbd-dkms, separated by colons): hosts have the kernel's 8.4"
+        );
     } else {
         used(site, &packages);
     }

@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use crate::step::Result;
 
 /// Skip reasons that CI accepts. Any other skip means that CI failed to install something.
-const ALLOWED_IN_CI: [&str; 4] = [
+const ALLOWED_IN_CI: [&str; 5] = [
     // Depends on the CI machine's kernel. The smoke test creates real thin pools.
     "this kernel has no dm-thin-pool",
     // Optional inputs from Debian's kernel packages. The boot test uses the same files.
     "HIVE_TEST_MODULES",
     "HIVE_TEST_STUB",
+    // DRBD 9 is not in Debian; the smoke test uses the in-tree module.
+    "HIVE_DRBD_DEB",
     // Debian 12 has Docker 20.10.
     "needs Docker CLI 23",
 ];
@@ -152,6 +154,13 @@ mod tests {
             assert_eq!(outcome.check(false), Ok(()));
             assert!(outcome.check(true).unwrap_err().contains("tests boot a"));
         }
+    }
+
+    #[test]
+    fn a_test_with_a_skipped_case_counts_as_run() {
+        let outcome = outcome("test a ... DRBD 9: SKIPPED: HIVE_DRBD_DEB is not set", 1);
+        assert_eq!((outcome.passed, outcome.skips.len()), (1, 1));
+        assert_eq!(outcome.check(true), Ok(()));
     }
 
     #[test]
