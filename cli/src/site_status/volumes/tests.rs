@@ -80,7 +80,7 @@ fn what_is_well_reads_like_this() {
     assert!(all.is_content());
     assert_eq!(
         text(&all),
-        "VOLUME  SIZE   REPLICAS        IN USE ON  UP TO DATE  OUT OF SYNC  USED\n\
+        "VOLUME  SIZE   DEVICE          IN USE ON  UP TO DATE  OUT OF SYNC  USED\n\
          data    1 GiB  /dev/drbd1 xfs  h0         2 of 2      0 B          12.3 % of 1000.0 MiB\n\
          \n\
          HOST  POOL             SIZE      USED    METADATA USED\n\

@@ -13,7 +13,7 @@ pub fn text(all: &Volumes) -> String {
         let head = [
             "VOLUME",
             "SIZE",
-            "REPLICAS",
+            "DEVICE",
             "IN USE ON",
             "UP TO DATE",
             "OUT OF SYNC",
