@@ -1,4 +1,6 @@
 # Resyncs an empty thin volume over the loopback interface, and prints whether the target stayed thin.
+# drbdadm has no configuration for these resources and would veto the resync.
+printf /bin/true >/sys/module/drbd/parameters/usermode_helper
 minor=100
 for granularity in 1048576 131072; do
     source=$((minor++)) target=$((minor++))
