@@ -1,6 +1,6 @@
 //! Health checks. Docker writes `Healthcheck`, the library reads `HealthCheck`: what a service has is
-//! lost on the way back. So what was told is kept in a label of the service, too; changing it starts
-//! no task anew. Clients from [`crate::engine::connect`] read the real check and ignore the label.
+//! lost on the way back. So what was told is kept in a label of the service, too; changing it restarts
+//! no task. Clients from [`crate::engine::connect`] read the real check and ignore the label.
 
 use bollard::models::ServiceSpec;
 use serde_json::Value;
