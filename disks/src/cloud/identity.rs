@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
 
-use hive_inventory::cloud::{AWS_MIRROR_DEVICE, GCE_MIRROR_DEVICE, Platform};
+use hive_inventory::cloud::{AWS_MIRROR_DEVICE, AZURE_MIRROR_LUN, GCE_MIRROR_DEVICE, Platform};
 use serde::Deserialize;
 
 use crate::scan::Block;
@@ -37,7 +37,30 @@ pub(super) fn is_mirror(platform: Platform, block: &Block) -> bool {
             .into_iter()
             .any(|(name, at)| counted_text(&read(name), at) == Some(GCE_MIRROR_DEVICE)),
         (Platform::Gce, _) => false,
+        (Platform::Azure, model) => {
+            let device = fs::canonicalize(block.folder.join("device")).unwrap_or_default();
+            !is_ephemeral(model) && is_azure_mirror(&device.to_string_lossy(), text(&read("nsid")))
+        }
+        (Platform::Openstack, _) => {
+            is_volume_id(&block.serial)
+                || counted_text(&read("device/vpd_pg80"), 3).is_some_and(is_volume_id)
+        }
     }
+}
+
+/// Data disks have a SCSI controller of their own. With NVMe, their namespace is the LUN plus 2.
+fn is_azure_mirror(device: &str, namespace: &str) -> bool {
+    namespace.parse() == Ok(AZURE_MIRROR_LUN + 2)
+        || (device.contains("/f8b3781b-") && device.ends_with(&format!(":{AZURE_MIRROR_LUN}")))
+}
+
+/// A Cinder volume has its UUID as the serial number, which virtio truncates. A flavor's disks have none.
+fn is_volume_id(serial: &str) -> bool {
+    serial.len() >= 20
+        && serial.bytes().enumerate().all(|(index, byte)| match index {
+            8 | 13 | 18 | 23 => byte == b'-',
+            _ => byte.is_ascii_hexdigit(),
+        })
 }
 
 /// An EBS volume has its ID as the serial number. One that reports no mapping name is a candidate too.
@@ -111,6 +134,18 @@ mod tests {
             page[*at..][..text.len()].copy_from_slice(text.as_bytes());
         }
         page
+    }
+
+    #[test]
+    fn temporary_disks_of_azure_and_openstack_do_not_match() {
+        let scsi = |controller: &str, lun: u32| {
+            let device = format!("/sys/devices/{controller}-1e82/host1/target1:0:0/1:0:0:{lun}");
+            is_azure_mirror(&device, "")
+        };
+        assert!(scsi("f8b3781b", 0) && !scsi("f8b3781b", 10) && !scsi("f8b3781a", 0));
+        assert!(is_azure_mirror("nvme0", "2") && !is_azure_mirror("nvme1", "1"));
+        assert!(is_volume_id("0c1d2e3f-4a5b-4c6d-8"));
+        assert!(!is_volume_id("") && !is_volume_id("drive-scsi0-0-0-1-ephemeral"));
     }
 
     #[test]
