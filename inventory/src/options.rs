@@ -1,11 +1,34 @@
 //! Host settings from the hive definition. They are part of the site layer, so changing one never rebuilds the root.
 
+use std::collections::BTreeMap;
+
+use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
 
 use crate::firewall::Firewall;
 
 /// Below `/etc`: [`NetworkOptions`] as JSON.
 pub const ETC_NETWORK: &str = "hive/network.json";
+
+/// Below `/etc`: [`HostOptions::volume_groups`] as JSON.
+pub const ETC_VOLUME_GROUPS: &str = "hive/volume-groups.json";
+
+/// Below `/etc`: the certificate that the image is signed for. Absent from unsigned images.
+pub const ETC_SECURE_BOOT: &str = "hive/secure-boot.pem";
+
+/// What a bake does for UEFI Secure Boot.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum SecureBoot {
+    /// Nothing is signed.
+    #[default]
+    Off,
+    /// The boot loader, UKI and installer are signed.
+    Sign,
+    /// In addition, the boot loader enrolls the certificate if the firmware is in setup mode.
+    Enroll,
+}
 
 /// The settings of a stage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -15,12 +38,18 @@ pub struct HostOptions {
     pub console: Option<String>,
     /// `image.kernel_arguments`.
     pub kernel_arguments: Vec<String>,
+    /// `image.secure_boot`.
+    pub secure_boot: SecureBoot,
     /// `drbd.resync_min_rate`, in MiB/s.
     pub resync_min_rate: Option<u64>,
     /// `firewall`.
     pub firewall: Firewall,
     /// What hived needs to configure Docker's networks.
     pub network: NetworkOptions,
+    /// Additional networks by short host name.
+    pub host_networks: BTreeMap<String, HostNetworks>,
+    /// `hive_mirrored_disk_devices` by short host name. The default group is first.
+    pub volume_groups: BTreeMap<String, Vec<VolumeGroup>>,
 }
 
 /// The networks of a stage.
@@ -32,4 +61,35 @@ pub struct NetworkOptions {
     pub mtu: Option<u16>,
     /// Networks that the stage uses, which overlays must avoid.
     pub reserved: Vec<String>,
+}
+
+/// A host's `hive_internal_net_*` and `hive_auxiliary_networks`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostNetworks {
+    /// Static addresses by interface name or lowercase MAC address.
+    pub addresses: BTreeMap<String, Vec<IpNet>>,
+    /// The host's private address, with the prefix of the network that may reach its cluster ports.
+    pub internal: Option<Ipv4Net>,
+    /// Whether the private address has its own interface, where that network may reach all ports.
+    pub is_dedicated: bool,
+}
+
+/// An LVM volume group for mirrored volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeGroup {
+    /// Its name.
+    pub name: String,
+    /// The name of its thin pool.
+    pub pool: String,
+    /// Candidate disks, in order of preference.
+    pub devices: Vec<String>,
+}
+
+/// The serial number of the disk that the QEMU provider attaches for the volume group at `index`.
+pub fn local_disk_serial(index: usize) -> String {
+    match index {
+        0 => "mirrored".to_owned(),
+        _ => format!("mirrored{index}"),
+    }
 }

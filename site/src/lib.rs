@@ -19,6 +19,7 @@ mod neighbours;
 pub mod sample;
 pub mod schema;
 pub mod service;
+pub mod test_copy;
 mod variables;
 mod vault;
 pub mod yaml;
@@ -253,7 +254,7 @@ pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Dia
             continue;
         };
         match node.get("plugin").and_then(|entry| entry.node.as_text()) {
-            Some(HIVE_PLUGIN) => definitions.push(node),
+            Some(HIVE_PLUGIN) => definitions.push(test_copy::resize(node, outside)),
             Some(SERVICES_PLUGIN) => {
                 services.push(file.clone());
                 world.services.push(node);
@@ -300,7 +301,7 @@ pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Dia
     let warnings = report.finish()?;
     let stages = stages
         .into_iter()
-        .map(|(name, (stage, _))| (name, stage))
+        .map(|(name, (stage, _))| (name, test_copy::localize(stage, outside)))
         .collect();
     Ok(Parsed {
         site: Site {

@@ -50,6 +50,7 @@ fn invalid_values_are_rejected_with_their_line() {
         ("image: {kernel_arguments: ['a b']}", "not a single"),
         ("image: {kernel_arguments: [rdinit=/x]}", "reserved"),
         (&long, "exceeds 1024"),
+        ("image: {secure_boot: enrol}", "not a Secure Boot mode"),
         ("drbd: {resync_min_rate: 0}", "1 to 1000"),
         ("network_mtu: 9000", "1280 to 1500"),
         ("firewall: {published_ports: no}", "below-10000"),

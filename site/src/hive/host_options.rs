@@ -2,6 +2,7 @@
 
 use hive_inventory::disk::{ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT};
 use hive_inventory::options::HostOptions;
+use hive_inventory::options::SecureBoot;
 use ipnet::{IpNet, Ipv4Net};
 
 use super::firewall;
@@ -21,6 +22,7 @@ pub(super) fn read(
     for level in levels {
         if let Some(image) = section(level, "image", report) {
             options.console = console(&image, report).or(options.console);
+            options.secure_boot = secure_boot(&image, report).unwrap_or(options.secure_boot);
             options.kernel_arguments =
                 kernel_arguments(&image, report).unwrap_or(options.kernel_arguments);
         }
@@ -50,6 +52,27 @@ pub(super) fn read(
 fn section<'t>(level: &Fields<'t>, key: &str, report: &mut Report<'_>) -> Option<Fields<'t>> {
     let entry = level.entry(key)?;
     Fields::open_any(&entry.node, entry.place, format!("`{key}`"), report)
+}
+
+fn secure_boot(image: &Fields<'_>, report: &mut Report<'_>) -> Option<SecureBoot> {
+    let node = &image.entry("secure_boot")?.node;
+    match node.as_text().map(str::to_lowercase).as_deref() {
+        Some("enroll") => Some(SecureBoot::Enroll),
+        None | Some("true" | "false" | "yes" | "no" | "on" | "off") => {
+            Some(match image.flag("secure_boot", report)? {
+                true => SecureBoot::Sign,
+                false => SecureBoot::Off,
+            })
+        }
+        Some(other) => {
+            report.error(
+                node.place,
+                format!("`{other}` is not a Secure Boot mode"),
+                "write True, False or enroll",
+            );
+            None
+        }
+    }
 }
 
 fn console(image: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {

@@ -23,7 +23,7 @@ pub mod internal;
 pub mod kickstart;
 mod layout;
 mod machine;
-mod network;
+pub mod network;
 mod network_checks;
 mod package_sources;
 pub mod provider;

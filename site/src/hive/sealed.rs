@@ -17,6 +17,7 @@ const IMAGE_KEYS: &[&str] = &[
     "keyring",
     "kernel",
     "kernel_arguments",
+    "secure_boot",
     "console",
     "firmware",
     "docker",

@@ -1,11 +1,13 @@
 //! What of a stage depends on variables, and so can be told only when all hosts are known.
 
+use hive_inventory::options::HostNetworks;
+
 use super::machine;
 use super::stage::Stage;
 use crate::variables::evaluation::Evaluation;
 use crate::variables::host_settings::StageVariables;
-use crate::variables::layers;
 use crate::variables::world::World;
+use crate::variables::{host_networks, layers, volume_groups};
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::tree::Entry;
@@ -58,9 +60,37 @@ pub(crate) fn settle(
             host.mirrored_disk_encrypted = waiting.mirrored_disk_encrypted;
         }
     }
+    read_devices(stage, &variables, report);
     variables.warn_of_single_hosts(&stage.hosts, report);
     if let Some(evaluation) = evaluation {
         evaluate_sizes(stage, evaluation, report);
+    }
+}
+
+/// Reads the hosts' additional networks and volume groups.
+fn read_devices(stage: &mut Stage, variables: &StageVariables<'_>, report: &mut Report<'_>) {
+    for host in &stage.hosts {
+        let name = host.short_name();
+        let networks = host_networks::read(variables, stage, host, report);
+        let reserved = &mut stage.options.network.reserved;
+        for address in networks.addresses.values().flatten() {
+            let network = address.trunc().to_string();
+            if !reserved.contains(&network) {
+                reserved.push(network);
+            }
+        }
+        if networks != HostNetworks::default() {
+            stage
+                .options
+                .host_networks
+                .insert(name.to_owned(), networks);
+        }
+        if host.is_hive() && host.mirrors {
+            let groups = volume_groups::read(variables, stage, host, report);
+            if !groups.is_empty() {
+                stage.options.volume_groups.insert(name.to_owned(), groups);
+            }
+        }
     }
 }
 

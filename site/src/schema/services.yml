@@ -93,7 +93,7 @@ mount:
   driver: [string, Docker volume driver]
   driver_opts: [map of string or list of string, Driver options]
   drbd: [drbd, Mirror the volume across hosts]
-  nfs: [nfs, "Cloud file share, which must already exist"]
+  nfs: [nfs, "NFS share in the cloud or on `hive_nfs_server`"]
 
 drbd:
   fstype: ["'xfs' or 'ext4'", Required. File system]

@@ -58,6 +58,22 @@ impl StageVariables<'_> {
         (!matches!(entry.node.value, Value::Null)).then_some(entry)
     }
 
+    /// A variable that may differ between hosts.
+    pub(super) fn of_host(&self, host: &str, key: &str, report: &mut Report<'_>) -> Option<Entry> {
+        self.evaluated(self.world.find(host, self.stage, key)?, host, report)
+    }
+
+    /// The items of such a variable. A single value counts as a list of one.
+    pub(super) fn list_of_host(&self, host: &str, key: &str, report: &mut Report<'_>) -> Vec<Node> {
+        match self.of_host(host, key, report).map(|entry| entry.node) {
+            Some(Node {
+                value: Value::List(items),
+                ..
+            }) => items,
+            single => Vec::from_iter(single),
+        }
+    }
+
     /// Whether a hive gets a disk for mirrored volumes: `hive_no_mirrored_device` keeps it from one.
     pub fn has_mirrored_disk(&self, host: &str, report: &mut Report<'_>) -> bool {
         let key = "hive_no_mirrored_device";
@@ -328,7 +344,7 @@ fn person<'e>(entry: &'e Entry, variable: &str, report: &mut Report<'_>) -> Opti
     Fields::open_any(&entry.node, entry.place, what, report)
 }
 
-fn checked(
+pub(super) fn checked(
     node: &Node,
     key: &str,
     valid: fn(&str) -> bool,

@@ -14,6 +14,7 @@ pub struct Injected {
     pub kept: Kept,
     /// The number of the host that is the first hive of the stage that is worked on.
     pub first_hive: usize,
+    pub(crate) test_copy: Option<crate::test_copy::Overrides>,
 }
 
 impl Injected {

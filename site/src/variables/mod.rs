@@ -8,7 +8,7 @@
 //! | `numbers` | ports and device ids that the definitions leave open |
 //! | `world` | all of these, and their precedence |
 //! | `evaluation` | values on demand; `facts`, `injected`, `trace`, `scalar`, `time` serve it |
-//! | `host_settings` | the variables that travel in the site layer |
+//! | `host_settings`, `host_networks`, `volume_groups` | the variables that travel in the site layer |
 //! | `without_effect` | variables of the predecessor that change nothing here |
 
 pub mod evaluation;
@@ -16,6 +16,7 @@ mod facts;
 mod for_roles;
 pub mod for_services;
 pub mod groups;
+pub mod host_networks;
 pub mod host_settings;
 pub mod hosts;
 pub mod injected;
@@ -26,5 +27,6 @@ pub mod pseudo_hosts;
 pub mod scalar;
 mod time;
 mod trace;
+pub mod volume_groups;
 pub mod without_effect;
 pub mod world;

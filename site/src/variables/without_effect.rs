@@ -9,18 +9,37 @@ const VARIABLES: &[(&str, &str)] = &[
         "hive_private_ip",
         "give the addresses of a stage's hosts in its `ip_address_list`",
     ),
-    ("hive_internal_net_if", SECOND_CARD),
-    ("hive_internal_net_addr", SECOND_CARD),
-    ("hive_internal_net_cidr", SECOND_CARD),
+    ("hive_admin_group", ACCOUNT),
+    ("hive_admin_uid", ACCOUNT),
+    ("hive_admin_gid", ACCOUNT),
+    ("hive_ca_cert", AUTHORITY),
+    ("hive_ca_key", AUTHORITY),
+    ("hive_valid_in", AUTHORITY),
+    ("hive_sub_prefix", AUTHORITY),
     (
-        "hive_mirrored_disk_devices",
-        "a host has one disk for mirrored volumes, which `machines` of the stage can name",
+        "hive_partition_label",
+        "hive uses only GPT; convert or empty a disk that has an MS-DOS partition table",
     ),
+    (
+        "hive_selinux",
+        "hosts run Debian, where AppArmor confines containers",
+    ),
+    (
+        "hive_yum_url",
+        "set `mirror` in the hive definition to a Debian mirror",
+    ),
+    ("hive_zabbix_server_tag", ZABBIX_VERSION),
+    ("hive_zabbix_web_tag", ZABBIX_VERSION),
+    ("hive_zabbix_template", ZABBIX_OBJECTS),
+    ("hive_zabbix_hive_names", ZABBIX_OBJECTS),
     ("hive_private_key_path", KEY),
     ("hive_public_key_path", KEY),
 ];
 
-const SECOND_CARD: &str = "hosts reach each other at the addresses in the stage's `ip_address_list`, on whichever card these are";
+const ACCOUNT: &str = "create accounts with fixed IDs in `hive_users` and `hive_user_groups`";
+const AUTHORITY: &str = "to use your own CA, copy it to `cacert.pem` and `cakey.pem` in `.hive/STAGE/ca` before the first bake";
+const ZABBIX_VERSION: &str = "hive.lock pins Zabbix; update it with `hive lock --update`";
+const ZABBIX_OBJECTS: &str = "add templates and hosts in Zabbix (`hive ssh -z`)";
 const KEY: &str =
     "copy the key pair to `id_rsa` and `id_rsa.pub` in `.hive/STAGE`, which are taken";
 
