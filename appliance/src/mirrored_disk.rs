@@ -3,15 +3,16 @@
 //! While a person has to decide, it looks again every few seconds, so that plugging in a disk or
 //! clearing one is enough; what it waits for stands in the node's status and above the login prompt.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
-use hive_disks::{Outcome, prepare, report};
+use hive_disks::{Outcome, prepare, prepare_groups, report};
 use hive_inventory::node::{BootReport, DiskReport, NODE_VERSION};
+use hive_inventory::options::{ETC_VOLUME_GROUPS, VolumeGroup};
 
 use crate::paths::Paths;
 use crate::{durable, observe};
@@ -25,6 +26,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Seed or boot report can't be used, or the report can't be written.
 pub fn run(paths: &Paths) -> Result<(), String> {
     let seed = observe::seed(&paths.seed)?;
+    let groups = volume_groups(paths, seed.as_ref().map_or("", |seed| seed.short_name()))?;
     let Some(wanted) = seed.and_then(|seed| seed.disks.mirrored) else {
         return match fs::remove_file(&paths.disk_report) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => {
@@ -42,7 +44,10 @@ pub fn run(paths: &Paths) -> Result<(), String> {
             Some(platform) => hive_disks::cloud::select(platform, &wanted, &boot.disk),
             None => Ok(wanted.clone()),
         };
-        let outcome = selected.and_then(|wanted| prepare(&wanted, &boot.disk, &before));
+        let outcome = selected.and_then(|wanted| match &groups {
+            Some(groups) => prepare_groups(groups, wanted.device, &boot.disk),
+            None => prepare(&wanted, &boot.disk, &before),
+        });
         tell(paths, &mut told, &report(&outcome))?;
         if let Ok(Outcome::Ready { spares, .. }) = outcome {
             if spares != before {
@@ -51,6 +56,18 @@ pub fn run(paths: &Paths) -> Result<(), String> {
             return Ok(());
         }
         sleep(PAUSE);
+    }
+}
+
+/// The host's `hive_mirrored_disk_devices`, if the site sets it.
+fn volume_groups(paths: &Paths, host: &str) -> Result<Option<Vec<VolumeGroup>>, String> {
+    let path = paths.etc(ETC_VOLUME_GROUPS);
+    let read =
+        || -> io::Result<BTreeMap<String, _>> { Ok(serde_json::from_slice(&fs::read(&path)?)?) };
+    match read() {
+        Ok(mut hosts) => Ok(hosts.remove(host)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("reading {}: {error}", path.display())),
     }
 }
 

@@ -11,6 +11,7 @@ mod decide;
 mod disk;
 mod error;
 mod gpt;
+mod groups;
 mod guid;
 mod layout;
 mod perform;
@@ -29,6 +30,7 @@ pub use disk::{
     Volume,
 };
 pub use error::Error;
+pub use groups::prepare_groups;
 pub use layout::Layout;
 pub use perform::perform;
 pub use scan::scan;

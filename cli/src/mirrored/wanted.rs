@@ -43,6 +43,14 @@ pub fn volumes(services: &Services) -> Vec<Wanted> {
         .collect()
 }
 
+/// The thin pool of each volume group in `hive_mirrored_disk_devices`.
+pub fn pools(stage: &Stage) -> BTreeMap<String, String> {
+    let groups = stage.options.volume_groups.values().flatten();
+    groups
+        .map(|group| (group.name.clone(), group.pool.clone()))
+        .collect()
+}
+
 /// The hives, with what they say of their pools.
 pub fn site(stage: &Stage, here: bool, reports: &Reports) -> Site {
     let hives = stage.hosts().iter().filter(|host| host.is_hive());

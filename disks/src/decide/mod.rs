@@ -3,6 +3,7 @@
 //! One step at a time, with a new look at the machine after each. So a power cut between two steps
 //! needs no thought: the next run sees where the last one stopped.
 
+mod candidates;
 mod choice;
 mod group;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use hive_inventory::seed::MirroredDisk;
 use crate::disk::Scan;
 use crate::table;
 
+pub use candidates::first_usable;
 pub use verdict::{Verdict, holds, verdict};
 
 /// Tag of a volume group while hive is making it.

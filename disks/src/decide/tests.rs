@@ -571,3 +571,32 @@ fn a_scan_can_be_written_down_and_read_again() {
     let text = serde_json::to_string(&seen).unwrap();
     assert_eq!(serde_json::from_str::<Scan>(&text).unwrap(), seen);
 }
+
+#[test]
+fn a_device_order_prefers_unfinished_then_empty_then_partitioned_disks() {
+    let in_group = Part {
+        physical: Some(Physical {
+            group: Some("other".into()),
+            damaged: false,
+        }),
+        ..part(1, true)
+    };
+    let seen = scan(vec![
+        disk("other-group", 10, table(vec![in_group], room(5))),
+        disk("data", 10, Content::Bytes),
+        disk("space", 10, table(vec![part(1, false)], room(5))),
+        empty("empty1", 10),
+        empty("empty2", 10),
+        disk("unfinished", 10, table(vec![part(1, true)], full())),
+    ]);
+    for (order, expected) in [
+        ("missing /dev/vda other-group data", None),
+        ("data space", Some("space")),
+        ("space empty2 empty1", Some("empty2")),
+        ("empty1 unfinished", Some("unfinished")),
+    ] {
+        let paths = Vec::from_iter(order.split(' ').map(str::to_owned));
+        let chosen = first_usable(&wanted(None, None), &seen, &paths);
+        assert_eq!(chosen.map(|disk| disk.path.as_str()), expected, "{order}");
+    }
+}

@@ -33,6 +33,8 @@ pub struct Mirrored {
 struct Ask {
     wanted: Vec<plan::Wanted>,
     site: plan::Site,
+    /// Thin pools by volume group.
+    pools: BTreeMap<String, String>,
     /// Docker's other volumes; the records in it are read anew each time.
     there: There,
     request: Request,
@@ -116,6 +118,7 @@ impl Mirrored {
         let here = machines::are_here(&context.private, context.stage);
         let ask = Ask {
             site: wanted::site(context.stage, here, &reports),
+            pools: wanted::pools(context.stage),
             wanted: volumes,
             there,
             request,
@@ -218,12 +221,80 @@ impl Ask {
             ..self.there.clone()
         };
         let next = || birthmarks.pop().unwrap_or_default();
-        plan::plan(&self.wanted, &self.site, &there, &self.request, next).map_err(|refused| {
-            let what = match self.request.remove {
-                true => "volumes are in use; nothing was removed",
-                false => "cannot create these mirrored volumes; nothing was changed",
+        let mut plan = plan::plan(&self.wanted, &self.site, &there, &self.request, next).map_err(
+            |refused| {
+                let what = match self.request.remove {
+                    true => "volumes are in use; nothing was removed",
+                    false => "cannot create these mirrored volumes; nothing was changed",
+                };
+                CommandError::from(anyhow!(refused.to_string()).context(what))
+            },
+        )?;
+        for line in &mut plan.lines {
+            if let plan::Action::Create(record) = &mut line.action
+                && let Some(pool) = self.pools.get(&record.0.group)
+            {
+                if pool == line.name.as_str() {
+                    return Err(anyhow!(
+                        "volume {pool} has the name of its thin pool; rename the volume"
+                    )
+                    .into());
+                }
+                record.0.pool.clone_from(pool);
+            }
+        }
+        Ok(plan)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hive_inventory::options::VolumeGroup;
+
+    use super::*;
+
+    #[test]
+    fn a_volume_is_created_in_the_pool_of_its_group() {
+        let mut stage = crate::test_stages::stage(
+            "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: qemu, cidr: 192.0.2.0/24, mirrored_disk_size: 8}\n",
+        );
+        let groups = [("slow", "hdd"), ("fast", "ssd")].map(|(name, pool)| VolumeGroup {
+            name: name.into(),
+            pool: pool.into(),
+            devices: Vec::new(),
+        });
+        stage.options.volume_groups = stage
+            .hosts()
+            .iter()
+            .map(|host| (host.short_name().into(), groups.to_vec()))
+            .collect();
+        for (group, expected) in [(None, "slow/hdd"), (Some("fast".into()), "fast/ssd")] {
+            let volume = plan::Wanted {
+                name: "db".into(),
+                declared: String::new(),
+                size: 1 << 30,
+                file_system: "xfs".into(),
+                id: 1,
+                diskless: BTreeSet::new(),
+                group,
             };
-            CommandError::from(anyhow!(refused.to_string()).context(what))
-        })
+            let ask = Ask {
+                wanted: vec![volume],
+                site: wanted::site(&stage, true, &BTreeMap::new()),
+                pools: wanted::pools(&stage),
+                there: There::default(),
+                request: Request::default(),
+            };
+            let plan::Action::Create(record) = ask
+                .plan(&Records::default())
+                .unwrap()
+                .lines
+                .remove(0)
+                .action
+            else {
+                panic!("the volume is not created")
+            };
+            assert_eq!(format!("{}/{}", record.0.group, record.0.pool), expected);
+        }
     }
 }
