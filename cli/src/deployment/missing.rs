@@ -121,7 +121,7 @@ pub fn absent(name: &str, services: &Services, actual: &Actual) -> Option<String
         .collect();
     (!hosts.is_empty()).then(|| {
         format!(
-            "volume {name} ({file}:{line}) is a cloud file share, which hive cannot create, and is missing on {}",
+            "volume {name} ({file}:{line}) is an NFS volume and is missing on {}",
             hosts.join(", ")
         )
     })

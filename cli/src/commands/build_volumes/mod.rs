@@ -2,6 +2,7 @@
 //! swarm's records.
 
 mod mirrored;
+mod nfs;
 mod removal;
 
 use std::collections::BTreeMap;
@@ -9,6 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::anyhow;
 use hive_deploy::apply::Inputs;
+use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Action, Images, Plan, Request};
 use hive_volumes::plan::Line;
 use serde_json::Value;
@@ -32,8 +34,8 @@ use crate::{confirmation, output};
 #[command(
     after_help = "Volumes with `driver` are created on every host. Mirrored volumes (`drbd`) are \
      recorded in the swarm, and the command waits for the hosts to create the replicas. Raising \
-     `size` grows a mirrored volume; other attributes cannot change. Cloud file shares (`nfs`) \
-     are not created: the command exits with status 1 if one is missing. -D refuses to remove a \
+     `size` grows a mirrored volume; other attributes cannot change. An `nfs` volume gets \
+     a directory or share on the cloud's file service or on `hive_nfs_server`. -D refuses to remove a \
      volume that is in use."
 )]
 pub struct BuildVolumes {
@@ -112,14 +114,19 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
         false => Purpose::Numbers,
     };
     let mut wanted = desired::of(context, purpose)?;
+    let shares = nfs::resolve(context, &mut wanted)?;
     let account = Account::default();
     if options.destroy {
         let work = async {
             let cluster = Cluster::connect(&context.private, context.stage).await?;
             let connected = Connected::to_all(&cluster, "skipping its volumes").await;
-            removal::remove(context, connected, &wanted, how, &account).await
+            removal::remove(context, connected, &wanted, &shares, how, &account).await
         };
-        return session::run_part(work, || account.words());
+        for share in session::run_part(work, || account.words())? {
+            share.delete(context)?;
+            output::say(&format!("  data of volume {} deleted", share.volume));
+        }
+        return Ok(());
     }
     if let Some(only) = desired::limited(context, "volume", wanted.services.volumes.keys())? {
         wanted.limit_volumes(|name| only.contains(name));
@@ -130,6 +137,9 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
             true => output::json("plan", &as_json(&Plan::default(), &[])?),
             false => Ok(()),
         };
+    }
+    if !options.check {
+        shares.iter().try_for_each(|share| share.create(context))?;
     }
     let work = async {
         let cluster = Cluster::connect(&context.private, context.stage).await?;
@@ -218,9 +228,13 @@ fn as_json(plan: &Plan, mirrored: &[Line]) -> Result<Value> {
     Ok(value)
 }
 
-/// Shares of a cloud are not made by this program.
+/// Fails if an `nfs` volume is missing and the stage has no server for it.
 fn missing_shares(wanted: &Wanted, actual: &hive_deploy::actual::Actual) -> Result<()> {
-    let names = wanted.desired.volumes.iter();
+    let names = wanted
+        .desired
+        .volumes
+        .iter()
+        .filter(|volume| volume.source == VolumeSource::Elsewhere);
     let absent = names.filter_map(|volume| missing::absent(&volume.name, &wanted.services, actual));
     let absent: Vec<String> = absent.collect();
     if absent.is_empty() {
@@ -229,6 +243,6 @@ fn missing_shares(wanted: &Wanted, actual: &hive_deploy::actual::Actual) -> Resu
     let error =
         anyhow!(absent.join("\n")).context("this command cannot create some of the volumes");
     Err(CommandError::from(error).hint(
-        "create them with hive-builder's `hive build-volumes`, or use mirrored volumes (`drbd`) instead",
+        "on aws, azure and gcp, `hive build-infra` creates the file server; elsewhere set `hive_nfs_server` to SERVER:/EXPORT, or use mirrored volumes (`drbd`) instead",
     ))
 }

@@ -11,6 +11,7 @@ use hive_volumes::record::document::CONFIG_PREFIX;
 
 use super::How;
 use super::mirrored::Mirrored;
+use super::nfs::Share;
 use crate::deployment::account::{Account, State};
 use crate::deployment::connected::Connected;
 use crate::desired::Wanted;
@@ -19,17 +20,19 @@ use crate::mirrored::{there, wanted as files};
 use crate::phases::Context;
 use crate::{confirmation, output};
 
-/// Removes the volumes that docker's drivers keep, and the mirrored ones.
+/// Removes the volumes that docker's drivers keep, and the mirrored ones. Returns the shares whose
+/// data may now be deleted.
 ///
 /// # Errors
 /// One is in use, or nobody confirmed; nothing was removed then. A host did not let go of a mirrored one.
-pub async fn remove(
+pub async fn remove<'s>(
     context: &Context<'_>,
     mut connected: Connected<'_>,
     wanted: &Wanted,
+    shares: &'s [Share],
     how: &How,
     account: &Account,
-) -> Result<()> {
+) -> Result<&'s [Share]> {
     let actual = connected.actual(true).await?;
     let asked = asked(context, wanted, &actual)?;
     let there = plain(wanted, &actual, &asked);
@@ -63,21 +66,24 @@ pub async fn remove(
     }
     let volumes = mirrored_volumes(wanted, &actual, &asked);
     let mut mirrored = Mirrored::removal(context, &mut connected, &actual, volumes).await?;
-    if there.is_empty() && mirrored.plan.lines.is_empty() {
+    if there.is_empty() && shares.is_empty() && mirrored.plan.lines.is_empty() {
         output::say("None of these volumes exists on a reachable host: nothing to do.");
-        return all_seen(unseen);
+        return all_seen(unseen).map(|()| shares);
     }
     for (host, name) in &there {
         output::data(&format!("- remove volume {name} on {host}\n"))?;
     }
+    for Share { export, .. } in shares {
+        output::data(&format!("- delete {}{}\n", export.server, export.device()))?;
+    }
     output::data(&mirrored.plan.to_string())?;
     if context.options.check {
-        return Ok(());
+        return Ok(&[]);
     }
     let stage = context.stage.name.to_string();
     let what = format!(
         "{} volumes of stage {stage} will be removed with all their data.",
-        there.len() + mirrored.plan.lines.len()
+        there.len().max(shares.len()) + mirrored.plan.lines.len()
     );
     let yes = how.yes;
     let confirmed = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
@@ -88,11 +94,11 @@ pub async fn remove(
         if mirrored.is_awaited() {
             output::say("not waiting; `hive volumes` shows progress");
         }
-        return all_seen(unseen);
+        return all_seen(unseen).map(|()| shares);
     }
     let seconds = how.waiting.timeout;
     mirrored.wait(&mut connected, seconds, account).await?;
-    all_seen(unseen)
+    all_seen(unseen).map(|()| shares)
 }
 
 /// A host that was out of reach would give its old data to the next service that mounts the volume.
