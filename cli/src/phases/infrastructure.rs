@@ -1,5 +1,6 @@
 //! build-infra: selects the stage's provider, and prints or executes its plan.
 
+use hive_builder::bake::record::Record;
 use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_providers::{Goal, Selection};
@@ -16,7 +17,7 @@ use crate::{cloud, confirmation, output, ssh_files};
 /// Runs the phase for `hive all`.
 ///
 /// # Errors
-/// The provider is not supported, or it fails.
+/// The provider fails.
 pub fn build(context: &Context<'_>) -> Result<()> {
     build_confirmed(context, false)
 }
@@ -27,11 +28,14 @@ pub fn build(context: &Context<'_>) -> Result<()> {
 /// As [`build`], or deleting was not confirmed.
 pub fn build_confirmed(context: &Context<'_>, yes: bool) -> Result<()> {
     match context.stage.provider {
-        Provider::Qemu => qemu(context, yes),
-        Provider::Aws | Provider::Gcp => in_cloud(context, yes),
+        Provider::Qemu | Provider::Vagrant => qemu(context, yes),
+        Provider::Aws | Provider::Gcp | Provider::Azure | Provider::Openstack => {
+            cloud::for_infrastructure(context, goal(context) == Goal::Running, |cloud| {
+                drive(context, cloud, yes)
+            })
+        }
         Provider::Prepared => prepared(context),
-        Provider::Kickstart => super::kickstart::build(context),
-        other => Err(elsewhere(context, other)),
+        Provider::Kickstart => super::kickstart::build(context, yes),
     }
 }
 
@@ -69,11 +73,8 @@ fn drive(context: &Context<'_>, provider: &dyn hive_providers::Provider, yes: bo
     provider.destroy(&hosts)
 }
 
-/// The ports that services publish. Stopping and deleting work even if the services have errors.
-fn published_ports(context: &Context<'_>) -> Result<Vec<Port>> {
-    if goal(context) != Goal::Running {
-        return Ok(Vec::new());
-    }
+/// The ports that services publish.
+pub fn published_ports(context: &Context<'_>) -> Result<Vec<Port>> {
     let services = desired::of(context, Purpose::WithoutContents)?
         .services
         .services;
@@ -83,18 +84,13 @@ fn published_ports(context: &Context<'_>) -> Result<Vec<Port>> {
         .collect())
 }
 
-fn in_cloud(context: &Context<'_>, yes: bool) -> Result<()> {
-    let bake = || Bake::implied(context.global);
-    cloud::with(
-        context.folder,
-        context.stage,
-        &published_ports(context)?,
-        &bake,
-        |cloud| drive(context, cloud, yes),
-    )
-}
-
 fn qemu(context: &Context<'_>, yes: bool) -> Result<()> {
+    let is_vagrant = context.stage.provider == Provider::Vagrant;
+    if is_vagrant {
+        output::say(
+            "This vagrant stage runs on the built-in QEMU provider. Vagrant and its machines are not used.",
+        );
+    }
     let how = How {
         fresh: false,
         accelerator: run::default_accelerator()?,
@@ -111,12 +107,26 @@ fn qemu(context: &Context<'_>, yes: bool) -> Result<()> {
         .into_iter()
         .map(|host| qemu.machine(host))
         .collect();
-    if machines.iter().all(|machine| machine.is_running()) {
+    let published = is_vagrant.then(|| published_ports(context)).transpose()?;
+    let were_running = machines.iter().all(|machine| machine.is_running());
+    if !were_running {
+        if is_vagrant && Record::load(&context.private.images()).is_none() {
+            Bake::implied(context.global)?;
+        }
+        context.private.clone().made()?;
+        drive(context, &qemu, yes)?;
+    }
+    for machine in &machines {
+        if let Some(published) = &published
+            && let Some(vm) = machine.running()?
+        {
+            qemu.expose(machine.host, &vm, published)?;
+        }
+    }
+    if were_running {
         output::say("All hosts are running.");
         return Ok(());
     }
-    context.private.clone().made()?;
-    drive(context, &qemu, yes)?;
     let mut running = Vec::new();
     for machine in machines {
         let directory = context.private.machine(machine.host.short_name());
@@ -173,22 +183,9 @@ fn prepared(context: &Context<'_>) -> Result<()> {
         what,
         format!(
             "install them with `hive -s {0} bake` and `hive -s {0} seed`; `hive seed` also \
-             writes their ssh configuration",
+             writes their ssh configuration. To replace a running Linux system over ssh, use \
+             `hive -s {0} build-infra --takeover`",
             stage.name
         ),
     ))
-}
-
-fn elsewhere(context: &Context<'_>, provider: Provider) -> CommandError {
-    let name = context.stage.name;
-    let what =
-        format!("hive cannot create machines with provider {provider}, which stage {name} uses");
-    let instead = format!(
-        "create them from the image of `hive -s {name} bake` and the seeds of `hive -s {name} \
-         seed`, then continue with `hive -s {name} all -S setup-hosts`. \
-         `.hive/{name}/ssh_config` uses their private addresses; to use others, edit it and \
-         remove its first line so that hive keeps your changes. `hive -s {name} run` boots the \
-         same image locally"
-    );
-    not_here(what, instead)
 }

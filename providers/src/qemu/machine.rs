@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use hive_builder::bake::record::Record;
+use hive_inventory::options::local_disk_serial;
 use hive_qemu::{Accelerator, Disk, Error as VmError, Forward, Nic, Smbios, Switch, Vm, VmConfig};
 use hive_site::{Host, Stage};
 use serde::{Deserialize, Serialize};
@@ -58,8 +59,12 @@ impl Machine<'_> {
         self.folder().join("disk.raw")
     }
 
-    fn mirrored(&self) -> PathBuf {
-        self.folder().join("mirrored.raw")
+    /// The file and serial number of each volume group's disk.
+    fn mirrored(&self) -> impl Iterator<Item = (PathBuf, String)> {
+        let groups = self.stage.options.volume_groups.get(self.host.short_name());
+        (0..groups.map_or(1, Vec::len))
+            .map(local_disk_serial)
+            .map(|serial| (self.folder().join(format!("{serial}.raw")), serial))
     }
 
     /// The machine if it runs.
@@ -143,7 +148,9 @@ impl Machine<'_> {
         }
         made.seed = seed;
         if let Some(size) = self.host.mirrored_disk_gb {
-            disk::make_empty(&self.mirrored(), size)?;
+            for (path, _) in self.mirrored() {
+                disk::make_empty(&path, size)?;
+            }
         }
         let vm = Vm::start(self.config(switch, how.accelerator, made.ssh_port)?)?;
         let address = vm.forwarded(self.stage.ssh_port());
@@ -194,9 +201,17 @@ impl Machine<'_> {
             .nic(Nic::switch(mac(wiring::Cable::Inside), switch.port(name)?))
             .detached();
         if self.host.mirrored_disk_gb.is_some() {
-            config = config.disk(Disk::raw(self.mirrored()).serial("mirrored"));
+            config.disks.extend(
+                self.mirrored()
+                    .map(|(path, serial)| Disk::raw(path).serial(serial)),
+            );
         }
         config.cpus = u32::try_from(self.host.cpus.unwrap_or(1)).context("cpus is too large")?;
+        for nic in &mut config.nics {
+            if let hive_qemu::Network::User { isolated, .. } = &mut nic.network {
+                *isolated = self.context.isolation_marker().exists();
+            }
+        }
         config.accelerator = accelerator;
         config.smbios = Smbios {
             serial: Some(name.to_owned()),
@@ -207,8 +222,11 @@ impl Machine<'_> {
 
     /// Removes its disks; its key stays.
     fn forget(&self) -> Result<()> {
-        for file in ["host.json", "disk.raw", "mirrored.raw", "vars.fd"] {
-            let path = self.folder().join(file);
+        let files = ["host.json", "disk.raw", "vars.fd"].map(|file| self.folder().join(file));
+        for path in files
+            .into_iter()
+            .chain(self.mirrored().map(|(path, _)| path))
+        {
             match fs::remove_file(&path) {
                 Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
                     Err(e).with_context(|| format!("removing {}", path.display()))?;

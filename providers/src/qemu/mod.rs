@@ -1,5 +1,6 @@
 //! Hosts as QEMU virtual machines on this computer.
 
+mod access;
 pub mod disk;
 pub mod machine;
 mod starting;

@@ -44,6 +44,12 @@ impl<'a> Qemu<'a> {
             }
             other => other?,
         };
+        if let Err(error) = self.connect_bridge(&switch) {
+            if crate::machines::running(context).is_empty() {
+                switch.stop()?;
+            }
+            return Err(error);
+        }
         let (mut running, mut failed) = (Vec::new(), None);
         for machine in machines {
             match self.start_one(&machine, &record, &seeder, &switch) {
@@ -93,7 +99,7 @@ impl<'a> Qemu<'a> {
         let baked = &record.image.image_version;
         if let Some(made) = machine.made().filter(|m| m.image_version != *baked) {
             output::say(&format!(
-                "{name} still uses image {}; the latest is {baked}. To erase its disks and boot the new image: `hive run --stop {name} && hive run --fresh {name}`",
+                "{name} was installed from image {}; the latest is {baked}. Run `hive upgrade` if you have not, or erase its disks: `hive run --stop {name} && hive run --fresh {name}`",
                 made.image_version
             ));
         }

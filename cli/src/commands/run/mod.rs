@@ -13,6 +13,8 @@ use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::{Result, Usage};
 use crate::machines::machine::{How, Machine};
+use crate::phases::Context;
+use crate::phases::infrastructure::published_ports;
 use crate::seeds::logins;
 use crate::site_folder::SiteFolder;
 use crate::{output, site_status};
@@ -68,7 +70,7 @@ impl Run {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let hosts = chosen(stage, &self.hosts)?;
-        if stage.provider != Provider::Qemu && !self.stop {
+        if !stage.provider.is_local() && !self.stop {
             output::say(&format!(
                 "Stage {} uses provider {}. Its image runs locally in QEMU; nothing at {} is \
                  changed. Commands for this stage use the local VMs until `hive run --stop`.",
@@ -88,12 +90,24 @@ impl Run {
             accelerator: self.accel,
         };
         let context = &context;
-        let running = Qemu {
+        let published = (stage.provider == Provider::Vagrant)
+            .then(|| published_ports(&Context::outside_phase(global, &folder)?));
+        let qemu = Qemu {
             context,
             stage,
             how,
+        };
+        let running = qemu.start(&hosts)?;
+        match published {
+            Some(Ok(ports)) => running
+                .iter()
+                .try_for_each(|(machine, vm)| qemu.expose(machine.host, vm, &ports))?,
+            Some(Err(error)) => output::warn(&format!(
+                "published ports are not forwarded:\n{}",
+                error.text().trim_end()
+            )),
+            None => {}
         }
-        .start(&hosts)?;
         if self.no_wait {
             let names: String = running
                 .iter()
