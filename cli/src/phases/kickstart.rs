@@ -13,7 +13,7 @@ use crate::progress::Reporter;
 use crate::{install_media, output};
 
 /// Bakes and writes the media.
-pub fn build(context: &Context<'_>) -> Result<()> {
+pub fn build(context: &Context<'_>, yes: bool) -> Result<()> {
     let stage = context.stage;
     if context.options.destroy || context.options.halt {
         return Err(not_here(
@@ -43,7 +43,7 @@ pub fn build(context: &Context<'_>) -> Result<()> {
         ));
         return Ok(());
     }
-    let device = drive.map(|drive| claim(&drive, config)).transpose()?;
+    let device = drive.map(|drive| claim(&drive, yes)).transpose()?;
     let iso = install_media::seeded_iso(context.global, context.folder, stage, &hosts)?;
     match &device {
         Some(device) => iso.write_drive(device, &Reporter::new()),
@@ -85,17 +85,15 @@ fn destination(context: &Context<'_>, config: &Kickstart) -> Result<(PathBuf, Op
     Ok((path, None))
 }
 
-/// Asks unless the drive holds an earlier installer. Without a terminal, `media_usb` confirms.
-fn claim(drive: &Drive, config: &Kickstart) -> Result<std::fs::File> {
+/// Asks unless the drive holds an earlier installer.
+fn claim(drive: &Drive, yes: bool) -> Result<std::fs::File> {
     let terminal = std::io::stdin().is_terminal();
-    let confirmed = drive.holds_installer() || (config.media_usb && !terminal);
+    let confirmed = drive.holds_installer() || yes;
     if !confirmed && !terminal {
         let path = drive.path.display();
         return Err(not_here(
             format!("erasing {path} needs confirmation"),
-            format!(
-                "run this in a terminal, set `media_usb: true` for a USB drive, or use `hive flash {path} --yes`"
-            ),
+            "run this in a terminal, or confirm with `hive build-infra --yes`",
         ));
     }
     install_media::claim(drive, confirmed)
