@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use hive_builder::bake::{BakeReport, BakeRequest, Format};
@@ -77,9 +77,32 @@ pub fn seeded_iso(
     let seed = |host: &&Host| Ok(Document::of(&host.name, seeder.text(host)?.as_bytes()));
     let documents = hosts.iter().map(seed).collect::<Result<Vec<_>>>()?;
 
+    let iso = bake_all(global, folder, stage, &seeder, MediaFormat::Iso)?;
+    logins::save(&context, stage, &seeder.admin)?;
+    Ok(SeededIso::open(&iso.path, &documents)?)
+}
+
+/// Bakes the network boot installer and returns its path.
+pub fn boot_file(global: &Global, folder: &SiteFolder, stage: &Stage) -> Result<PathBuf> {
+    let context = folder.context().made()?;
+    let seeder = Seeder::open(&context, stage, Machines::OfProvider)?;
+    Ok(bake_all(global, folder, stage, &seeder, MediaFormat::Pxe)?.path)
+}
+
+/// Bakes the image, then its media.
+fn bake_all(
+    global: &Global,
+    folder: &SiteFolder,
+    stage: &Stage,
+    seeder: &Seeder<'_>,
+    format: MediaFormat,
+) -> Result<Media> {
     let mut image = crate::commands::bake::request(folder, stage, vec![Format::Raw])?;
     image.settings.admin_keys = vec![seeder.admin.public.clone()];
-    image.keys = Some(site_keys::find_or_make_public(&context, &stage.site)?);
+    image.keys = Some(site_keys::find_or_make_public(
+        &folder.context(),
+        &stage.site,
+    )?);
     make_folder(&image.out).with_context(|| format!("creating {}", image.out.display()))?;
     let cache = Cache::open(global.cache.as_deref())?;
     let mut report = hive_builder::bake::bake_with(
@@ -89,9 +112,7 @@ pub fn seeded_iso(
         &std::env::current_exe()?,
         &Reporter::new(),
     )?;
-    let iso = bake(folder, stage, &image, MediaFormat::Iso, &mut report, &cache)?;
-    logins::save(&context, stage, &seeder.admin)?;
-    Ok(SeededIso::open(&iso.path, &documents)?)
+    bake(folder, stage, &image, format, &mut report, &cache)
 }
 
 /// Fails if the stage's installer could not read a USB drive.

@@ -169,20 +169,36 @@ fn what_is_not_here_says_so_and_what_to_do_instead() {
 }
 
 #[test]
-fn machines_at_a_cloud_are_not_made_and_nobody_pretends() {
+fn a_vagrant_stage_runs_on_qemu() {
     let site = Site::sample();
+    let path = site.path("inventory/hive.yml");
     fs::write(
-        site.path("inventory/hive.yml"),
-        "plugin: hive_inventory\nname: hive.example\nstages:\n  private:\n    provider: azure\n    separate_repository: false\n    cidr: 192.0.2.0/24\n    region: r\n    subnets: [{cidr: 192.0.2.0/24, available_zone: a}]\n    instance_type: t\n",
+        &path,
+        fs::read_to_string(&path)
+            .unwrap()
+            .replace("provider: qemu", "provider: vagrant"),
     )
     .unwrap();
-    let text = site.hive(&["build-infra"]);
-    assert!(text.starts_with("exit 1\n"), "{text}");
+    let text = site.hive(&["build-infra", "-C"]);
     assert!(
-        text.contains("cannot create machines with provider azure")
-            && text.contains("all -S setup-hosts"),
+        text.contains("built-in QEMU provider") && text.contains("start p-hive0"),
         "{text}"
     );
+}
+
+#[test]
+fn a_takeover_needs_a_prepared_stage_and_has_no_blanket_confirmation() {
+    let site = Site::sample();
+    for (flag, expected) in [
+        ("-C", "needs `provider: prepared`"),
+        ("--yes", "cannot be used with"),
+    ] {
+        let text = site.hive(&["build-infra", "--takeover", flag]);
+        assert!(
+            text.starts_with("exit 2\n") && text.contains(expected),
+            "{text}"
+        );
+    }
 }
 
 #[test]

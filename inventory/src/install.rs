@@ -83,3 +83,28 @@ pub enum Target {
     /// A kernel name, a name under `/dev/disk/by-id`, or a serial number.
     Named(String),
 }
+
+/// In the initrd: a [`Takeover`] as JSON. If it exists, the installer runs unattended and reboots.
+pub const INITRD_TAKEOVER: &str = "/hive/takeover.json";
+/// In the initrd of a takeover: the directory with the files of the manifest.
+pub const INITRD_MEDIA: &str = "/hive/media";
+
+/// An installation that a running system starts with kexec.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Takeover {
+    /// The disk that the operator agreed to erase.
+    pub disk: DiskFingerprint,
+    /// The host's signed seed.
+    pub seed: String,
+    /// systemd-networkd files by path below `/etc`.
+    pub network: BTreeMap<String, String>,
+}
+
+/// Identifies a disk across kernels, which may name it differently.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskFingerprint {
+    /// Size in bytes.
+    pub size: u64,
+    /// SHA-256 in hex of the first 1024 bytes: the MBR and the GPT header.
+    pub head: String,
+}

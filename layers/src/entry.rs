@@ -39,6 +39,18 @@ enum Content {
     Link(PathBuf),
 }
 
+impl Entry {
+    /// A world-readable file with the owner of `like`.
+    pub(crate) fn text(text: &str, like: &fs::Metadata) -> Self {
+        Self {
+            mode: 0o644,
+            uid: like.uid(),
+            gid: like.gid(),
+            content: Content::File(BASE64_STANDARD.encode(text)),
+        }
+    }
+}
+
 /// Entries by relative path. A directory sorts before its content.
 pub(crate) type Tree = BTreeMap<String, Entry>;
 

@@ -24,11 +24,13 @@ pub enum Name {
     Settings,
     /// The site's addon roles.
     Addon,
+    /// The network settings of the system that a takeover replaced.
+    Network,
 }
 
 impl Name {
     /// All layers, in the order in which they are applied.
-    pub const ALL: &[Self] = &[Self::Settings, Self::Addon];
+    pub const ALL: &[Self] = &[Self::Network, Self::Settings, Self::Addon];
 
     /// Whether a host's status notices include this layer's [`Summary`].
     pub fn is_reported(self, notices: &[String]) -> bool {
@@ -43,6 +45,7 @@ impl fmt::Display for Name {
         f.write_str(match self {
             Self::Settings => "settings",
             Self::Addon => "addon",
+            Self::Network => "network",
         })
     }
 }

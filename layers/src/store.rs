@@ -60,6 +60,26 @@ impl Store {
         Name::ALL.iter().filter_map(summary).collect()
     }
 
+    /// Stores a layer of new text files, by path below `/etc`, for the next boot.
+    pub fn create(
+        &self,
+        name: Name,
+        revision: &str,
+        files: &BTreeMap<String, String>,
+    ) -> io::Result<()> {
+        let etc = self.etc().metadata()?;
+        let changes = files.iter().map(|(path, text)| {
+            (
+                path.clone(),
+                Change {
+                    original: None,
+                    current: Some(Entry::text(text, &etc)),
+                },
+            )
+        });
+        self.save(name, Some(revision), &changes.collect())
+    }
+
     /// Starts recording changes. The layer is incomplete until it is committed with a revision.
     pub fn begin(&self, name: Name) -> io::Result<()> {
         self.commit_interrupted()?;

@@ -10,7 +10,8 @@ use crate::phases::{self, Options, infrastructure};
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "On qemu this starts the VMs, like `hive run`. On aws and gcp it publishes the image and creates the network, \
+    after_help = "On qemu and vagrant this starts local VMs, like `hive run`. On kickstart it writes install media. \
+    On prepared it changes nothing without --takeover. On a cloud it publishes the image and creates the network, \
     firewall, addresses and instances. Run it again to complete an interrupted run, to start halted hosts, or after changing \
     published ports. -D deletes only what hive created."
 )]
@@ -25,8 +26,11 @@ pub struct BuildInfra {
     /// Delete the machines
     #[arg(short = 'D', long)]
     destroy: bool,
-    /// Delete without asking for confirmation
-    #[arg(long, requires = "destroy")]
+    /// Erase the running Linux systems of a prepared stage and install hive over ssh; asks for each host's name
+    #[arg(long, conflicts_with_all = ["halt", "destroy", "yes"])]
+    takeover: bool,
+    /// Delete the machines, or erase the drive in `iso_dest`, without asking for confirmation
+    #[arg(long)]
     yes: bool,
 }
 
@@ -44,7 +48,10 @@ impl BuildInfra {
             ..Options::default()
         };
         phases::run(global, "build-infra", options, |context| {
-            infrastructure::build_confirmed(context, self.yes)
+            match self.takeover {
+                true => phases::takeover::run(context),
+                false => infrastructure::build_confirmed(context, self.yes),
+            }
         })
     }
 }

@@ -10,6 +10,7 @@
 pub mod infrastructure;
 mod kickstart;
 pub mod table;
+pub mod takeover;
 
 use std::process::ExitCode;
 

@@ -73,6 +73,12 @@ impl<'a> Dialog<'a> {
         self.drives = drives::scan(&self.names);
     }
 
+    /// The disks, once they have settled.
+    pub fn drives(&mut self) -> &[Drive] {
+        self.refresh();
+        &self.drives
+    }
+
     /// Shows a prompt unless it is already on the screen, and polls for a line. Enter repeats the
     /// prompt, for consoles that were attached late.
     fn ask(&mut self, prompt: &str) -> Option<String> {
@@ -160,16 +166,6 @@ impl<'a> Dialog<'a> {
                 "write the media again",
             )?,
         };
-        let site = etc_layer::site_layer();
-        let reader = Reader {
-            key: &identity::seed_key(Path::new(INITRD_SITE_ETC)),
-            image,
-            usable: &|seed: &Seed| {
-                etc_layer::render(Some(seed), &site)
-                    .map(drop)
-                    .map_err(|error| error.to_string())
-            },
-        };
         let mut named = cmdline::value(cmdline, cmdline::ARG_HOST).map(str::to_owned);
         loop {
             self.refresh();
@@ -184,12 +180,7 @@ impl<'a> Dialog<'a> {
             if !on_media.documents.is_empty() {
                 sources.push(on_media.clone());
             }
-            match decide(
-                &sources,
-                &reader,
-                &hardware::machine(Path::new("/sys")),
-                named.as_deref(),
-            ) {
+            match choose_seed(&sources, image, named.as_deref()) {
                 Verdict::Chosen(chosen) => {
                     self.console.warn(&chosen.notices.join("\n"));
                     return Ok(chosen);
@@ -237,4 +228,24 @@ impl<'a> Dialog<'a> {
             }
         }
     }
+}
+
+/// Verifies the seeds and selects the one for this machine.
+pub fn choose_seed(sources: &[Source], image: &BakedImage, named: Option<&str>) -> Verdict {
+    let site = etc_layer::site_layer();
+    let reader = Reader {
+        key: &identity::seed_key(Path::new(INITRD_SITE_ETC)),
+        image,
+        usable: &|seed: &Seed| {
+            etc_layer::render(Some(seed), &site)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        },
+    };
+    decide(
+        sources,
+        &reader,
+        &hardware::machine(Path::new("/sys")),
+        named,
+    )
 }

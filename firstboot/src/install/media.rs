@@ -1,11 +1,11 @@
-//! The install media: a mounted ISO, or a directory on a boot server.
+//! The install media: a mounted ISO, or a directory on a boot server or in the initrd.
 
 use std::fs::{self, File};
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use hive_inventory::disk::{MIB, NAME_SEED, SEED_SIZE};
-use hive_inventory::install::{MEDIA_MANIFEST, MEDIA_SEEDS, MEDIA_URL};
+use hive_inventory::install::{INITRD_MEDIA, MEDIA_MANIFEST, MEDIA_SEEDS, MEDIA_URL};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use super::{drives, network};
@@ -24,6 +24,8 @@ pub enum Media {
     },
     /// The `tftp://` or `http://` URL of the directory.
     Remote(String),
+    /// The initrd of a takeover.
+    Initrd,
 }
 
 impl Media {
@@ -79,6 +81,7 @@ impl Media {
     pub fn open(&self, path: &str) -> io::Result<Box<dyn Read>> {
         Ok(match self {
             Self::Mounted { directory, .. } => Box::new(File::open(directory.join(path))?),
+            Self::Initrd => Box::new(File::open(Path::new(INITRD_MEDIA).join(path))?),
             Self::Remote(url) => Box::new(network::Download::start(format!("{url}/{path}"))?),
         })
     }

@@ -2,7 +2,7 @@
 //!
 //! [`run`] lists the steps. `drives` inspects the disks, `choice` and `layout` decide without I/O,
 //! `dialog` asks the operator, `media` and `network` supply files, `write` and `state` fill the
-//! target, and `boot_entry` registers it with the firmware.
+//! target, and `boot_entry` registers it with the firmware. `takeover` replaces the dialog after a kexec.
 
 mod boot_entry;
 mod choice;
@@ -12,6 +12,7 @@ mod layout;
 mod media;
 mod network;
 mod state;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -32,6 +33,7 @@ use crate::modules::Drivers;
 use crate::{cmdline, mounts, sealed_image};
 use choice::Request;
 use dialog::Dialog;
+use media::Media;
 
 const REBAKE: &str = "bake the install media again";
 const CHECK_DISK: &str = "check the disk and its cable, then run the installer again";
@@ -43,7 +45,16 @@ pub fn is_installer() -> bool {
 
 /// Installs and powers off. An error stays on the console until the operator presses Enter.
 pub fn run(console: &Console, cmdline: &str) -> ! {
-    let end = install(console, cmdline).unwrap_or_else(|failure| {
+    let mut is_written = false;
+    let end = install(console, cmdline, &mut is_written).unwrap_or_else(|failure| {
+        if takeover::is_requested() && !is_written {
+            console.fail(&format!(
+                "takeover failed: {}\nnothing was erased; the previous system starts in 30 s",
+                failure.story()
+            ));
+            std::thread::sleep(Duration::from_secs(30));
+            return RebootCommand::Restart;
+        }
         console.fail(&format!(
             "installation failed: {}\nnext step: {}\npress Enter to restart",
             failure.story(),
@@ -58,7 +69,11 @@ pub fn run(console: &Console, cmdline: &str) -> ! {
     std::process::exit(1)
 }
 
-fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
+fn install(
+    console: &Console,
+    cmdline: &str,
+    is_written: &mut bool,
+) -> Result<RebootCommand, Failure> {
     let image = sealed_image::baked_image()?;
     // Network boot loaders replace the command line, so the root hash comes from the initrd alone.
     let sealed = fs::read_to_string(INITRD_CMDLINE)
@@ -76,7 +91,8 @@ fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
     mounts::efi_variables();
 
     let mut dialog = Dialog::new(console, drivers);
-    let installed = dialog.installed();
+    let takeover = takeover::is_requested().then(takeover::read).transpose()?;
+    let installed = dialog.installed().filter(|_| takeover.is_none());
     if let Some((name, esp)) = &installed
         && !dialog.wants_reinstall(name)
     {
@@ -86,8 +102,13 @@ fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
         )?;
         return Ok(RebootCommand::Restart);
     }
-    let media = dialog.media(&text, cmdline::value(cmdline, network::ARG_MEDIA));
-    let chosen = dialog.host(&media, &image, cmdline)?;
+    let (chosen, media) = match &takeover {
+        Some(takeover) => (takeover::host(takeover, &image)?, Media::Initrd),
+        None => {
+            let media = dialog.media(&text, cmdline::value(cmdline, network::ARG_MEDIA));
+            (dialog.host(&media, &image, cmdline)?, media)
+        }
+    };
     let host = &chosen.seed.host;
     let settings = manifest.hosts.get(host).ok_or_else(|| {
         Failure::new(
@@ -101,7 +122,10 @@ fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
         settings,
         mirrored: chosen.seed.disks.mirrored.as_ref(),
     };
-    let (drive, layout) = dialog.target(&request, installed.is_some());
+    let (drive, layout) = match &takeover {
+        Some(takeover) => takeover::target(&mut dialog, &request, &takeover.disk)?,
+        None => dialog.target(&request, installed.is_some()),
+    };
 
     let name = &drive.name;
     console.warn(&format!("installing {host} on {name}"));
@@ -115,14 +139,19 @@ fn install(console: &Console, cmdline: &str) -> Result<RebootCommand, Failure> {
     if !choice::is_free(&drive) {
         writer.check_media()?;
     }
+    *is_written = true;
     writer.install(&disk, &layout, &chosen.text, || {
-        state::create(name, &layout, &root, &writer)
+        state::create(name, &layout, &root, &writer, takeover.as_ref())
     })?;
     if let Err(error) = boot_entry::register(Path::new(boot_entry::VARIABLES), &layout.esp, true) {
         console.warn(&format!(
             "cannot create a UEFI boot entry ({error}); select {name} in the firmware setup"
         ));
         std::thread::sleep(Duration::from_secs(30));
+    }
+    if takeover.is_some() {
+        console.warn(&format!("{host} is installed on {name}; restarting"));
+        return Ok(RebootCommand::Restart);
     }
     console.warn(&format!(
         "{host} is installed on {name}; powering off. Remove the media and power on"

@@ -3,7 +3,8 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use hive_inventory::install::{HOST_PAYLOAD, MEDIA_PAYLOAD};
+use hive_inventory::install::{HOST_PAYLOAD, MEDIA_PAYLOAD, Takeover};
+use hive_layers::{Name, Store};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use super::CHECK_DISK;
@@ -24,6 +25,7 @@ pub fn create(
     layout: &Layout,
     root: &SealedRoot,
     writer: &Writer<'_>,
+    takeover: Option<&Takeover>,
 ) -> Result<(), Failure> {
     kernel_partitions::publish(disk, &layout.table)
         .and_then(|()| fs::create_dir_all(SYSROOT))
@@ -38,6 +40,11 @@ pub fn create(
         &root.hash_hex(),
         writer.console,
     )?;
+    if let Some(takeover) = takeover {
+        Store::new(SYSROOT)
+            .create(Name::Network, "takeover", &takeover.network)
+            .explain("cannot store the network settings", CHECK_DISK)?;
+    }
     for file in &writer.manifest.payload {
         let name = file.path.strip_prefix(MEDIA_PAYLOAD).unwrap_or(&file.path);
         let path = Path::new(&format!("{SYSROOT}{HOST_PAYLOAD}")).join(name);

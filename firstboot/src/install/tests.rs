@@ -450,3 +450,39 @@ fn the_media_are_beside_the_boot_file() {
         assert_eq!(network::directory(lease).as_deref(), url);
     }
 }
+
+#[test]
+fn a_takeover_erases_only_the_one_disk_with_the_fingerprint() {
+    use super::takeover::{choose, has_fingerprint};
+    let fixture = Fixture::new("");
+    let request = Request {
+        manifest: &fixture.manifest,
+        root: Guid([7; 16]),
+        settings: &fixture.settings,
+        mirrored: None,
+    };
+    let fingerprint = hive_inventory::install::DiskFingerprint {
+        size: 8 * GIB,
+        head: hex(&Sha256::digest([1; 1024])),
+    };
+    for (layout, expected) in [
+        ([(8, 0), (8, 1)], Some("1")),
+        ([(8, 1), (9, 1)], Some("0")),
+        ([(8, 1), (8, 1)], None),
+        ([(8, 0), (8, 2)], None),
+    ] {
+        let disks = layout.map(|(gib, byte)| {
+            let disk = TestDisk::new(gib * GIB);
+            disk.write_at(0, &[byte; 1024]).unwrap();
+            disk
+        });
+        let drives = [disks[0].drive("0"), disks[1].drive("1")];
+        let chosen = choose(&request, &drives, |drive| {
+            has_fingerprint(&disks[usize::from(drive.name == "1")], &fingerprint)
+        });
+        assert_eq!(
+            chosen.ok().map(|(drive, _)| drive.name).as_deref(),
+            expected
+        );
+    }
+}

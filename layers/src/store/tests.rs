@@ -131,3 +131,16 @@ fn an_oversized_etc_is_refused() {
     );
     assert_eq!(host.store.list()[0].revision, None);
 }
+
+#[test]
+fn a_created_layer_applies_at_boot_and_addons_can_edit_it() {
+    let host = Host::new();
+    let files = [("old/new".to_owned(), "a".to_owned())].into();
+    host.store.create(Name::Network, "1", &files).unwrap();
+    assert!(host.boot(":").is_empty());
+    host.store.begin(Addon).unwrap();
+    host.sh("printf b >>old/new");
+    host.store.commit(Addon, Some("1")).unwrap();
+    assert!(host.boot(":").is_empty());
+    assert_eq!(host.sh("cat old/new"), "ab");
+}

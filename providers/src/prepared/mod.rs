@@ -1,0 +1,249 @@
+//! Takes over running Linux hosts: checks them over ssh, then starts the installer with kexec.
+//!
+//! No host restarts until all have passed the checks, been confirmed and loaded the installer.
+
+mod checks;
+mod facts;
+mod handover;
+mod installer;
+mod login;
+mod network;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow};
+use hive_inventory::disk::MIB;
+use hive_inventory::install::{Takeover, Target};
+use hive_site::{Host, Stage};
+
+use crate::context_folder::ContextFolder;
+use crate::error::{CommandError, Result};
+use crate::seeds::{Machines, Seeder};
+use crate::{machines, output};
+use facts::{Disk, Facts};
+use installer::Installer;
+use login::Login;
+use network::Network;
+
+/// The size of a small installer, for the checks before the bake.
+const ESTIMATE: u64 = 256 * MIB;
+/// Server firmware alone can take ten minutes.
+const TIMEOUT: Duration = Duration::from_secs(1800);
+const POLL: Duration = Duration::from_secs(10);
+/// Delayed, so that ssh returns before the connection ends.
+const START: &str = "if [ -d /run/systemd/system ]; then
+    systemd-run --quiet sh -c 'sleep 3; systemctl kexec'
+else
+    nohup sh -c 'sleep 3; sync; kexec --exec' >/dev/null 2>&1 </dev/null &
+fi";
+
+/// A `prepared` stage.
+#[derive(Debug, Clone, Copy)]
+pub struct Prepared<'a> {
+    context: &'a ContextFolder,
+    stage: &'a Stage,
+}
+
+/// A host that passed the checks. It displays as what a takeover would do.
+pub struct Candidate<'a> {
+    /// The host.
+    pub host: &'a Host,
+    login: Login,
+    facts: Facts,
+    disk: Disk,
+    network: Network,
+}
+
+impl fmt::Display for Candidate<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "take over {}", self.host.name)?;
+        for disk in self.facts.disks() {
+            let action = if disk.path == self.disk.path {
+                "ERASE"
+            } else {
+                "keep "
+            };
+            writeln!(
+                f,
+                "  {action} {}: {}, model {:?}, serial {:?}, mounts {}",
+                disk.path,
+                output::size(disk.fingerprint.size),
+                disk.model,
+                disk.serial,
+                disk.mounts
+            )?;
+        }
+        writeln!(f, "  keep  {}", self.network.summary())?;
+        self.network
+            .warnings
+            .iter()
+            .try_for_each(|warning| writeln!(f, "  warning: {warning}"))
+    }
+}
+
+impl Candidate<'_> {
+    fn has_restarted_old_system(&self) -> bool {
+        let boot = self.login.run(
+            "! command -v hived && cat /proc/sys/kernel/random/boot_id",
+            &[],
+            &[],
+        );
+        boot.is_ok_and(|boot| !boot.contains(self.facts.text("boot")))
+    }
+}
+
+impl<'a> Prepared<'a> {
+    /// The stage with its private directory.
+    pub fn new(context: &'a ContextFolder, stage: &'a Stage) -> Self {
+        Self { context, stage }
+    }
+
+    /// Checks the hosts that do not run hive yet. Changes nothing on them.
+    ///
+    /// # Errors
+    /// A host is unreachable or fails a check.
+    pub fn inspect(&self, hosts: &[&'a Host]) -> Result<Vec<Candidate<'a>>> {
+        if machines::are_here(self.context, self.stage) {
+            return Err(anyhow!(
+                "this stage is running in local VMs; stop them with `hive run --stop`"
+            )
+            .into());
+        }
+        let (mut candidates, mut problems) = (Vec::<Candidate<'a>>::new(), Vec::new());
+        for &host in hosts {
+            if handover::complete(self.context, host)? {
+                output::say(&format!("{} already runs hive", host.name));
+                continue;
+            }
+            let login = Login::open(self.context, self.stage, host)?;
+            let target = match self.stage.install(host).target {
+                Target::Named(name) => name,
+                _ => String::new(),
+            };
+            let facts = Facts(
+                login
+                    .run(include_str!("probe.sh"), &[&target], &[])
+                    .with_context(|| format!("inspecting {}", host.name))?,
+            );
+            if let Some(other) = candidates
+                .iter()
+                .find(|other| other.facts.text("boot") == facts.text("boot"))
+            {
+                problems.push(format!(
+                    "{} and {} are the same machine; correct their addresses",
+                    other.host.name, host.name
+                ));
+            }
+            match checks::check(self.stage, host, &facts, ESTIMATE) {
+                Ok((disk, network)) => candidates.push(Candidate {
+                    host,
+                    login,
+                    facts,
+                    disk,
+                    network,
+                }),
+                Err(error) => problems.push(error.to_string()),
+            }
+        }
+        match problems.is_empty() {
+            true => Ok(candidates),
+            false => Err(anyhow!("{}\nNo host was changed.", problems.join("\n")).into()),
+        }
+    }
+
+    /// Erases and installs the hosts, and waits until they accept ssh. `boot_file` is the stage's
+    /// network boot installer.
+    ///
+    /// # Errors
+    /// The installer does not load, or a host does not come back with hive.
+    pub fn take_over(&self, candidates: &[Candidate<'_>], boot_file: &Path) -> Result<()> {
+        let installer = Installer::read(boot_file)?;
+        let seeder = Seeder::open(self.context, self.stage, Machines::OfProvider)?;
+        for (index, candidate) in candidates.iter().enumerate() {
+            self.load(candidate, &installer, &seeder).map_err(|error| {
+                unload(&candidates[..index]);
+                error.about(&format!(
+                    "cannot load the installer on {}; nothing was erased",
+                    candidate.host.name
+                ))
+            })?;
+        }
+        for (index, Candidate { host, login, .. }) in candidates.iter().enumerate() {
+            login
+                .run(START, &[], &[])
+                .inspect_err(|_| unload(&candidates[index..]))
+                .with_context(|| format!("starting the installer on {}", host.name))?;
+            output::say(&format!("{}: installing", host.name));
+        }
+        candidates
+            .iter()
+            .try_for_each(|candidate| self.wait(candidate))
+    }
+
+    fn load(
+        &self,
+        candidate: &Candidate<'_>,
+        installer: &Installer,
+        seeder: &Seeder<'_>,
+    ) -> Result<()> {
+        let Candidate { host, facts, .. } = candidate;
+        checks::check(self.stage, host, facts, installer.bytes())?;
+        handover::prepare(
+            self.context,
+            self.stage,
+            host,
+            &seeder.admin,
+            facts.ssh_port(),
+        )?;
+        output::say(&format!(
+            "{}: uploading the installer ({})",
+            host.name,
+            output::size(installer.bytes())
+        ));
+        let takeover = Takeover {
+            disk: candidate.disk.fingerprint.clone(),
+            seed: seeder.text(host)?,
+            network: candidate.network.files(),
+        };
+        Ok(installer.load(&candidate.login, &takeover)?)
+    }
+
+    fn wait(&self, candidate: &Candidate<'_>) -> Result<()> {
+        let (name, start) = (&candidate.host.name, Instant::now());
+        while !handover::complete(self.context, candidate.host)? {
+            let problem = if candidate.has_restarted_old_system() {
+                "restarted its previous system"
+            } else if start.elapsed() > TIMEOUT {
+                "has not responded for 30 minutes"
+            } else {
+                std::thread::sleep(POLL);
+                continue;
+            };
+            return Err(CommandError::from(anyhow!("{name} {problem}")).hint(
+                "the installer reports on the machine's console; run this command again to resume",
+            ));
+        }
+        output::say(&format!("{name} runs hive"));
+        Ok(())
+    }
+}
+
+/// A loaded installer could start at the next reboot.
+fn unload(candidates: &[Candidate<'_>]) {
+    for Candidate { host, login, .. } in candidates {
+        if let Err(error) = login.run(
+            "kexec --kexec-file-syscall --unload || kexec --unload",
+            &[],
+            &[],
+        ) {
+            output::warn(&format!(
+                "run `kexec --unload` on {} before you reboot it: {error}",
+                host.name
+            ));
+        }
+    }
+}
