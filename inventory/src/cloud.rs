@@ -4,9 +4,11 @@ use std::fmt;
 
 /// AWS: the block device mapping of the mirror disk.
 pub const AWS_MIRROR_DEVICE: &str = "/dev/sdf";
+/// Azure: the LUN of the mirror disk.
+pub const AZURE_MIRROR_LUN: u32 = 0;
 /// Google Cloud: the `deviceName` of the mirror disk.
 pub const GCE_MIRROR_DEVICE: &str = "hive-mirror";
-/// Google Cloud: the instance metadata key of the signed seed. On AWS the seed is the user data.
+/// Google Cloud: the instance metadata key of the signed seed. Elsewhere the seed is the user data.
 pub const GCE_SEED_KEY: &str = "hive-seed";
 /// Kernel argument or SMBIOS OEM string that overrides the metadata service: `hive.metadata=ADDRESS[:PORT]`.
 pub const ARG_METADATA: &str = "hive.metadata";
@@ -20,16 +22,38 @@ pub enum Platform {
     Aws,
     /// Google Compute Engine.
     Gce,
+    /// Microsoft Azure.
+    Azure,
+    /// OpenStack Nova.
+    Openstack,
 }
 
 impl Platform {
+    /// Every platform.
+    pub const ALL: [Self; 4] = [Self::Aws, Self::Gce, Self::Azure, Self::Openstack];
+
     /// Detects the platform from the DMI system vendor and product name.
     pub fn from_dmi(vendor: &str, product: &str) -> Option<Self> {
         match (vendor.trim(), product.trim()) {
             ("Amazon EC2", _) => Some(Self::Aws),
             (_, "Google Compute Engine") => Some(Self::Gce),
+            (_, "OpenStack Nova" | "OpenStack Compute") => Some(Self::Openstack),
             _ => None,
         }
+    }
+
+    /// Detects the platform from the DMI chassis asset tag, which distinguishes Azure from Hyper-V.
+    pub fn from_asset_tag(tag: &str) -> Option<Self> {
+        match tag.trim() {
+            "7783-7084-3265-9085-8269-3286-77" => Some(Self::Azure),
+            "OpenStack Nova" | "OpenStack Compute" => Some(Self::Openstack),
+            _ => None,
+        }
+    }
+
+    /// Whether an address can move between hosts by ARP.
+    pub fn has_virtual_ips(self) -> bool {
+        self == Self::Openstack
     }
 
     /// The name used in files.
@@ -37,12 +61,14 @@ impl Platform {
         match self {
             Self::Aws => "aws",
             Self::Gce => "gce",
+            Self::Azure => "azure",
+            Self::Openstack => "openstack",
         }
     }
 
     /// The inverse of [`Self::id`].
     pub fn from_id(id: &str) -> Option<Self> {
-        [Self::Aws, Self::Gce]
+        Self::ALL
             .into_iter()
             .find(|platform| platform.id() == id.trim())
     }
@@ -53,6 +79,8 @@ impl fmt::Display for Platform {
         f.write_str(match self {
             Self::Aws => "AWS",
             Self::Gce => "Google Cloud",
+            Self::Azure => "Azure",
+            Self::Openstack => "OpenStack",
         })
     }
 }

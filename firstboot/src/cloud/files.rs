@@ -4,13 +4,16 @@ use std::net::Ipv4Addr;
 
 use hive_inventory::cloud::{ETC_PLATFORM, Platform};
 
-use super::{Cloud, METADATA};
+use super::{Cloud, METADATA, WIRE_SERVER};
 use crate::etc_layer::EtcFile;
 
 const AWS_TIME: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 123);
-/// Network-attached disks can pause for longer than the kernel's 30 s, and recover.
-/// With NVMe multipath the attribute belongs to hidden path devices, for which udev gets no event.
-const NVME_TIMEOUT: &str = "ACTION==\"add|change\", KERNEL==\"nvme*n*\", ENV{DEVTYPE}==\"disk\", RUN+=\"/bin/sh -c 'echo 4294967295 | tee /sys/block/nvme*/queue/io_timeout'\"\n";
+/// The kernel bonds an accelerated interface to the synthetic one, which has the address.
+const AZURE_ACCELERATED: &str =
+    "[Match]\nDriver=mlx4_core mlx4_en mlx5_core mana\n\n[Link]\nUnmanaged=yes\n";
+/// chronyd exits if a reference clock is missing, so the host's clock is added only once it exists.
+const AZURE_CLOCK: &str = "[Service]\nExecStartPre=-+/bin/sh -ec 'modprobe hv_utils; udevadm wait --timeout=20 /dev/ptp_hyperv; \
+    mkdir -p /etc/chrony/conf.d; echo refclock PHC /dev/ptp_hyperv poll 3 dpoll -2 stratum 2 prefer >/etc/chrony/conf.d/azure.conf'\n";
 const TIME_SOURCES: &str = "chrony/sources.d/hive.sources";
 
 impl Cloud {
@@ -23,14 +26,38 @@ impl Cloud {
                 "systemd/network/80-hive-dhcp.network.d/cloud.conf",
                 "[DHCPv4]\nUseMTU=yes\nUseHostname=no\n",
             ),
-            EtcFile::text("udev/rules.d/70-hive-cloud.rules", NVME_TIMEOUT),
+            EtcFile::text(
+                "udev/rules.d/70-hive-cloud.rules",
+                nvme_timeout(self.platform),
+            ),
             EtcFile::text(
                 "hive/firewall.d/15-metadata.nft",
                 filter(address.unwrap_or(METADATA)),
             ),
         ];
-        // Both clouds smear leap seconds, so their source replaces the public pool instead of joining it.
-        if let Some(address) = address.filter(|_| !site_has(TIME_SOURCES)) {
+        if self.platform == Platform::Azure {
+            files.push(EtcFile::text(
+                "systemd/network/05-hive-azure.network",
+                AZURE_ACCELERATED,
+            ));
+            // Only the agent's ports: health probes of load balancers come from this address too.
+            let rules = ["forward", "output"].map(|chain| {
+                format!("insert rule inet hive {chain} ip daddr {WIRE_SERVER} tcp dport {{ 80, 32526 }} jump metadata\n")
+            });
+            files.push(EtcFile::text(
+                "hive/firewall.d/16-wire-server.nft",
+                rules.concat(),
+            ));
+            if !site_has(TIME_SOURCES) {
+                files.push(EtcFile::text(
+                    "systemd/system/chrony.service.d/azure.conf",
+                    AZURE_CLOCK,
+                ));
+            }
+        }
+        // These clouds smear leap seconds, so their source replaces the public pool instead of joining it.
+        let has_server = matches!(self.platform, Platform::Aws | Platform::Gce);
+        if let Some(address) = address.filter(|_| has_server && !site_has(TIME_SOURCES)) {
             let server = match (self.platform, address) {
                 (Platform::Aws, METADATA) => AWS_TIME,
                 _ => address,
@@ -42,6 +69,18 @@ impl Cloud {
         }
         files
     }
+}
+
+/// Network-attached disks can pause for longer than the kernel's 30 s, and recover.
+/// With NVMe multipath the attribute belongs to hidden path devices, for which udev gets no event.
+fn nvme_timeout(platform: Platform) -> String {
+    let milliseconds = match platform {
+        Platform::Azure => 240_000,
+        _ => u32::MAX,
+    };
+    format!(
+        "ACTION==\"add|change\", KERNEL==\"nvme*n*\", ENV{{DEVTYPE}}==\"disk\", RUN+=\"/bin/sh -c 'echo {milliseconds} | tee /sys/block/nvme*/queue/io_timeout'\"\n"
+    )
 }
 
 /// The metadata holds the host's private keys. Root is blocked too: a container on the host network looks the same.
@@ -56,7 +95,7 @@ fn filter(address: Ipv4Addr) -> String {
     for chain in ["forward", "output"] {
         text += &format!(
             "insert rule inet hive {chain} ip daddr {address} jump metadata\n\
-             insert rule inet hive {chain} ip6 daddr {{ fd00:ec2::254, fd20:ce::254 }} jump metadata\n"
+             insert rule inet hive {chain} ip6 daddr {{ fd00:ec2::254, fd20:ce::254, fe80::a9fe:a9fe }} jump metadata\n"
         );
     }
     text
@@ -85,5 +124,7 @@ mod tests {
             "server 192.0.2.1 iburst\n"
         );
         assert_eq!(source(Platform::Aws, None, true), None);
+        assert_eq!(source(Platform::Azure, None, false), None);
+        assert_eq!(source(Platform::Openstack, None, false), None);
     }
 }

@@ -24,7 +24,10 @@ pub(super) fn names() -> Vec<String> {
         .into_iter()
         .flatten()
         .flatten();
-    let hardware = entries.filter(|entry| entry.path().join("device").exists());
+    // Azure's accelerated interfaces have a master, and carry no traffic of their own.
+    let hardware = entries.filter(|entry| {
+        entry.path().join("device").exists() && !entry.path().join("master").exists()
+    });
     let mut names: Vec<String> = hardware
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
@@ -71,7 +74,10 @@ impl Link {
             route.rt_flags |= libc::RTF_GATEWAY;
         }
         // SAFETY: the request reads an `rtentry`, and `name` outlives the call.
-        check(unsafe { libc::ioctl(self.socket.as_raw_fd(), libc::SIOCADDRT as _, &route) })
+        match check(unsafe { libc::ioctl(self.socket.as_raw_fd(), libc::SIOCADDRT as _, &route) }) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            result => result,
+        }
     }
 
     fn set_flags(&self, flags: libc::c_int) -> io::Result<()> {

@@ -4,10 +4,11 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use hive_inventory::cloud::{GCE_SEED_KEY, Platform};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Twice the largest value that either cloud stores.
+/// Twice the largest value that any cloud stores.
 const MAX_RESPONSE: u64 = 512 << 10;
 
 /// The seed document. `None`: there is none, or the service is disabled. Errors are worth a retry.
@@ -28,18 +29,42 @@ pub(super) fn seed(platform: Platform, endpoint: SocketAddrV4) -> io::Result<Opt
             let line = format!("GET /computeMetadata/v1/instance/attributes/{GCE_SEED_KEY}");
             request(endpoint, &line, "Metadata-Flavor: Google")?
         }
+        Platform::Azure => {
+            let line = "GET /metadata/instance/compute/userData?api-version=2021-01-01&format=text";
+            // Missing user data is an empty response. 404 means that the service is not ready.
+            let encoded = request(endpoint, line, "Metadata: true")?
+                .ok_or_else(|| io::Error::other("the service does not know this VM yet"))?;
+            let bytes = BASE64_STANDARD
+                .decode(encoded.trim())
+                .map_err(io::Error::other)?;
+            String::from_utf8(bytes).ok()
+        }
+        Platform::Openstack => request(endpoint, "GET /openstack/latest/user_data", "Accept: */*")?,
     };
-    // A script or cloud-config is meant for another system, and must not hide a seed on a disk.
-    Ok(text.filter(|text| text.trim_start().starts_with('{')))
+    Ok(text.filter(|text| is_seed(text)))
+}
+
+/// A script or cloud-config is meant for another system, and must not hide a seed on a disk.
+pub(super) fn is_seed(user_data: &str) -> bool {
+    user_data.trim_start().starts_with('{')
 }
 
 fn request(endpoint: SocketAddrV4, line: &str, headers: &str) -> io::Result<Option<String>> {
+    request_with_body(endpoint, line, headers, "")
+}
+
+pub(super) fn request_with_body(
+    endpoint: SocketAddrV4,
+    line: &str,
+    headers: &str,
+    content: &str,
+) -> io::Result<Option<String>> {
     let mut stream = TcpStream::connect_timeout(&endpoint.into(), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     // HTTP/1.0 rules out chunked responses and persistent connections.
     stream.write_all(
         format!(
-            "{line} HTTP/1.0\r\nHost: {}\r\n{headers}\r\n\r\n",
+            "{line} HTTP/1.0\r\nHost: {}\r\n{headers}\r\n\r\n{content}",
             endpoint.ip()
         )
         .as_bytes(),

@@ -1,0 +1,76 @@
+//! OpenStack's config drive: an ISO 9660 or FAT volume with the label `config-2`.
+
+use std::fs::{self, File};
+use std::io::{Read, Seek};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use hive_fat::Volume;
+use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
+
+const LABEL: &str = "config-2";
+const USER_DATA: &str = "openstack/latest/user_data";
+const MOUNT_POINT: &str = "/run/config-drive";
+
+/// The user data on the first config drive that has any.
+pub(super) fn user_data() -> Option<String> {
+    let bytes = fs::read_dir("/sys/block")
+        .ok()?
+        .flatten()
+        .find_map(|entry| {
+            let device = Path::new("/dev").join(entry.file_name());
+            let file = File::open(&device).ok()?;
+            match is_labelled_iso(&file) {
+                true => from_iso(&device),
+                false => from_fat(file),
+            }
+        })?;
+    String::from_utf8(bytes).ok()
+}
+
+/// Reads the primary volume descriptor (ECMA-119, 8.4).
+fn is_labelled_iso(file: &File) -> bool {
+    let mut descriptor = [0; 72];
+    file.read_exact_at(&mut descriptor, 16 * 2048).is_ok()
+        && descriptor.starts_with(b"\x01CD001")
+        && descriptor[40..]
+            .trim_ascii_end()
+            .eq_ignore_ascii_case(LABEL.as_bytes())
+}
+
+fn from_iso(device: &Path) -> Option<Vec<u8>> {
+    fs::create_dir_all(MOUNT_POINT).ok()?;
+    mount(device, MOUNT_POINT, "iso9660", MountFlags::RDONLY, None).ok()?;
+    let bytes = fs::read(Path::new(MOUNT_POINT).join(USER_DATA));
+    let _ = unmount(MOUNT_POINT, UnmountFlags::DETACH);
+    bytes.ok()
+}
+
+fn from_fat(medium: impl Read + Seek) -> Option<Vec<u8>> {
+    let mut volume = Volume::open(medium).ok()?;
+    volume
+        .label()
+        .ok()?
+        .filter(|label| label.eq_ignore_ascii_case(LABEL))?;
+    volume.read_file(USER_DATA).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use super::*;
+
+    #[test]
+    fn only_a_volume_with_the_label_is_read() {
+        for (label, expected) in [("CONFIG-2", Some(b"{}".to_vec())), ("BACKUP", None)] {
+            let mut medium = Cursor::new(vec![0u8; 4 << 20]);
+            hive_fat::format(&mut medium, 4 << 20, 1, label).unwrap();
+            let mut volume = Volume::open(medium).unwrap();
+            volume.add_dir("openstack").unwrap();
+            volume.add_dir("openstack/latest").unwrap();
+            volume.add_file(USER_DATA, &b"{}"[..]).unwrap();
+            assert_eq!(from_fat(volume.finish().unwrap()), expected);
+        }
+    }
+}
