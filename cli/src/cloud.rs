@@ -4,8 +4,11 @@ use hive_providers::cloud::{Cloud, Environment, Spec};
 use hive_site::Stage;
 use hive_site::service::model::Port;
 
+use crate::commands::bake::Bake;
+use crate::desired::{self, Purpose};
 use crate::error::{CommandError, Result, Usage};
 use crate::outside;
+use crate::phases::Context;
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
 
@@ -22,13 +25,40 @@ pub fn with<T>(
             "stage {} has provider {}, to which hive publishes no images",
             stage.name, stage.provider
         ));
-        return Err(CommandError::from(error).hint("select an aws or gcp stage with `-s STAGE`"));
+        return Err(CommandError::from(error)
+            .hint("select an aws, azure, gcp or openstack stage with `-s STAGE`"));
     }
     let spec = Spec::new(
         stage,
         &outside::evaluation(&folder.site, &folder.variables)?,
         ports,
     )?;
+    connect(folder, &spec, bake, work)
+}
+
+/// Runs `work` for `build-infra`. Only building reads the services, so that their errors do not prevent
+/// stopping or deleting.
+pub fn for_infrastructure<T>(
+    context: &Context<'_>,
+    is_building: bool,
+    work: impl FnOnce(&Cloud<'_>) -> Result<T>,
+) -> Result<T> {
+    let (folder, bake) = (context.folder, || Bake::implied(context.global));
+    if !is_building {
+        return with(folder, context.stage, &[], &bake, work);
+    }
+    let services = desired::of(context, Purpose::WithoutContents)?.services;
+    let evaluation = outside::evaluation(&folder.site, &folder.variables)?;
+    let spec = Spec::for_services(context.stage, &evaluation, &services)?;
+    connect(folder, &spec, &bake, work)
+}
+
+fn connect<T>(
+    folder: &SiteFolder,
+    spec: &Spec<'_>,
+    bake: &dyn Fn() -> Result<()>,
+    work: impl FnOnce(&Cloud<'_>) -> Result<T>,
+) -> Result<T> {
     let environment = Environment {
         site: &folder.root,
         context: &folder.context(),
@@ -36,5 +66,5 @@ pub fn with<T>(
         bake,
         progress: &Reporter::new(),
     };
-    work(&Cloud::connect(&spec, environment)?)
+    work(&Cloud::connect(spec, environment)?)
 }

@@ -3,8 +3,11 @@
 
 #[cfg(feature = "aws")]
 mod aws;
+mod azure;
 pub mod cloud;
 mod gcp;
+mod openstack;
+pub mod prepared;
 mod provider;
 pub mod qemu;
 

@@ -108,6 +108,7 @@ impl<'a> Aws<'a> {
             spec,
             ec2: aws_sdk_ec2::Client::new(&config),
             ebs: aws_sdk_ebs::Client::new(&config),
+            config,
             runtime,
         })
     }
@@ -168,14 +169,14 @@ fn api_error<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> A
     }
 }
 
-fn classify(code: &str, status: Option<u16>) -> Class {
+pub(super) fn classify(code: &str, status: Option<u16>) -> Class {
     let has = |parts: &[&str]| parts.iter().any(|part| code.contains(part));
     match code {
         "RequestLimitExceeded"
         | "ConcurrentLimitExceededException"
         | "DependencyViolation"
         | "IncorrectInstanceState" => Class::Busy,
-        _ if has(&["Throttl", ".InUse"]) || status == Some(429) => Class::Busy,
+        _ if has(&["Throttl", ".InUse", "FileSystemInUse"]) || status == Some(429) => Class::Busy,
         _ if has(&["Expired"]) => Class::Expired,
         _ if has(&["LimitExceeded", "QuotaExceeded"]) => Class::Quota,
         _ if has(&["NotFound", "NotAttached", "InvalidAMIID.Unavailable"]) => Class::NotFound,

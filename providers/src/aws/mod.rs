@@ -1,6 +1,7 @@
 //! Amazon EC2. Images are written through the EBS direct APIs, without S3.
 
 mod client;
+mod efs;
 mod image;
 mod instance;
 mod network;
@@ -9,6 +10,7 @@ mod tags;
 use anyhow::Result;
 
 use crate::cloud::api::{Api, Launch, Upload};
+use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
 use crate::cloud::spec::{Machine, Spec};
 
@@ -18,6 +20,7 @@ pub struct Aws<'a> {
     spec: &'a Spec<'a>,
     ec2: aws_sdk_ec2::Client,
     ebs: aws_sdk_ebs::Client,
+    config: aws_config::SdkConfig,
     runtime: tokio::runtime::Runtime,
 }
 
@@ -62,7 +65,14 @@ impl Api for Aws<'_> {
     }
 
     fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource> {
-        network::create(self, wanted, observed)
+        match wanted.kind {
+            Kind::NfsServer | Kind::MountTarget => efs::create(self, wanted, observed),
+            _ => network::create(self, wanted, observed),
+        }
+    }
+
+    fn nfs(&self) -> Option<&dyn NfsService> {
+        Some(self)
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
@@ -81,6 +91,7 @@ impl Api for Aws<'_> {
         match resource.kind {
             Kind::Instance => instance::terminate(self, &resource.id),
             Kind::Image | Kind::Snapshot => image::delete(self, resource),
+            Kind::NfsServer | Kind::MountTarget => efs::delete(self, resource),
             _ => network::delete(self, resource, observed),
         }
     }

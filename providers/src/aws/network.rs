@@ -280,7 +280,7 @@ pub fn delete(aws: &Aws<'_>, resource: &Resource, observed: &Observed) -> Result
 }
 
 /// A subnet without `available_zone` takes its first host's. The inventory writes `REGION-a`, EC2 `REGIONa`.
-fn zone(aws: &Aws<'_>, subnet: &Resource) -> Option<String> {
+pub fn zone(aws: &Aws<'_>, subnet: &Resource) -> Option<String> {
     if let Some(zone) = subnet.get(Property::Zone) {
         return Some(zone.to_owned());
     }

@@ -9,7 +9,7 @@ pub const NAME: &str = "hive-name";
 
 impl Aws<'_> {
     /// hive-builder deletes by the tag `Project`, so that one is not set.
-    fn owner(&self) -> [(&str, &str); 2] {
+    pub(super) fn owner(&self) -> [(&str, &str); 2] {
         [
             ("hive-site", &self.spec.stage.site),
             ("hive-stage", self.spec.stage.name.name()),

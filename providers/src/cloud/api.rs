@@ -1,9 +1,10 @@
 //! What each cloud implements.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use hive_builder::bake::ImageFile;
 use hive_builder::progress::Progress;
 
+use super::nfs::NfsService;
 use super::resource::{Observed, Resource};
 use super::spec::Machine;
 
@@ -44,9 +45,18 @@ pub trait Api: Sync {
     fn publish(&self, upload: &Upload<'_>, existing: &[Resource]) -> Result<Resource>;
     /// Creates a resource other than an instance or image.
     fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource>;
+    /// Repairs or updates a resource that `create` made and that is not `ready`.
+    fn update(&self, existing: &Resource, _observed: &Observed) -> Result<Resource> {
+        bail!(
+            "{} has failed; repair or delete it with the cloud's tools",
+            existing.id
+        )
+    }
+    /// The cloud's service for `nfs` volumes.
+    fn nfs(&self) -> Option<&dyn NfsService>;
     /// Creates an instance with its disks, and returns its identifier.
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String>;
-    /// Updates the seed and the instance type of a stopped instance, and starts it.
+    /// Updates the instance type of a stopped instance and, where the cloud allows it, the seed. Then starts it.
     fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: &str) -> Result<()>;
     /// Stops an instance.
     fn stop(&self, instance: &Resource) -> Result<()>;

@@ -116,6 +116,7 @@ fn perform(
             resource.clone().id(&api.launch(&launch, observed)?)
         }
         Action::Create => api.create(resource, observed)?,
+        Action::Update => api.update(resource, observed)?.ready(true),
         Action::Start => {
             api.start(resource, spec.machine(&resource.name)?, seed()?)?;
             resource.clone().ready(true)

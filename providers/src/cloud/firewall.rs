@@ -115,10 +115,18 @@ pub fn rules(
                 .map(|net| Rule::new(ALL, None, Source::Network(net))),
         );
         rules.insert(Rule::new("icmp", None, anywhere()));
-        if let Some(ranges) = variables.of_stage::<Values>("hive_gcp_ssh_source_range")? {
+        if stage.provider == Provider::Gcp
+            && let Some(ranges) = variables.of_stage::<Values>("hive_gcp_ssh_source_range")?
+        {
             ssh = sources(&ranges.list()).context("reading `hive_gcp_ssh_source_range`")?;
         }
         rules.extend(default_rules(stage, ssh, published));
+        if stage.provider == Provider::Azure && rules.iter().any(|rule| rule.protocol == "sctp") {
+            warnings.push(
+                "Azure's security groups do not support SCTP, so hive opens no SCTP port".into(),
+            );
+            rules.retain(|rule| rule.protocol != "sctp");
+        }
         return Ok(rules);
     }
     rules.insert(Rule::new(ALL, None, Source::Hosts));

@@ -3,14 +3,17 @@
 //! To add a cloud, implement `api::Api` and list it in [`Cloud::connect`].
 
 pub(crate) mod api;
-mod execute;
+pub(crate) mod execute;
 pub(crate) mod firewall;
+pub(crate) mod http;
+pub(crate) mod nfs;
 pub(crate) mod parallel;
 mod plan;
 mod publish;
 pub(crate) mod resource;
 pub(crate) mod retry;
 pub(crate) mod spec;
+pub(crate) mod tags;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,6 +25,7 @@ use hive_seeds::admin_key::AdminKey;
 use hive_seeds::known_swarm;
 use hive_site::Provider as Vendor;
 
+pub use nfs::NfsExport;
 pub use publish::{DEFAULT_JOBS, Published};
 pub use spec::Spec;
 
@@ -59,7 +63,7 @@ pub struct Cloud<'a> {
 impl<'a> Cloud<'a> {
     /// Whether stages of this provider are managed here.
     pub fn supports(vendor: Vendor) -> bool {
-        matches!(vendor, Vendor::Aws | Vendor::Gcp)
+        vendor.is_cloud()
     }
 
     /// Loads the credentials for the stage's cloud.
@@ -71,6 +75,8 @@ impl<'a> Cloud<'a> {
             #[cfg(feature = "aws")]
             Vendor::Aws => Box::new(crate::aws::Aws::connect(spec, local.variable)?),
             Vendor::Gcp => Box::new(crate::gcp::Gcp::connect(spec, local.site)?),
+            Vendor::Azure => Box::new(crate::azure::Azure::connect(spec, local.variable)?),
+            Vendor::Openstack => Box::new(crate::openstack::Openstack::connect(spec, local.site)?),
             other => {
                 let error = anyhow!("this build of hive does not support {other}");
                 return Err(
@@ -87,7 +93,8 @@ impl<'a> Cloud<'a> {
             .spec
             .resources()
             .into_iter()
-            .chain(self.api.extra_resources());
+            .chain(self.api.extra_resources())
+            .chain(self.wanted_nfs());
         all.map(|resource| match resource.kind {
             Kind::Instance => resource.with(Property::Image, image.as_ref()),
             _ => resource,
@@ -101,6 +108,9 @@ impl<'a> Cloud<'a> {
             observed
                 .resources
                 .extend(self.api.images().map_err(explain)?);
+        }
+        if with_images || self.spec.needs_nfs {
+            self.observe_nfs(&mut observed)?;
         }
         for machine in &self.spec.machines {
             let name = machine.host.short_name();
@@ -142,6 +152,14 @@ impl<'a> Cloud<'a> {
             }
         } else {
             observed.warnings = observed.conflicts.clone();
+            if changes
+                .iter()
+                .any(|change| change.resource.kind == Kind::NfsServer)
+            {
+                observed
+                    .warnings
+                    .push("deleting the NFS server erases all `nfs` volumes".into());
+            }
         }
         Ok((observed, changes))
     }

@@ -11,6 +11,7 @@ use crate::{Goal, Selection};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Create,
+    Update,
     Start,
     Stop,
     Delete,
@@ -41,6 +42,7 @@ impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match self.action {
             Action::Create => "create",
+            Action::Update => "update",
             Action::Start => "start",
             Action::Stop => "stop",
             Action::Delete => "delete",
@@ -67,7 +69,9 @@ pub fn changes(
                 .filter(|w| !w.kind.is_per_host() || hosts.contains(&w.name));
             let missing = selected.filter_map(|w| match observed.find(w.kind, &w.name) {
                 None => Some(Action::Create.on(w)),
-                Some(existing) => (!existing.ready).then(|| Action::Start.on(existing)),
+                Some(existing) if existing.ready => None,
+                Some(existing) if w.kind == Kind::Instance => Some(Action::Start.on(existing)),
+                Some(existing) => Some(Action::Update.on(existing)),
             });
             let mut changes: Vec<_> = obsolete
                 .map(|rule| Action::Delete.on(rule))
@@ -79,7 +83,8 @@ pub fn changes(
         Goal::Halted => {
             let running = observed
                 .all(Kind::Instance)
-                .filter(|i| i.ready && hosts.contains(&i.name));
+                .filter(|i| i.ready || i.get(Property::Allocated).is_some())
+                .filter(|i| hosts.contains(&i.name));
             running.map(|instance| Action::Stop.on(instance)).collect()
         }
         Goal::Destroyed => deletions(observed, |resource| match resource.kind {
@@ -101,7 +106,7 @@ pub fn prune(current: &str, observed: &Observed) -> Vec<Change> {
                 .any(|i| i.get(Property::Image) == Some(name))
     };
     deletions(observed, |r| {
-        r.kind.is_published() && !(r.ready && used(&r.name))
+        (Kind::Bucket..=Kind::Image).contains(&r.kind) && !(r.ready && used(&r.name))
     })
 }
 
@@ -160,7 +165,11 @@ pub fn review(wanted: &[Resource], observed: &Observed) -> Result<Vec<String>> {
                 (Kind::Instance, Property::InstanceType) => warnings.push(format!(
                     "{difference}; to change it, run `hive build-infra -H -l {name}`, then `hive build-infra`"
                 )),
-                (Kind::Instance, _) => warnings.push(format!(
+                (_, Property::Image) => warnings.push(format!(
+                    "{difference}, unless it was upgraded; `hive upgrade` installs the new image in place"
+                )),
+                (_, Property::Capacity) => warnings.push(format!("{difference}; resize it with the cloud's tools")),
+                (Kind::Instance | Kind::Interface, _) => warnings.push(format!(
                     "{difference}; to replace the host and erase its disks, run `hive build-infra -D -l {name}`, then `hive build-infra`"
                 )),
                 _ => return Err(CommandError::from(anyhow!(difference)).hint(
@@ -171,7 +180,7 @@ pub fn review(wanted: &[Resource], observed: &Observed) -> Result<Vec<String>> {
     }
     let is_new = |w: &Resource| w.kind == Kind::Instance && observed.address(&w.name).is_none();
     if wanted.iter().any(is_new) && observed.all(Kind::Instance).any(|i| i.ready) {
-        warnings.push("running hosts accept hosts that were added to the inventory only after a restart: for each in turn, run `hive build-infra -H -l HOST`, then `hive build-infra`".into());
+        warnings.push("running hosts accept hosts that were added to the inventory only after `hive setup-hosts`".into());
     }
     Ok(warnings)
 }

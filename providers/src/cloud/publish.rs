@@ -20,7 +20,7 @@ pub const DEFAULT_JOBS: usize = 32;
 /// The result of publishing.
 #[derive(Debug, Serialize)]
 pub struct Published {
-    /// The AMI ID, or the path of the Compute Engine image.
+    /// The cloud's identifier of the image.
     pub image: String,
     /// False if the image was already there.
     pub uploaded: bool,
@@ -124,8 +124,11 @@ impl Cloud<'_> {
             )
         };
         if let Some(image) = usable(existing, upload.name) {
-            for bucket in existing.iter().filter(|r| r.is(Kind::Bucket, upload.name)) {
-                delete(bucket)?;
+            for temporary in existing
+                .iter()
+                .filter(|r| r.kind.is_temporary() && r.name == upload.name)
+            {
+                delete(temporary)?;
             }
             return Ok(image.clone());
         }
@@ -140,7 +143,7 @@ impl Cloud<'_> {
         );
         for failed in existing
             .iter()
-            .filter(|r| r.name == upload.name && !r.ready && r.kind != Kind::Bucket)
+            .filter(|r| r.name == upload.name && !r.ready && !r.kind.is_temporary())
         {
             match delete(failed) {
                 // An abandoned snapshot is no obstacle, and may be locked until it times out.

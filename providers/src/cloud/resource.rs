@@ -12,8 +12,13 @@ use anyhow::{Context, Result};
     allow(dead_code, reason = "only EC2 has some of them")
 )]
 pub enum Kind {
+    /// Contains all other resources.
+    Group,
+    /// Contains the images.
+    Gallery,
     /// Temporary storage for an upload.
     Bucket,
+    UploadDisk,
     /// Backs the image of the same name.
     Snapshot,
     Image,
@@ -22,11 +27,19 @@ pub enum Kind {
     Attachment,
     Route,
     Subnet,
+    Router,
+    /// Connects the subnet of the same name.
+    RouterPort,
     SecurityGroup,
     Rule,
+    /// Stores the `nfs` volumes.
+    NfsServer,
+    /// The NFS server's address in the subnet of the same name.
+    MountTarget,
     /// The operator's `hive_published_ip`: used, but never created or deleted.
     ReservedAddress,
     Address,
+    Interface,
     Instance,
     Association,
 }
@@ -41,12 +54,20 @@ impl Kind {
     pub fn is_published(self) -> bool {
         self <= Self::Image
     }
+
+    /// Whether resources of this type hold an upload until its image exists.
+    pub fn is_temporary(self) -> bool {
+        matches!(self, Self::Bucket | Self::UploadDisk)
+    }
 }
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            Self::Group => "resource group",
+            Self::Gallery => "image gallery",
             Self::Bucket => "bucket",
+            Self::UploadDisk => "upload disk",
             Self::Snapshot => "snapshot",
             Self::Image => "image",
             Self::Network => "network",
@@ -54,10 +75,15 @@ impl fmt::Display for Kind {
             Self::Attachment => "gateway attachment",
             Self::Route => "default route",
             Self::Subnet => "subnet",
+            Self::Router => "router",
+            Self::RouterPort => "router port",
             Self::SecurityGroup => "security group",
             Self::Rule => "firewall rule",
+            Self::NfsServer => "NFS server",
+            Self::MountTarget => "mount target",
             Self::ReservedAddress => "reserved address",
             Self::Address => "public address",
+            Self::Interface => "network interface",
             Self::Instance => "instance",
             Self::Association => "address association",
         })
@@ -74,6 +100,11 @@ pub enum Property {
     PublicIp,
     Disks,
     Image,
+    /// The name or address that clients connect to.
+    Endpoint,
+    Capacity,
+    /// Present on an instance that is powered off but still billed.
+    Allocated,
 }
 
 impl fmt::Display for Property {
@@ -85,6 +116,9 @@ impl fmt::Display for Property {
             Self::PrivateIp => "private address",
             Self::PublicIp => "public address",
             Self::Disks => "disks",
+            Self::Endpoint => "endpoint",
+            Self::Capacity => "capacity",
+            Self::Allocated => "allocation",
             Self::Image => "image",
         })
     }
@@ -97,7 +131,7 @@ pub struct Resource {
     pub name: String,
     /// The cloud's identifier; empty until the resource exists.
     pub id: String,
-    /// False for a stopped instance and for an unusable image or snapshot.
+    /// False for a stopped instance, an unusable image or snapshot, and a resource that needs an update.
     pub ready: bool,
     pub properties: BTreeMap<Property, String>,
 }

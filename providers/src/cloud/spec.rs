@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, ensure};
-use hive_site::service::model::Port;
-use hive_site::{Evaluation, Host, Stage};
+use hive_site::service::model::{Port, Services, VolumeKind};
+use hive_site::{Evaluation, Host, Provider, Stage};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::firewall::{self, Rule};
 use super::resource::{Kind, Property, Resource};
@@ -19,12 +20,29 @@ const DEFAULT_DISK_GIB: u64 = 25;
 #[derive(Debug)]
 pub struct Spec<'a> {
     pub(crate) stage: &'a Stage,
+    /// Empty if an OpenStack stage leaves it to the credentials.
     pub(crate) region: &'a str,
     /// The network's name in the cloud.
     pub(crate) network: String,
     pub(crate) machines: Vec<Machine<'a>>,
     pub(crate) rules: BTreeSet<Rule>,
     pub(crate) warnings: Vec<String>,
+    /// Whether a service has an `nfs` volume, and the site no server of its own.
+    pub(crate) needs_nfs: bool,
+    pub(crate) virtual_ips: BTreeSet<Ipv4Addr>,
+    pub(crate) options: Options,
+}
+
+/// The variables that concern only one cloud, without their prefix `hive_`.
+#[derive(Debug)]
+pub struct Options {
+    pub azure_resource_group: Option<String>,
+    pub gcp_capacity_gb: Option<u64>,
+    pub gcp_nfs_options: Option<String>,
+    pub openstack_cloud: Option<String>,
+    pub openstack_external_network: Option<String>,
+    pub openstack_nameservers: Option<Vec<Ipv4Addr>>,
+    pub openstack_volume_type: Option<String>,
 }
 
 /// A host as a cloud instance.
@@ -92,6 +110,7 @@ impl<'a> Spec<'a> {
             region: stage
                 .region
                 .as_deref()
+                .or((stage.provider == Provider::Openstack).then_some(""))
                 .with_context(|| format!("stage {} has no `region`", stage.name))?,
             network: variables
                 .of_stage("hive_vpc_name")?
@@ -99,6 +118,83 @@ impl<'a> Spec<'a> {
             rules: firewall::rules(stage, &variables, published, &mut warnings)?,
             machines,
             warnings,
+            needs_nfs: false,
+            virtual_ips: variables
+                .of_stage("hive_openstack_virtual_ips")?
+                .unwrap_or_default(),
+            options: Options {
+                azure_resource_group: variables.of_stage("hive_azure_resource_group")?,
+                gcp_capacity_gb: variables.of_stage("hive_gcp_capacity_gb")?,
+                gcp_nfs_options: variables.of_stage("hive_gcp_nfs_options")?,
+                openstack_cloud: variables.of_stage("hive_openstack_cloud")?,
+                openstack_external_network: variables
+                    .of_stage("hive_openstack_external_network")?,
+                openstack_nameservers: variables.of_stage("hive_openstack_nameservers")?,
+                openstack_volume_type: variables.of_stage("hive_openstack_volume_type")?,
+            },
+        })
+    }
+
+    /// Like [`Self::new`], with the ports, `nfs` volumes and virtual IPs of `services`.
+    ///
+    /// # Errors
+    /// A setting is missing or invalid.
+    pub fn for_services(
+        stage: &'a Stage,
+        evaluation: &Evaluation,
+        services: &Services,
+    ) -> Result<Self> {
+        let all = || services.services.values();
+        let ports: Vec<_> = all().flat_map(|service| service.ports.clone()).collect();
+        let mut spec = Self::new(stage, evaluation, &ports)?;
+        let own_server: Option<IgnoredAny> =
+            Variables { stage, evaluation }.of_stage("hive_nfs_server")?;
+        spec.needs_nfs = own_server.is_none()
+            && services
+                .volumes
+                .values()
+                .any(|volume| matches!(volume.kind, VolumeKind::Nfs { .. }));
+        // A label is IP[/PREFIX@INTERFACE]. Deployment reports invalid ones.
+        let labels = all()
+            .flat_map(|service| &service.labels)
+            .filter(|(key, _)| key.starts_with("HIVE_VIP"));
+        spec.virtual_ips.extend(
+            labels
+                .filter_map(|(_, value)| value.split('/').next()?.trim().parse::<Ipv4Addr>().ok()),
+        );
+        Ok(spec)
+    }
+
+    /// Up to eight addresses at the end of a subnet, which the cloud may use without taking a host's.
+    pub(crate) fn spare_addresses(&self, subnet: &str) -> Result<RangeInclusive<Ipv4Addr>> {
+        let is_used = |ip: &Ipv4Addr| {
+            self.virtual_ips.contains(ip)
+                || self.stage.hosts().iter().any(|host| host.private_ip == *ip)
+        };
+        let subnets = self
+            .stage
+            .subnets
+            .iter()
+            .filter(|candidate| candidate.name == subnet);
+        let mut addresses = subnets.flat_map(|subnet| subnet.cidr.hosts());
+        // The gateway.
+        addresses.next();
+        let mut spare = addresses
+            .rev()
+            .skip_while(is_used)
+            .take_while(|ip| !is_used(ip))
+            .take(8);
+        let last = spare.next().with_context(|| {
+            format!("subnet {subnet} has no unused address; enlarge its `cidr`")
+        })?;
+        Ok(spare.last().unwrap_or(last)..=last)
+    }
+
+    /// The hosts' network interfaces, for clouds in which they are resources.
+    pub(crate) fn interfaces(&self) -> impl Iterator<Item = Resource> {
+        self.stage.hosts().iter().map(|host| {
+            Resource::new(Kind::Interface, host.short_name())
+                .with(Property::PrivateIp, Some(host.private_ip))
         })
     }
 

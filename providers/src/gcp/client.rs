@@ -1,7 +1,6 @@
 //! Authorized requests, paging and Compute Engine operations.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 use reqwest::Method;
@@ -12,18 +11,21 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Gcp;
-use super::credentials::{Credentials, environment};
+use super::credentials::Credentials;
 use super::http::{Failure, exchange};
-use crate::cloud::retry::{CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, class, poll, retry};
+use crate::cloud::http::{self, Token, environment};
+use crate::cloud::retry::{Class, poll, retry};
 use crate::cloud::spec::Spec;
 use crate::error::CommandError;
 
 pub const STORAGE: &str = "https://storage.googleapis.com";
+const FILESTORE: &str = "https://file.googleapis.com";
 const COMPUTE: &str = "https://compute.googleapis.com/compute/v1";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Page<T> {
+    #[serde(alias = "instances")]
     items: Option<T>,
     next_page_token: Option<String>,
 }
@@ -44,22 +46,15 @@ impl<'a> Gcp<'a> {
                 "save a service account key as gcp_credential.json in the site directory, run `gcloud auth application-default login`, or set CLOUDSDK_AUTH_ACCESS_TOKEN",
             )
         })?;
-        // Fails only if a provider is installed already.
-        drop(rustls::crypto::ring::default_provider().install_default());
         let endpoint = |names, default: &str| {
             let url = environment(names).unwrap_or_else(|| default.to_owned());
             url.trim_end_matches('/')
                 .trim_end_matches("/storage/v1")
                 .to_owned()
         };
-        // HTTP/2 would put all parts of an upload on one TCP connection.
-        let http = Client::builder()
-            .http1_only()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(REQUEST_TIMEOUT);
         Ok(Self {
             spec,
-            http: http.build().context("creating the HTTP client")?,
+            http: http::client().build().context("creating the HTTP client")?,
             compute: endpoint(&["CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE"][..], COMPUTE),
             storage: endpoint(
                 &[
@@ -68,9 +63,10 @@ impl<'a> Gcp<'a> {
                 ],
                 STORAGE,
             ),
+            filestore: endpoint(&["CLOUDSDK_API_ENDPOINT_OVERRIDES_FILE"], FILESTORE),
             credentials,
             project,
-            token: Mutex::default(),
+            token: Token::default(),
         })
     }
 
@@ -79,16 +75,11 @@ impl<'a> Gcp<'a> {
         &self,
         request: impl Fn(&Client) -> Result<RequestBuilder>,
     ) -> Result<T> {
-        let cache = || self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        retry(&[Class::Uncertain], || {
-            let token = match &mut *cache() {
-                Some(token) => token.clone(),
-                empty => empty.insert(self.credentials.token(&self.http)?).clone(),
-            };
-            exchange(request(&self.http)?.bearer_auth(&token)).inspect_err(|error| {
-                cache().take_if(|cached| *cached == token && class(error) == Some(Class::Expired));
-            })
-        })
+        self.token.with(
+            &[Class::Uncertain],
+            || self.credentials.token(&self.http),
+            |token| exchange(request(&self.http)?.bearer_auth(token)),
+        )
     }
 
     /// Returns the `items` of each page.

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::http::exchange;
+use crate::cloud::http::environment;
 
 /// hive-builder's key file in the site directory.
 const SITE_KEY: &str = "gcp_credential.json";
@@ -41,13 +42,6 @@ pub enum Credentials {
     /// The service account of the instance that hive runs on, from the metadata server at this host.
     #[serde(skip)]
     Instance(String),
-}
-
-/// The first of these environment variables that is set and not empty.
-pub fn environment(names: &[&str]) -> Option<String> {
-    names
-        .iter()
-        .find_map(|name| env::var(name).ok().filter(|value| !value.is_empty()))
 }
 
 impl Credentials {

@@ -1,10 +1,11 @@
 //! One request to a Google API, and its errors.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use reqwest::blocking::RequestBuilder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::cloud::http::{self, class_of_status};
 use crate::cloud::retry::{ApiError, Class};
 
 /// The `error` of a response or of an operation.
@@ -37,13 +38,7 @@ impl Failure {
             _ if has(&["ratelimitexceeded", "rateexceeded", "resourcenotready"]) => Class::Busy,
             _ if has(&["quotaexceeded"]) => Class::Quota,
             _ if has(&["poolexhausted"]) => Class::Invalid,
-            401 => Class::Expired,
-            403 => Class::Denied,
-            404 => Class::NotFound,
-            409 => Class::Exists,
-            429 => Class::Busy,
-            408 | 500.. => Class::Uncertain,
-            _ => Class::Invalid,
+            _ => class_of_status(status),
         };
         let details: Vec<_> = self
             .errors
@@ -69,28 +64,15 @@ pub fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Result<T> {
     struct Envelope {
         error: Failure,
     }
-    let (client, request) = request.build_split();
-    let request = request.context("building a request; check the endpoint overrides")?;
-    let operation = format!("{} {}", request.method(), request.url().path());
-    let response = client
-        .execute(request)
-        .and_then(|response| Ok((response.status(), response.bytes()?)));
-    let (status, body) = response.map_err(|error| ApiError {
-        operation: operation.clone(),
-        class: Class::Uncertain,
-        message: format!("{:#}", anyhow::Error::new(error)),
-    })?;
-    if status.is_success() {
-        let body: &[u8] = if body.is_empty() { b"null" } else { &body };
-        return serde_json::from_slice(body)
-            .with_context(|| format!("parsing the response to {operation}"));
-    }
-    let failure = match serde_json::from_slice(&body) {
-        Ok(Envelope { error }) => error,
-        Err(_) => Failure {
-            message: format!("{:.300}", String::from_utf8_lossy(&body)),
-            errors: Vec::new(),
-        },
-    };
-    Err(failure.into_error(operation, status.as_u16()).into())
+    http::exchange(request, |reply| {
+        let failure = match reply.json() {
+            Ok(Envelope { error }) => error,
+            Err(_) => Failure {
+                message: reply.excerpt(),
+                errors: Vec::new(),
+            },
+        };
+        failure.into_error(reply.operation.clone(), reply.status)
+    })?
+    .json()
 }

@@ -2,18 +2,19 @@
 
 mod client;
 mod credentials;
+mod filestore;
 mod http;
 mod image;
 mod instance;
 mod naming;
 mod network;
 
-use std::sync::Mutex;
-
 use anyhow::Result;
 use reqwest::Method;
 
 use crate::cloud::api::{Api, Launch, Upload};
+use crate::cloud::http::Token;
+use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
 use crate::cloud::spec::{Machine, Spec};
 
@@ -24,9 +25,11 @@ pub struct Gcp<'a> {
     compute: String,
     /// The Cloud Storage endpoint, without a path.
     storage: String,
+    /// The Filestore endpoint, without a path.
+    filestore: String,
     http: reqwest::blocking::Client,
     credentials: credentials::Credentials,
-    token: Mutex<Option<String>>,
+    token: Token,
 }
 
 impl Api for Gcp<'_> {
@@ -58,7 +61,14 @@ impl Api for Gcp<'_> {
     }
 
     fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource> {
-        network::create(self, wanted, observed)
+        match wanted.kind {
+            Kind::NfsServer => filestore::create(self, wanted),
+            _ => network::create(self, wanted, observed),
+        }
+    }
+
+    fn nfs(&self) -> Option<&dyn NfsService> {
+        Some(self)
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
@@ -79,6 +89,7 @@ impl Api for Gcp<'_> {
 
     fn delete(&self, resource: &Resource, _: &Observed) -> Result<()> {
         match resource.kind {
+            Kind::NfsServer => filestore::delete(self, &resource.id),
             Kind::Bucket => image::delete_bucket(self, &resource.id),
             _ => self.operate(&Method::DELETE, &resource.id, None),
         }

@@ -1,0 +1,54 @@
+//! Ownership, for APIs that store a JSON object of strings with a resource.
+
+use serde::{Deserialize, Serialize};
+
+use super::api::Launch;
+use super::spec::Spec;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Tags {
+    #[serde(rename = "hive-site")]
+    site: String,
+    #[serde(rename = "hive-stage")]
+    stage: String,
+    /// The resource's name within its stage.
+    #[serde(rename = "hive-name")]
+    pub name: String,
+    #[serde(rename = "hive-image", skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    #[serde(rename = "hive-disks", skip_serializing_if = "Option::is_none")]
+    pub disks: Option<String>,
+}
+
+impl Spec<'_> {
+    pub(crate) fn tags(&self, name: &str) -> Tags {
+        Tags {
+            site: self.stage.site.clone(),
+            stage: self.stage.name.to_string(),
+            name: name.to_owned(),
+            ..Tags::default()
+        }
+    }
+
+    pub(crate) fn instance_tags(&self, launch: &Launch<'_>) -> Tags {
+        Tags {
+            image: Some(launch.image.name.clone()),
+            disks: Some(launch.machine.disks()),
+            ..self.tags(launch.machine.host.short_name())
+        }
+    }
+
+    pub(crate) fn owns(&self, tags: &Tags) -> bool {
+        tags.site == self.stage.site && tags.stage == self.stage.name.name()
+    }
+}
+
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// 20 hexadecimal digits, for names that must be short and unique.
+pub fn fingerprint(text: &str) -> String {
+    hex(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..10])
+}

@@ -1,0 +1,293 @@
+//! Nova servers.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Openstack;
+use super::client::Service::Compute;
+use super::client::member;
+use crate::cloud::api::Launch;
+use crate::cloud::resource::{Kind, Observed, Property, Resource};
+use crate::cloud::retry::{Class, allow, poll};
+use crate::cloud::spec::Machine;
+use crate::cloud::tags::Tags;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Server {
+    id: String,
+    name: String,
+    status: String,
+    metadata: Tags,
+    flavor: Flavor,
+    fault: Fault,
+    #[serde(rename = "OS-EXT-STS:task_state")]
+    task: Option<String>,
+    #[serde(rename = "OS-EXT-AZ:availability_zone")]
+    zone: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Flavor {
+    id: String,
+    #[serde(alias = "original_name")]
+    name: String,
+    extra_specs: BTreeMap<String, String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Fault {
+    message: String,
+}
+
+#[derive(Deserialize)]
+struct Zone {
+    #[serde(rename = "zoneName")]
+    name: String,
+}
+
+impl Server {
+    fn is_settled(&self) -> bool {
+        self.task.is_none() && self.status != "BUILD"
+    }
+}
+
+pub fn observe(cloud: &Openstack<'_>, observed: &mut Observed) -> Result<()> {
+    let spec = cloud.spec;
+    let servers = poll("servers to finish their tasks", || {
+        let servers: Vec<Server> = cloud.list(Compute, "servers/detail", "")?;
+        Ok(servers
+            .iter()
+            .all(|server| server.is_settled() || !spec.owns(&server.metadata))
+            .then_some(servers))
+    })?;
+    for server in servers {
+        let tags = server.metadata;
+        if spec.owns(&tags) {
+            let has_zone = spec
+                .machine(&tags.name)
+                .is_ok_and(|machine| explicit_zone(cloud, machine).is_some());
+            observed.resources.push(
+                Resource::new(Kind::Instance, tags.name)
+                    .id(&server.id)
+                    .ready(server.status == "ACTIVE")
+                    .with(Property::InstanceType, Some(server.flavor.name))
+                    .with(
+                        Property::Zone,
+                        server.zone.filter(|zone| has_zone && !zone.is_empty()),
+                    )
+                    .with(Property::Image, tags.image)
+                    .with(Property::Disks, tags.disks),
+            );
+        } else if spec
+            .stage
+            .hosts()
+            .iter()
+            .any(|host| host.name == server.name)
+        {
+            observed.foreign(Kind::Instance, &server.name);
+        }
+    }
+    Ok(())
+}
+
+/// The host's zone, unless it is the inventory's default of `REGION-a` to `REGION-c`, which few clouds have.
+fn explicit_zone<'m>(cloud: &Openstack<'_>, machine: &Machine<'m>) -> Option<&'m str> {
+    machine.host.zone.as_deref().filter(|zone| {
+        !matches!(
+            zone.strip_prefix(cloud.spec.region),
+            Some("-a" | "-b" | "-c")
+        ) || cloud
+            .spec
+            .stage
+            .subnets
+            .iter()
+            .any(|subnet| subnet.available_zone == machine.host.zone)
+    })
+}
+
+/// `None` leaves the choice to the scheduler.
+fn zone(cloud: &Openstack<'_>, machine: &Machine<'_>) -> Result<Option<String>> {
+    let zones: Vec<Zone> = member(
+        &cloud.get(Compute, "os-availability-zone")?,
+        "availabilityZoneInfo",
+    )?;
+    let names: Vec<_> = zones.into_iter().map(|zone| zone.name).collect();
+    match (
+        machine
+            .host
+            .zone
+            .clone()
+            .filter(|zone| names.contains(zone)),
+        explicit_zone(cloud, machine),
+    ) {
+        (None, Some(zone)) => bail!(
+            "the cloud has no zone {zone}; set `available_zone` in the subnet to one of: {}",
+            names.join(", ")
+        ),
+        (zone, _) => Ok(zone),
+    }
+}
+
+fn flavor(cloud: &Openstack<'_>, name: &str) -> Result<Flavor> {
+    let flavors: Vec<Flavor> = cloud.list(Compute, "flavors/detail", "")?;
+    let found = flavors.into_iter().find(|flavor| flavor.name == name);
+    found.with_context(|| format!("the cloud has no flavor {name}; set `instance_type` to a name from `openstack flavor list`"))
+}
+
+pub fn check(cloud: &Openstack<'_>, machine: &Machine<'_>) -> Result<()> {
+    let Flavor {
+        name, extra_specs, ..
+    } = flavor(cloud, machine.instance_type)?;
+    let requires = |key: &str| {
+        extra_specs
+            .get(key)
+            .is_some_and(|value| value == "required")
+    };
+    ensure!(
+        !requires("trait:HW_ARCH_AARCH64"),
+        "flavor {name} is not x86-64; choose another"
+    );
+    ensure!(
+        !requires("os:secure_boot"),
+        "flavor {name} requires Secure Boot with the cloud's keys; choose another"
+    );
+    let endpoint = |service| cloud.session.endpoint(&cloud.config, service);
+    endpoint("volumev3")
+        .or_else(|_| endpoint("block-storage"))
+        .context("the hosts' disks need Cinder")?;
+    zone(cloud, machine).map(drop)
+}
+
+pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
+    let (machine, host) = (launch.machine, launch.machine.host);
+    let mut disks = vec![
+        json!({"boot_index": 0, "source_type": "image", "uuid": launch.image.id, "volume_size": machine.disk_gib}),
+    ];
+    disks.extend(
+        machine
+            .mirror_gib
+            .map(|gib| json!({"boot_index": -1, "source_type": "blank", "volume_size": gib})),
+    );
+    for disk in &mut disks {
+        disk["destination_type"] = "volume".into();
+        disk["delete_on_termination"] = true.into();
+        if let Some(name) = &cloud.spec.options.openstack_volume_type {
+            disk["volume_type"] = json!(name);
+        }
+    }
+    let mut server = json!({
+        "name": host.name,
+        "metadata": cloud.spec.instance_tags(launch),
+        "flavorRef": flavor(cloud, machine.instance_type)?.id,
+        "block_device_mapping_v2": disks,
+        "networks": [{"port": observed.id(Kind::Interface, host.short_name())?}],
+        "user_data": BASE64_STANDARD.encode(launch.seed),
+        "config_drive": true,
+    });
+    if let Some(zone) = zone(cloud, machine)? {
+        server["availability_zone"] = zone.into();
+    }
+    let created: Server = member(
+        &cloud.write(
+            Compute,
+            &Method::POST,
+            "servers",
+            &json!({"server": server}),
+        )?,
+        "server",
+    )?;
+    let server = settled(cloud, &created.id)?;
+    if server.status == "ERROR" {
+        // It never ran, and would block the next attempt.
+        let failure = format!("Nova could not build the server: {}", server.fault.message);
+        delete(cloud, &server.id).context(failure.clone())?;
+        bail!(
+            "{failure}; check the quotas and that the flavor supports UEFI, then run the command again"
+        );
+    }
+    Ok(server.id)
+}
+
+fn settled(cloud: &Openstack<'_>, id: &str) -> Result<Server> {
+    poll(&format!("server {id}"), || {
+        let server: Server = member(&cloud.get(Compute, &format!("servers/{id}"))?, "server")?;
+        Ok(server.is_settled().then_some(server))
+    })
+}
+
+fn act(cloud: &Openstack<'_>, id: &str, action: &str, argument: Value) -> Result<Server> {
+    cloud.write(
+        Compute,
+        &Method::POST,
+        &format!("servers/{id}/action"),
+        &json!({action: argument}),
+    )?;
+    settled(cloud, id)
+}
+
+pub fn start(cloud: &Openstack<'_>, id: &str, machine: &Machine<'_>) -> Result<()> {
+    let (mut server, wanted) = (settled(cloud, id)?, machine.instance_type);
+    if server.status == "SHUTOFF" && server.flavor.name != wanted {
+        server = act(
+            cloud,
+            id,
+            "resize",
+            json!({"flavorRef": flavor(cloud, wanted)?.id}),
+        )?;
+        ensure!(
+            server.flavor.name == wanted,
+            "Nova did not resize the server to {wanted}; see `openstack server event list {id}`"
+        );
+    }
+    if server.status == "VERIFY_RESIZE" {
+        act(cloud, id, "confirmResize", Value::Null)?;
+        // Confirming sets no task state.
+        server = poll("the resize", || {
+            Ok(Some(settled(cloud, id)?).filter(|server| server.status != "VERIFY_RESIZE"))
+        })?;
+    }
+    let action = match server.status.as_str() {
+        "SHUTOFF" => "os-start",
+        "PAUSED" => "unpause",
+        "SUSPENDED" => "resume",
+        "SHELVED" | "SHELVED_OFFLOADED" => "unshelve",
+        _ => return expect(&server, "ACTIVE"),
+    };
+    expect(&act(cloud, id, action, Value::Null)?, "ACTIVE")
+}
+
+pub fn stop(cloud: &Openstack<'_>, id: &str) -> Result<()> {
+    expect(&act(cloud, id, "os-stop", Value::Null)?, "SHUTOFF")
+}
+
+fn expect(server: &Server, status: &str) -> Result<()> {
+    ensure!(
+        server.status == status,
+        "the server's status is {}; see `openstack server show {}`, or delete it and its disks with `hive build-infra -D -l {}`",
+        server.status,
+        server.id,
+        server.metadata.name
+    );
+    Ok(())
+}
+
+pub fn delete(cloud: &Openstack<'_>, id: &str) -> Result<()> {
+    cloud.remove(Compute, &format!("servers/{id}"))?;
+    let mut remaining = allow(Class::NotFound, settled(cloud, id))?;
+    // With deferred deletion, the server would keep its port and volumes.
+    if remaining
+        .as_ref()
+        .is_some_and(|server| server.status == "SOFT_DELETED")
+    {
+        remaining = allow(Class::NotFound, act(cloud, id, "forceDelete", Value::Null))?;
+    }
+    remaining.map_or(Ok(()), |server| expect(&server, "DELETED"))
+}
