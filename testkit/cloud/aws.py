@@ -11,10 +11,11 @@ from functools import partial
 from pathlib import Path
 from xml.etree import ElementTree
 
-from aws_model import CREDENTIALS, EC2, REGION, decode_ebs, decode_ec2, is_signed
+from aws_model import CREDENTIALS, EBS, EC2, EFS, REGION, decode_ec2, decode_rest, is_signed
 from emulator import GIB, GUIDES, Call, Emulator, Json, Request, Response
 from moto.core import DEFAULT_ACCOUNT_ID
 from moto.ec2.models import ec2_backends, elastic_ip_addresses
+from moto.efs.models import efs_backends
 from moto.moto_server.werkzeug_app import create_backend_app
 
 BLOCK = 512 << 10
@@ -22,7 +23,7 @@ Forward = Callable[[], Response]
 
 
 def error(status: int, code: str, service: str = "ec2") -> Response:
-    if service == "ebs":
+    if service != "ec2":
         return Response(status, b'{"Message": "emulated"}', {"x-amzn-ErrorType": code})
     detail = f"<Error><Code>{code}</Code><Message>emulated</Message></Error>"
     return Response(status, f"<Response><Errors>{detail}</Errors></Response>".encode())
@@ -41,12 +42,15 @@ class Cloud(Emulator):
         super().__init__(directory)
         os.environ["MOTO_EC2_LOAD_DEFAULT_AMIS"] = "false"
         self.moto = {service: create_backend_app(service).test_client() for service in ["ec2", "ebs"]}
+        self.moto["elasticfilesystem"] = create_backend_app("efs").test_client()
         self.policy = (GUIDES / "aws.md").read_text()
 
     def reset(self) -> None:
         super().reset()
         self.ec2 = ec2_backends[DEFAULT_ACCOUNT_ID][REGION]
         self.ec2.reset()
+        self.efs = efs_backends[DEFAULT_ACCOUNT_ID][REGION]
+        self.efs.reset()
         # moto's own choice is a loopback address, which cannot lead to a guest.
         elastic_ip_addresses.random_ip = partial(next, (f"203.0.113.{n}" for n in range(1, 255)))
         self.by_client_token: dict[str, Response] = {}
@@ -66,10 +70,11 @@ class Cloud(Emulator):
         }
 
     def parse(self, request: Request) -> Call:
-        service = "ec2" if request.target == "/" else "ebs"
+        model = {"": EC2, "snapshots": EBS, EFS.api_version: EFS}[request.path.split("/")[1]]
+        service = model.signing_name
         if not is_signed(request, service):
             raise error(401, "AuthFailure", service)
-        name, parameters = (decode_ec2 if service == "ec2" else decode_ebs)(request)
+        name, parameters = decode_ec2(request) if model is EC2 else decode_rest(model, request)
         assert f'"{service}:{name}"' in self.policy, f"the guide's policy lacks {name}"
         text = str({key: value for key, value in parameters.items() if key not in ("ClientToken", "BlockData")})
         writes = not name.startswith("Describe")
@@ -100,6 +105,7 @@ class Cloud(Emulator):
         assert result.status_code < 500, result.text
         response = Response(result.status_code, result.data)
         if response.status >= 400:
+            response.headers["x-amzn-ErrorType"] = result.headers.get("x-amzn-ErrorType", "")
             raise response
         return response
 
@@ -112,7 +118,8 @@ class Cloud(Emulator):
             self.by_client_token[token] = response
         if key := {"CreateVpc": "vpcId", "RunInstances": "instanceId", "RegisterImage": "imageId"}.get(name):
             self.unpropagated.add(element(response, key))
-        if name.startswith("Describe") and "NextToken" in EC2.operation_model(name).input_shape.members:
+        is_ec2_list = name.startswith("Describe") and name in EC2.operation_names
+        if is_ec2_list and "NextToken" in EC2.operation_model(name).input_shape.members:
             return self.page(response, int(parameters.get("NextToken", 0)))
         return response
 
@@ -220,6 +227,17 @@ class Cloud(Emulator):
         assert all(parameters["GroupId"] not in launch["SecurityGroupIds"] for launch in self.launched.values())
         return forward()
 
+    def CreateMountTarget(self, parameters: Json, forward: Forward) -> Response:
+        subnet = self.ec2.get_subnet(parameters["SubnetId"])
+        assert self.ec2.get_vpc(subnet.vpc_id).enable_dns_hostnames in (True, "true")
+        if any(target.subnet_id == subnet.id for target in self.efs.mount_targets_by_id.values()):
+            raise error(409, "MountTargetConflict", "efs")
+        return forward()
+
+    def DeleteSubnet(self, parameters: Json, forward: Forward) -> Response:
+        assert all(target.subnet_id != parameters["SubnetId"] for target in self.efs.mount_targets_by_id.values())
+        return forward()
+
     def disassociate(self, instance: str) -> None:
         for address in self.ec2.addresses:
             if address.instance and address.instance.id == instance:
@@ -254,7 +272,9 @@ class Cloud(Emulator):
             "group": [group.id for group in ec2.describe_security_groups()],
             "image": ec2.amis,
             "instance": [instance.id for instance in ec2.all_instances() if instance.state != "terminated"],
+            "mount target": self.efs.mount_targets_by_id,
             "network": ec2.vpcs,
+            "nfs": self.efs.file_systems_by_id,
             "routes": ec2.route_tables,
             "snapshot": ec2.snapshots,
             "subnet": [subnet.id for subnet in ec2.describe_subnets()],

@@ -10,13 +10,13 @@ import botocore.session
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from botocore.model import Shape
+from botocore.model import ServiceModel, Shape
 from botocore.validate import validate_parameters
 from emulator import Json, Request
 
 REGION = "us-east-1"
 CREDENTIALS = Credentials("test-key-id", "test-secret")
-EC2, EBS = map(botocore.session.get_session().get_service_model, ["ec2", "ebs"])
+EC2, EBS, EFS = map(botocore.session.get_session().get_service_model, ["ec2", "ebs", "efs"])
 
 
 def is_signed(request: Request, service: str) -> bool:
@@ -60,7 +60,8 @@ def check_limits(shape: Shape, value: Any) -> None:
     assert value in limits.get("enum", [value]), f"{shape.name}: {value}"
     if "max" in limits:
         assert (value if isinstance(value, int) else len(value)) <= limits["max"], shape.name
-    if "pattern" in limits:
+    # Python has no Unicode property classes.
+    if "pattern" in limits and r"\p{" not in limits["pattern"]:
         assert re.search(limits["pattern"], value), f"{shape.name}: {value}"
     if shape.type_name == "structure":
         for name, member in value.items():
@@ -87,17 +88,18 @@ def decode_ec2(request: Request) -> tuple[str, Json]:
     return operation.name, validated(operation.input_shape, parameters)
 
 
-def decode_ebs(request: Request) -> tuple[str, Json]:
-    for operation in map(EBS.operation_model, EBS.operation_names):
-        path = re.fullmatch(re.sub(r"{(\w+)}", r"(?P<\1>[^/]+)", operation.http["requestUri"]), request.target)
+def decode_rest(model: ServiceModel, request: Request) -> tuple[str, Json]:
+    for operation in map(model.operation_model, model.operation_names):
+        path = re.fullmatch(re.sub(r"{(\w+)}", r"(?P<\1>[^/]+)", operation.http["requestUri"]), request.path)
         if not path or operation.http["method"] != request.method:
             continue
         shape = operation.input_shape
         payload = shape.serialization.get("payload")
         parameters = {payload: request.body} if payload else json.loads(request.body or "{}")
+        sources = {"uri": path.groupdict(), "header": request.headers, "querystring": request.query}
         for name, member in shape.members.items():
-            source = {"uri": path.groupdict(), "header": request.headers}.get(member.serialization.get("location"))
+            source = sources.get(member.serialization.get("location"))
             if source and member.serialization["name"] in source:
                 parameters[name] = scalar(member, source[member.serialization["name"]])
         return operation.name, validated(shape, parameters)
-    raise AssertionError("unknown EBS operation")
+    raise AssertionError(f"unknown {model.service_name} operation")

@@ -1,5 +1,6 @@
 """What the cloud emulators share: the HTTP server, fault injection and bookkeeping."""
 
+import json
 import threading
 import time
 import traceback
@@ -10,6 +11,7 @@ from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl, urlsplit
 
 Json = dict[str, Any]
 GIB = 1 << 30
@@ -23,6 +25,14 @@ class Request:
     headers: Message
     body: bytes
 
+    @property
+    def path(self) -> str:
+        return urlsplit(self.target).path
+
+    @property
+    def query(self) -> dict[str, str]:
+        return dict(parse_qsl(urlsplit(self.target).query))
+
 
 @dataclass
 class Response(Exception):
@@ -31,6 +41,11 @@ class Response(Exception):
     status: int
     body: bytes
     headers: dict[str, str] = field(default_factory=dict)
+
+
+def reply(status: int, body: Json | None = None, headers: dict[str, str] | None = None) -> Response:
+    content = b"" if body is None else json.dumps(body).encode()
+    return Response(status, content, {"Content-Type": "application/json", **(headers or {})})
 
 
 @dataclass
@@ -156,4 +171,4 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(response.body)
 
-    do_GET = do_PUT = do_POST = do_DELETE = respond
+    do_GET = do_PUT = do_POST = do_PATCH = do_DELETE = respond

@@ -13,8 +13,9 @@ from urllib.parse import parse_qsl
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from emulator import GUIDES, Call, Emulator, Json, Request, Response
+from emulator import GUIDES, Call, Emulator, Json, Request, Response, reply
 from gcp_compute import LINK, PROJECT, REGION, Compute
+from gcp_filestore import Filestore
 from gcp_model import Decoded, decode, error, validate
 from gcp_storage_emulator.server import create_server
 
@@ -22,7 +23,7 @@ from gcp_storage_emulator.server import create_server
 STORAGE_PORT = 9023
 ACCOUNT = "hive@test-project.example"
 PERMISSIONS = {"insert": "create", "compose": "create", "aggregatedList": "list", "wait": "get"}
-TYPES = {"addresses": "address", "subnetworks": "subnet"}
+TYPES = {"addresses": "address", "filestore": "nfs", "subnetworks": "subnet"}
 
 
 def storage(method: str, target: str, body: bytes = b"", content_type: str = "application/json") -> bytes:
@@ -54,6 +55,7 @@ class Cloud(Emulator):
         super().reset()
         self.storage.wipe()
         self.compute = Compute(self.directory, download)
+        self.filestore = Filestore(self.compute)
         self.tokens: set[str] = set()
         # The storage emulator drops labels.
         self.buckets: dict[str, Json] = {}
@@ -71,6 +73,7 @@ class Cloud(Emulator):
         return {
             "GOOGLE_APPLICATION_CREDENTIALS": str(self.directory / "key.json"),
             "CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE": f"{self.url}/compute/v1/",
+            "CLOUDSDK_API_ENDPOINT_OVERRIDES_FILE": self.url,
             "STORAGE_EMULATOR_HOST": self.url,
         }
 
@@ -125,6 +128,10 @@ class Cloud(Emulator):
         return error(status, reason)
 
     def dispatch(self, call: Decoded, request: Request) -> Response:
+        if call.method.startswith("file"):
+            result = self.filestore.handle(call)
+            validate(call.method, call.response_schema, result, "response", is_request=False)
+            return reply(200, result)
         is_compute = call.method.startswith("compute")
         result = self.compute.handle(call) if is_compute else self.forward(call, request)
         if call.method.lower().endswith("list"):
@@ -179,6 +186,7 @@ class Cloud(Emulator):
 
     def describe(self) -> Json:
         collections = {path: path.split("/")[-2] for path in self.compute.items} | dict.fromkeys(self.buckets, "buckets")
+        collections |= dict.fromkeys(self.filestore.instances, "filestore")
         instances = self.compute.all("instances").items()
         rules = []
         for firewall in self.compute.all("firewalls").values():

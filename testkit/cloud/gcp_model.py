@@ -11,7 +11,7 @@ from emulator import Json, Request, Response
 
 DOCUMENTS = {
     api: json.loads((files("googleapiclient") / f"discovery_cache/documents/{api}.v1.json").read_bytes())
-    for api in ["compute", "storage"]
+    for api in ["compute", "file", "storage"]
 }
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool}
 
@@ -54,12 +54,18 @@ def validate(method: str, schema: Json, value: Any, place: str, is_request: bool
             assert all(re.fullmatch(r"[a-z0-9_-]{1,63}", part) for part in label), label
 
 
+def methods(parent: Json) -> list[Json]:
+    nested = (method for resource in parent.get("resources", {}).values() for method in methods(resource))
+    return [*parent.get("methods", {}).values(), *nested]
+
+
 def routes() -> list[tuple[list[str], Json]]:
     found = []
     for document in DOCUMENTS.values():
-        for method in (m for resource in document["resources"].values() for m in resource.get("methods", {}).values()):
+        for method in methods(document):
             upload = method.get("mediaUpload", {}).get("protocols", {}).get("simple", {})
-            found.append((upload.get("path", document["basePath"] + method["path"]).split("/"), method))
+            path = document["basePath"] + method["path"] if document["basePath"] else "/" + method["flatPath"]
+            found.append((upload.get("path", path).split("/"), method))
     return found
 
 
@@ -74,10 +80,13 @@ def decode(request: Request) -> Decoded:
         for template, method in ROUTES
         if (method["httpMethod"], len(template)) == (request.method, len(segments))
         and all(part == segment or part.startswith("{") for part, segment in zip(template, segments))
+        and (":" in template[-1]) == (":" in segments[-1])
     ]
     assert request.method != "POST" or "Content-Length" in request.headers
-    name = method["id"]
+    name = method["id"].replace(".projects.locations", "")
     parameters = {part[1:-1]: segment for part, segment in zip(template, segments) if part.startswith("{")}
+    if "{+" in method["path"]:
+        parameters = re.fullmatch(re.sub(r"{\+(\w+)}", r"(?P<\1>.+)", method["path"]), url.path[1:]).groupdict()
     parameters.update(parse_qsl(url.query, keep_blank_values=True))
     known = {**DOCUMENTS[name.split(".")[0]]["parameters"], **method["parameters"]}
     assert all(key in parameters for key, schema in known.items() if schema.get("required"))

@@ -16,8 +16,14 @@ use serde_json::{Value, json};
 /// What tests need to know about an emulated cloud.
 #[derive(Debug)]
 pub struct Vendor {
-    /// The `provider` of a stage, and the name of the emulator's module.
+    /// The `provider` of a stage.
     pub provider: &'static str,
+    /// The emulator's module.
+    pub emulator: &'static str,
+    /// Installs what the emulator needs and returns its interpreter. The first call may need the network.
+    pub install: fn() -> Result<PathBuf, String>,
+    /// Whether the user data of an existing instance can change.
+    pub has_mutable_user_data: bool,
     /// The emulated region.
     pub region: &'static str,
     /// Two instance types that can boot the image.
@@ -31,6 +37,9 @@ pub struct Vendor {
 /// Amazon EC2.
 pub const AWS: Vendor = Vendor {
     provider: "aws",
+    emulator: "aws",
+    install: Emulator::install,
+    has_mutable_user_data: true,
     region: "us-east-1",
     instance_types: ["t3.medium", "t3.large"],
     unsuitable: &[
@@ -43,6 +52,9 @@ pub const AWS: Vendor = Vendor {
 /// Google Cloud.
 pub const GCP: Vendor = Vendor {
     provider: "gcp",
+    emulator: "gcp",
+    install: Emulator::install,
+    has_mutable_user_data: true,
     region: "us-central1",
     instance_types: ["n2-standard-2", "n2-standard-4"],
     unsuitable: &[
@@ -51,6 +63,87 @@ pub const GCP: Vendor = Vendor {
     ],
     mirror_device: "hive-mirror",
 };
+
+/// Microsoft Azure.
+pub const AZURE: Vendor = Vendor {
+    provider: "azure",
+    emulator: "azure_fake",
+    install: plain_python,
+    has_mutable_user_data: true,
+    region: "japaneast",
+    instance_types: ["Standard_D2s_v5", "Standard_D4s_v5"],
+    unsuitable: &[
+        ("Standard_D2_v3", "does not support UEFI"),
+        ("Standard_D2ps_v5", "is not x86-64"),
+        ("Standard_Z9", "has no VM size"),
+    ],
+    mirror_device: "lun0",
+};
+
+/// Azure with Azurite and the generated clients. Slow to install and to start.
+pub const AZURE_REFERENCE: Vendor = Vendor {
+    emulator: "azure_reference",
+    install: install_azure,
+    ..AZURE
+};
+
+/// OpenStack.
+pub const OPENSTACK: Vendor = Vendor {
+    provider: "openstack",
+    emulator: "openstack_fake",
+    install: plain_python,
+    has_mutable_user_data: false,
+    region: "RegionOne",
+    instance_types: ["m1.medium", "m1.large"],
+    unsuitable: &[("a1.medium", "is not x86-64"), ("m9.tiny", "has no flavor")],
+    mirror_device: "volume",
+};
+
+/// OpenStack with Keystone, Glance and Nova's schemas. Slow to start.
+pub const OPENSTACK_REFERENCE: Vendor = Vendor {
+    emulator: "openstack_reference",
+    install: debian_openstack,
+    ..OPENSTACK
+};
+
+fn plain_python() -> Result<PathBuf, String> {
+    crate::missing(&["python3"]).map_or(Ok("python3".into()), Err)
+}
+
+fn install_azure() -> Result<PathBuf, String> {
+    const AZURITE: &str = "azurite@3.35.0";
+    crate::missing(&["python3", "npm"]).map_or(Ok(()), Err)?;
+    let venv = crate::venv(&[
+        "azure-mgmt-compute==39.1.0",
+        "azure-mgmt-network==33.2.0",
+        "azure-mgmt-resource==26.0.0",
+        "azure-mgmt-storage==25.3.0",
+    ])?;
+    let stamp = venv.join(AZURITE);
+    if !stamp.exists() {
+        let options = ["--ignore-scripts", "--no-audit", "--prefix"];
+        crate::python::run(
+            Command::new("npm")
+                .args(["install", AZURITE])
+                .args(options)
+                .arg(&venv),
+        )?;
+        std::fs::write(stamp, "").unwrap();
+    }
+    Ok(venv.join("bin/python"))
+}
+
+fn debian_openstack() -> Result<PathBuf, String> {
+    plain_python()?;
+    let packages = PathBuf::from("/usr/lib/python3/dist-packages");
+    match ["keystone", "glance", "nova"]
+        .into_iter()
+        .find(|name| !packages.join(name).exists())
+    {
+        Some(name) => Err(format!("python3-{name} is not installed")),
+        None => Ok("/usr/bin/python3".into()),
+    }
+}
 
 impl Vendor {
     /// An `inventory/hive.yml` with the stage `private`. More of the stage's keys can be appended.
@@ -141,7 +234,7 @@ pub struct Emulator {
 }
 
 impl Emulator {
-    /// Installs the emulators and returns their interpreter. The first call needs the network.
+    /// Installs the AWS and Google emulators and returns their interpreter. The first call needs the network.
     ///
     /// # Errors
     /// The reason why they cannot run on this machine.
@@ -164,20 +257,20 @@ impl Emulator {
     /// As [`Self::install`].
     pub fn start(vendor: &Vendor) -> Result<Self, String> {
         Ok(Self::spawn(
-            Command::new("unshare").arg("-n").arg(Self::install()?),
+            Command::new("unshare").arg("-n").arg((vendor.install)()?),
             vendor,
         ))
     }
 
     /// Starts an emulator in the calling thread's network namespace. Panics if that has any route.
     pub fn start_here(vendor: &Vendor) -> Self {
-        Self::spawn(&mut Command::new(Self::install().unwrap()), vendor)
+        Self::spawn(&mut Command::new((vendor.install)().unwrap()), vendor)
     }
 
     fn spawn(python: &mut Command, vendor: &Vendor) -> Self {
         python.args([
             concat!(env!("CARGO_MANIFEST_DIR"), "/cloud/main.py"),
-            vendor.provider,
+            vendor.emulator,
         ]);
         let child = clean(python)
             .stdin(Stdio::piped())
@@ -192,7 +285,8 @@ impl Emulator {
         emulator
     }
 
-    fn call<T: DeserializeOwned>(&self, request: Value) -> T {
+    /// Calls a method of the emulator: `[METHOD, ARGUMENT...]`.
+    pub fn call<T: DeserializeOwned>(&self, request: Value) -> T {
         let (mut child, mut line) = (self.child.lock().unwrap(), String::new());
         writeln!(child.stdin.as_mut().unwrap(), "{request}").unwrap();
         BufReader::new(child.stdout.as_mut().unwrap())

@@ -34,7 +34,7 @@ pub fn venv(requirements: &[&str]) -> Result<PathBuf, String> {
     Ok(directory)
 }
 
-fn run(command: &mut Command) -> Result<(), String> {
+pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command
         .output()

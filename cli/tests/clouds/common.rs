@@ -7,14 +7,17 @@ use hive_testkit::cloud::Fault;
 
 use crate::fixture::{Site, assert_contains};
 
-const DESTROY: &str = "build-infra -D --yes";
+pub const DESTROY: &str = "build-infra -D --yes";
 const SSH_CONFIG: &str = ".hive/private/ssh_config";
 
-/// Defines these tests for one vendor.
+/// Defines these tests for one vendor. An attribute applies to all but the first.
 macro_rules! provider_tests {
     ($vendor:expr) => {
-        crate::common::provider_tests!($vendor;
-            lifecycle,
+        crate::common::provider_tests!($vendor, #[cfg(test)]);
+    };
+    ($vendor:expr, #[$attribute:meta]) => {
+        crate::common::provider_tests!($vendor, #[cfg(test)]; lifecycle);
+        crate::common::provider_tests!($vendor, #[$attribute];
             a_rerun_converges_after_a_failure_at_each_call,
             transient_failures_are_retried,
             a_quota_error_names_the_next_step,
@@ -27,8 +30,9 @@ macro_rules! provider_tests {
             invalid_input_creates_nothing
         );
     };
-    ($vendor:expr; $($name:ident),*) => {$(
+    ($vendor:expr, #[$attribute:meta]; $($name:ident),*) => {$(
         #[test]
+        #[$attribute]
         fn $name() {
             crate::fixture::with($vendor, crate::common::$name);
         }
@@ -36,7 +40,7 @@ macro_rules! provider_tests {
 }
 pub(crate) use provider_tests;
 
-fn assert_boots_from(site: &Site<'_>, image: &[u8]) {
+pub fn assert_boots_from(site: &Site<'_>, image: &[u8]) {
     let mut received = vec![0; image.len()];
     File::open(&site.cloud.state().instances[0].image)
         .unwrap()
@@ -168,7 +172,10 @@ pub fn a_quota_error_names_the_next_step(site: &Site<'_>) {
 pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
     site.ok("build-infra");
     site.stage(3, "");
-    assert_contains(&site.ok("build-infra -l p-hive1"), "only after a restart");
+    assert_contains(
+        &site.ok("build-infra -l p-hive1"),
+        "only after `hive setup-hosts`",
+    );
     let before = site.cloud.state().instances;
     assert_eq!(before.len(), 2);
 
@@ -224,7 +231,10 @@ pub fn inventory_changes_never_delete_data(site: &Site<'_>) {
         (&*instance.instance_type, instance.disks[0].gib),
         (large, 25)
     );
-    assert_contains(&instance.user_data, "existingswarm");
+    assert_eq!(
+        instance.user_data.contains("existingswarm"),
+        site.vendor.has_mutable_user_data
+    );
 
     fs::remove_dir_all(site.path(".hive")).unwrap();
     site.fails("build-infra", "their keys are not in");
@@ -280,6 +290,23 @@ pub fn other_stages_and_reserved_addresses_are_kept(site: &Site<'_>) {
         (after.resources, after.instances, after.rules),
         (before.resources, before.instances, before.rules)
     );
+}
+
+pub fn a_running_host_moves_to_a_reserved_address(site: &Site<'_>) {
+    site.ok("build-infra");
+    let (first, reserved) = (
+        site.cloud.state().instances[0].public_ip,
+        site.cloud.reserve_address(),
+    );
+    for (variables, expected) in [
+        (format!("hive_published_ip: {reserved}"), Some(reserved)),
+        ("{}".into(), first),
+    ] {
+        site.write("inventory/group_vars/all.yml", variables);
+        site.ok("build-infra");
+        assert_eq!(site.cloud.state().instances[0].public_ip, expected);
+        site.changes_nothing("build-infra", "No changes.");
+    }
 }
 
 pub fn the_firewall_follows_published_ports(site: &Site<'_>) {
@@ -358,5 +385,8 @@ pub fn invalid_input_creates_nothing(site: &Site<'_>) {
         "-r local --cache cache bake --format ami",
         "needs an aws stage",
     );
-    site.fails("-r local publish", "select an aws or gcp stage");
+    site.fails(
+        "-r local publish",
+        "select an aws, azure, gcp or openstack stage",
+    );
 }

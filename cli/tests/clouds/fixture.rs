@@ -23,7 +23,7 @@ pub fn with(vendor: &Vendor, test: impl FnOnce(&Site<'_>)) {
     let slot = EMULATORS
         .lock()
         .unwrap()
-        .entry(vendor.provider)
+        .entry(vendor.emulator)
         .or_default()
         .clone();
     let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);

@@ -4,9 +4,12 @@
 
 #[cfg(feature = "aws")]
 mod aws;
+mod azure;
 mod common;
 mod fixture;
 mod gcp;
+mod nfs;
+mod openstack;
 
 #[cfg(not(feature = "aws"))]
 #[test]

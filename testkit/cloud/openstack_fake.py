@@ -1,0 +1,227 @@
+"""OpenStack's four APIs under one URL. openstack_reference.py replaces Keystone and Glance with the real ones."""
+
+import base64
+import hashlib
+import json
+import re
+import uuid
+from functools import partial
+from urllib.parse import urlencode
+
+from emulator import Call, Emulator, Json, Request, Response, reply
+from openstack_neutron import EXTERNAL, Neutron
+from openstack_nova import FLAVORS, ZONES, Nova, error
+
+REGION = "RegionOne"
+SERVICES = {"compute": "/compute/v2.1", "image": "/image", "network": "/network/", "volumev3": "/volume/v3"}
+UUID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
+# YAML could read it as a number.
+PASSWORD = "0123"
+
+
+class Cloud(Emulator):
+    limited_operation = "POST /network/v2.0/floatingips"
+    project = "p" * 32
+    credential = "c" * 32
+
+    def reset(self) -> None:
+        super().reset()
+        self.neutron = Neutron()
+        self.nova = Nova(self.neutron)
+        self.stored: dict[str, Json] = {}
+        self.tokens: set[str] = set()
+        self.foreign: set[str] = set()
+        self.corrupts = False
+
+    def environment(self) -> dict[str, str]:
+        return {
+            "OS_AUTH_URL": f"{self.url}/identity/v3/",
+            "OS_USERNAME": "hive",
+            "OS_PASSWORD": PASSWORD,
+            "OS_PROJECT_NAME": "site",
+            "OS_USER_DOMAIN_NAME": "Default",
+        }
+
+    def application_credential(self) -> str:
+        return self.credential
+
+    def corrupt_next_upload(self) -> None:
+        self.corrupts = True
+
+    def neutron_items(self, kind: str) -> list[Json]:
+        return self.neutron.all(kind)
+
+    def parse(self, request: Request) -> Call:
+        if (request.method, request.path) == ("POST", "/identity/v3/auth/tokens"):
+            return Call("token", "", False, partial(self.issue_token, request))
+        if request.headers["X-Auth-Token"] not in self.tokens:
+            raise error(401, "The request you have made requires authentication")
+        _, service, version, *path = request.path.split("/")
+        assert version == {"compute": "v2.1", "image": "v2", "network": "v2.0"}[service]
+        writes, text = request.method != "GET", "" if path[-1] == "file" else request.body.decode()
+        assert not (writes and any(key in request.path + text for key in self.foreign)), "foreign resource"
+        if path[-1] == "file" and self.corrupts:
+            self.corrupts, request.body = False, request.body[::-1]
+        operation = f"{request.method} {re.sub(UUID, 'ID', request.path)}"
+        # A rerun uploads to a new image.
+        identity = "" if service == "image" else request.target + text
+        return Call(operation, identity, writes, partial(getattr(self, service), request, path))
+
+    def failure(self, fault: str, call: Call) -> Response:
+        if fault == "quota":
+            return error(409, "Quota exceeded for resources: ['floatingip']")
+        if fault == "expired" and call.operation != "token":
+            self.tokens.clear()
+            return error(401, "emulated")
+        return error({"rejected": 403, "interrupted": 403, "throttled": 429}.get(fault, 503), "emulated")
+
+    def page(self, request: Request, key: str, items: list[Json]) -> Response:
+        keys = [item["id"] for item in items]
+        start = keys.index(request.query["marker"]) + 1 if "marker" in request.query else 0
+        body: Json = {key: items[start : start + self.page_size]}
+        if len(body[key]) == self.page_size:
+            query = urlencode({**request.query, "marker": body[key][-1]["id"]})
+            links = [{"rel": "next", "href": f"{self.url}/internal?{query}"}]
+            body |= {"next": f"/v2/images?{query}"} if key == "images" else {f"{key}_links": links}
+        return reply(200, body)
+
+    def issue_token(self, request: Request) -> Response:
+        response = self.identity(request)
+        if response.status == 201:
+            self.tokens.add(response.headers["X-Subject-Token"])
+        return response
+
+    def identity(self, request: Request) -> Response:
+        auth = json.loads(request.body)["auth"]
+        [method] = auth["identity"]["methods"]
+        proof = auth["identity"][method]
+        if method == "password":
+            assert auth["scope"]["project"]["domain"] and proof["user"]["domain"]
+            is_valid = (proof["user"]["name"], proof["user"]["password"]) == ("hive", PASSWORD)
+        elif method == "token":
+            is_valid = proof["id"] in self.tokens and "scope" in auth
+        else:
+            is_valid = proof == {"id": self.credential, "secret": PASSWORD} and "scope" not in auth
+        if not is_valid:
+            return error(401, "The request you have made requires authentication")
+        catalog = [
+            {"type": name, "endpoints": [{"interface": "public", "region_id": REGION, "url": self.url + path}]}
+            for name, path in SERVICES.items()
+        ]
+        token = {"project": {"id": self.project}, "catalog": catalog}
+        return reply(201, {"token": token}, {"X-Subject-Token": uuid.uuid4().hex})
+
+    def issued_token(self) -> str:
+        return min(self.tokens)
+
+    def images(self) -> dict[str, Json]:
+        return self.stored
+
+    def image(self, request: Request, path: list[str]) -> Response:
+        match request.method, *path:
+            case "GET", "images":
+                assert request.query["owner"] == self.project
+                return self.page(request, "images", list(self.stored.values()))
+            case "POST", "images":
+                key = str(uuid.uuid4())
+                self.stored[key] = {**json.loads(request.body), "id": key, "status": "queued", "tags": []}
+                return reply(201, self.stored[key])
+            case _, "images", key, *_ if key not in self.stored:
+                raise reply(404, {"message": "No image found", "code": "404 Not Found"})
+            case "GET", "images", key:
+                return reply(200, self.stored[key])
+            case "PUT", "images", key, "file":
+                assert (self.stored[key]["status"], self.stored[key]["disk_format"]) == ("queued", "raw")
+                (self.directory / key).write_bytes(request.body)
+                digest = hashlib.sha512(request.body).hexdigest()
+                self.stored[key].update(status="active", os_hash_algo="sha512", os_hash_value=digest)
+            case "PUT", "images", key, "tags", tag:
+                self.stored[key]["tags"].append(tag)
+            case "DELETE", "images", key:
+                del self.stored[key]
+            case _:
+                raise AssertionError("unknown operation")
+        return reply(204)
+
+    def network(self, request: Request, path: list[str]) -> Response:
+        kind, body = path[0].replace("-", "_").removesuffix("s"), json.loads(request.body or "{}")
+        match request.method, *path[1:]:
+            case ["GET"]:
+                filters = {key: value for key, value in request.query.items() if key != "marker"}
+                assert filters and filters.pop("project_id", self.project) == self.project
+                return self.page(request, f"{kind}s", self.neutron.search(kind, filters))
+            case ["POST"]:
+                return reply(201, {kind: self.neutron.create(kind, body[kind])})
+            case "PUT", key:
+                return reply(200, {kind: self.neutron.update(kind, key, body[kind])})
+            case "PUT", key, "add_router_interface" | "remove_router_interface" as action:
+                getattr(self.neutron, action)(key, **body)
+                return reply(200, body)
+            case "DELETE", key:
+                self.neutron.delete(kind, key)
+                return reply(204)
+        raise AssertionError("unknown operation")
+
+    def compute(self, request: Request, path: list[str]) -> Response:
+        assert request.headers["OpenStack-API-Version"] == "compute 2.67"
+        match request.method, *path:
+            case "GET", "flavors", "detail":
+                return self.page(request, "flavors", FLAVORS)
+            case "GET", "os-availability-zone":
+                return reply(200, {"availabilityZoneInfo": [{"zoneName": zone} for zone in ZONES]})
+            case "GET", "servers", "detail":
+                return self.page(request, "servers", [self.nova.show(key) for key in list(self.nova.servers)])
+            case "GET", "servers", key:
+                return reply(200, {"server": self.nova.show(key)})
+            case "POST", "servers":
+                key = self.nova.create(json.loads(request.body)["server"], self.images().__getitem__)
+                return reply(202, {"server": {"id": key}})
+            case "POST", "servers", key, "action":
+                self.nova.act(key, json.loads(request.body))
+                return reply(202)
+            case "DELETE", "servers", key:
+                self.nova.delete(key)
+                return reply(204)
+        raise AssertionError("unknown operation")
+
+    def lose_instance(self, instance: str) -> None:
+        self.nova.remove(instance)
+
+    def add_legacy_host(self, name: str) -> None:
+        """hive-builder has no OpenStack provider, so these only follow its naming."""
+        key = str(uuid.uuid4())
+        self.nova.servers[key] = {"id": key, "name": name, "status": "ACTIVE", "metadata": {}, "flavorRef": "0"}
+        self.foreign |= {key, self.neutron.add("network", {"name": f"vpc-{name.split('.', 1)[1]}"})["id"]}
+
+    def reserve_address(self) -> str:
+        return self.neutron.create("floatingip", {"floating_network_id": EXTERNAL})["floating_ip_address"]
+
+    def describe(self) -> Json:
+        by_type = {**self.neutron.items, "image": self.images(), "instance": self.nova.servers}
+        by_type["address"] = by_type.pop("floatingip")
+        servers = self.nova.servers.values()
+        return {
+            "resources": {key: kind for kind, items in by_type.items() for key in items},
+            "instances": [self.describe_instance(server) for server in servers if server["id"] not in self.foreign],
+            "rules": [
+                "internal"
+                if not rule["protocol"] and rule["remote_ip_prefix"].startswith("192.168.")
+                else "{port_range_min}-{port_range_max}/{protocol} from {remote_ip_prefix}".format(**rule)
+                for rule in self.neutron.all("security_group_rule", direction="ingress")
+                if rule["protocol"] != "icmp"
+            ],
+        }
+
+    def describe_instance(self, server: Json) -> Json:
+        [port], disks = self.neutron.all("port", device_id=server["id"]), server["block_device_mapping_v2"]
+        addresses = (ip["floating_ip_address"] for ip in self.neutron.all("floatingip", port_id=port["id"]))
+        return {
+            "id": server["id"],
+            "running": server["status"] == "ACTIVE",
+            "instance_type": FLAVORS[int(server["flavorRef"])]["name"],
+            "private_ip": port["fixed_ips"][0]["ip_address"],
+            "public_ip": next(addresses, None),
+            "user_data": base64.b64decode(server["user_data"]).decode(),
+            "image": str(self.directory / disks[0]["uuid"]),
+            "disks": [{"device": disk.get("volume_type", "volume"), "gib": disk["volume_size"]} for disk in disks],
+        }
