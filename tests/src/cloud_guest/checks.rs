@@ -8,14 +8,22 @@ const MIRROR_SERIAL: &str = "lsblk -snro SERIAL $(pvs --noheadings -o pv_name)";
 impl Guest {
     /// Checks the seed, disks, MTU, time sources and metadata filter of a ready host. This modifies the host.
     pub fn check(&self, platform: Platform, host: &Host<'_>) {
+        let source = if self.config_drive {
+            "config drive"
+        } else {
+            "instance metadata"
+        };
+        assert_eq!(self.metadata.is_ready(), platform == Platform::Azure);
         assert_eq!(
             host.status().boot.unwrap().seed_source,
-            Some(format!("{platform} instance metadata"))
+            Some(format!("{platform} {source}"))
         );
         let requests = self.metadata.requests();
         match platform {
             Platform::Aws => aws(host),
             Platform::Gce => gce(host),
+            Platform::Azure => azure(host),
+            Platform::Openstack => openstack(host),
         }
         assert_eq!(self.metadata.requests(), requests);
     }
@@ -90,6 +98,35 @@ fn gce(host: &Host<'_>) {
                 &container("host", "en*"),
                 "1460 192.0.2.53 STREAM probe.test 7",
             ),
+        ],
+    );
+}
+
+fn azure(host: &Host<'_>) {
+    expect(
+        host,
+        &[
+            (MIRROR_SERIAL, "data"),
+            ("sort -u /sys/block/nvme*/queue/io_timeout", "240000"),
+            // QEMU has no Hyper-V clock, and chronyd must start without it.
+            ("systemctl is-active chrony", "active"),
+            ("nft list table inet hive | grep -c 32526", "2"),
+            (&format!("curl -sm 20 {METADATA_ADDRESS} || echo $?"), "7"),
+        ],
+    );
+}
+
+fn openstack(host: &Host<'_>) {
+    expect(
+        host,
+        &[
+            (MIRROR_SERIAL, "cccccccc-cccc-4ccc-8"),
+            ("cat /sys/class/net/{en*,docker_gwbridge}/mtu", "1450 1450"),
+            (
+                "grep -qa signature /dev/disk/by-partlabel/HIVE-SEED && echo stored",
+                "stored",
+            ),
+            (&format!("curl -sm 20 {METADATA_ADDRESS} || echo $?"), "7"),
         ],
     );
 }

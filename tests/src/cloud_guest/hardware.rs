@@ -1,9 +1,10 @@
-//! The firmware strings and disks of an instance. QEMU emulates neither ENA nor the model names of NVMe disks.
+//! The firmware strings and disks of an instance. QEMU emulates neither ENA, VMBus nor the model names of NVMe disks.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::process::Command;
 
 use super::network::{MAC, METADATA_ADDRESS, TAP};
 use super::{Instance, Platform};
@@ -23,6 +24,23 @@ pub(super) fn create(instance: &Instance) -> Vec<(&'static str, String)> {
                 "vol0cccccccccccccccc",
             ]
             .map(nvme),
+        ),
+        Platform::Azure => (
+            "manufacturer=Microsoft Corporation,product=Virtual Machine",
+            [
+                nvme("boot"),
+                nvme("temporary"),
+                "nvme-ns,bus=data,nsid=2".into(),
+            ],
+        ),
+        Platform::Openstack => (
+            "manufacturer=OpenStack Foundation,product=OpenStack Nova",
+            [
+                ",serial=aaaaaaaa-aaaa-4aaa-8",
+                "",
+                ",serial=cccccccc-cccc-4ccc-8",
+            ]
+            .map(|serial| format!("virtio-blk-pci{serial}")),
         ),
         Platform::Gce => (
             "manufacturer=Google,product=Google Compute Engine",
@@ -48,8 +66,23 @@ pub(super) fn create(instance: &Instance) -> Vec<(&'static str, String)> {
             format!("virtio-net-pci,netdev=vpc,mac={MAC},romfile="),
         ),
     ];
-    if instance.platform == Platform::Gce {
+    if instance.platform == Platform::Gce || instance.config_drive {
         arguments.push(("-device", "virtio-scsi-pci".into()));
+    }
+    if instance.config_drive {
+        let file = config_drive(instance).replace(',', ",,");
+        arguments.push((
+            "-drive",
+            format!("if=none,id=config,format=raw,readonly=on,file={file}"),
+        ));
+        arguments.push(("-device", "scsi-cd,drive=config".into()));
+    }
+    if instance.platform == Platform::Azure {
+        arguments.push((
+            "-smbios",
+            "type=3,asset=7783-7084-3265-9085-8269-3286-77".into(),
+        ));
+        arguments.push(("-device", nvme("data") + ",id=data"));
     }
     let encrypted = instance.platform == Platform::Aws;
     let mut attach = |id: &str, device: &str, path: &Path, gib: u64, random: bool| {
@@ -85,6 +118,20 @@ pub(super) fn create(instance: &Instance) -> Vec<(&'static str, String)> {
         );
     }
     arguments
+}
+
+/// Writes an ISO with Joliet and Rock Ridge names, as Nova does, and returns its path.
+fn config_drive(instance: &Instance) -> String {
+    let (tree, iso) = (instance.dir.join("config"), instance.dir.join("config.iso"));
+    fs::create_dir_all(tree.join("openstack/latest")).unwrap();
+    fs::write(tree.join("openstack/latest/user_data"), &instance.user_data).unwrap();
+    let output = Command::new("xorriso")
+        .args(["-as", "mkisofs", "-J", "-r", "-V", "config-2", "-o"])
+        .args([&iso, &tree])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", crate::said(&output));
+    iso.display().to_string()
 }
 
 /// Extends a file. With `random`, 16 MiB at both ends of the new part read like an encrypted volume; the rest is sparse.

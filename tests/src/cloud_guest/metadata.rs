@@ -1,12 +1,23 @@
 //! A strict mock of the metadata service, and the time server at the same address.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+
 use super::{METADATA_ADDRESS, Platform};
+
+const GOAL_STATE: &str = "<GoalState><Incarnation>7</Incarnation><Container><ContainerId>c-1</ContainerId>\
+    <RoleInstanceList><RoleInstance><InstanceId>i-1</InstanceId></RoleInstance></RoleInstanceList></Container></GoalState>";
+const READY: [&str; 4] = [
+    "<GoalStateIncarnation>7<",
+    "<ContainerId>c-1<",
+    "<InstanceId>i-1<",
+    "<State>Ready<",
+];
 
 /// The mock. The first request for the seed fails with an error that a client must retry.
 #[derive(Debug)]
@@ -20,6 +31,7 @@ struct State {
     user_data: Option<String>,
     token: Option<String>,
     has_failed: bool,
+    is_ready: bool,
     requests: usize,
     violations: Vec<String>,
     stopped: bool,
@@ -30,6 +42,7 @@ impl Metadata {
         let limit = match platform {
             Platform::Aws => 16 << 10,
             Platform::Gce => 256 << 10,
+            Platform::Azure | Platform::Openstack => 65535 / 4 * 3,
         };
         assert!(
             user_data.len() <= limit,
@@ -64,6 +77,11 @@ impl Metadata {
         self.state.lock().unwrap().user_data = user_data;
     }
 
+    /// Whether the guest has reported to Azure's wire server.
+    pub fn is_ready(&self) -> bool {
+        self.state.lock().unwrap().is_ready
+    }
+
     /// The number of HTTP requests so far.
     pub fn requests(&self) -> usize {
         self.state.lock().unwrap().requests
@@ -87,10 +105,11 @@ impl State {
         stream
             .set_read_timeout(Some(Duration::from_secs(10)))
             .unwrap();
-        let lines = BufReader::new(stream).lines().map_while(Result::ok);
+        let mut reader = BufReader::new(stream);
+        let lines = (&mut reader).lines().map_while(Result::ok);
         let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
         self.requests += 1;
-        let (status, body) = self.respond(platform, &head).unwrap_or_else(|| {
+        let (status, body) = self.respond(platform, &head, reader).unwrap_or_else(|| {
             self.violations.push(head.join("\n"));
             (400, String::new())
         });
@@ -104,7 +123,12 @@ impl State {
     }
 
     /// `None` for an invalid request.
-    fn respond(&mut self, platform: Platform, head: &[String]) -> Option<(u16, String)> {
+    fn respond(
+        &mut self,
+        platform: Platform,
+        head: &[String],
+        body: impl Read,
+    ) -> Option<(u16, String)> {
         let header = |name: &str| {
             let mut headers = head.iter().filter_map(|line| line.split_once(':'));
             Some(
@@ -137,11 +161,37 @@ impl State {
             {
                 503
             }
+            (
+                Platform::Azure,
+                "GET /metadata/instance/compute/userData?api-version=2021-01-01&format=text",
+            ) if header("Metadata")? == "true" => 404,
+            (Platform::Azure, "GET /machine?comp=goalstate")
+                if header("x-ms-version")? == "2012-11-30" =>
+            {
+                return Some((200, GOAL_STATE.into()));
+            }
+            (Platform::Azure, "POST /machine?comp=health")
+                if header("Content-Type")?.starts_with("text/xml") =>
+            {
+                header("x-ms-agent-name")?;
+                let text =
+                    std::io::read_to_string(body.take(header("Content-Length")?.parse().ok()?))
+                        .ok()?;
+                self.is_ready = READY.iter().all(|part| text.contains(part));
+                return self.is_ready.then(|| (200, String::new()));
+            }
+            (Platform::Openstack, "GET /openstack/latest/user_data") => 503,
             _ => return None,
         };
         if !self.has_failed {
             (self.has_failed, self.token) = (true, None);
             return Some((transient, String::new()));
+        }
+        if platform == Platform::Azure {
+            return Some((
+                200,
+                BASE64_STANDARD.encode(self.user_data.as_deref().unwrap_or_default()),
+            ));
         }
         Some(
             self.user_data

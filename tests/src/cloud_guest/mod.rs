@@ -1,4 +1,4 @@
-//! Boots a disk as an AWS or Google Cloud instance, in a network namespace with no route out.
+//! Boots a disk as a cloud instance, in a network namespace with no route out.
 
 mod checks;
 mod hardware;
@@ -31,8 +31,10 @@ pub struct Instance {
     pub disk_gib: u64,
     /// The size of the mirror disk. A blank ephemeral disk of the same size is attached before it.
     pub mirror_gib: Option<u64>,
-    /// The user data (AWS), or the value of the seed's metadata key (Google Cloud).
+    /// The user data, or the value of the seed's metadata key (Google Cloud).
     pub user_data: String,
+    /// Whether the user data is on an OpenStack config drive too.
+    pub config_drive: bool,
     /// The address that DHCP leases.
     pub private_ip: Ipv4Addr,
     /// An address that is translated to the private one.
@@ -45,6 +47,7 @@ pub struct Guest {
     vm: Vm,
     metadata: Metadata,
     address: Ipv4Addr,
+    config_drive: bool,
     _network: Network,
 }
 
@@ -63,6 +66,7 @@ impl Guest {
             vm: Vm::start_with_arguments(config, &arguments).unwrap(),
             metadata,
             address: instance.public_ip.unwrap_or(instance.private_ip),
+            config_drive: instance.config_drive,
             _network: network,
         }
     }

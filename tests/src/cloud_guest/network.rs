@@ -36,8 +36,11 @@ impl Network {
         let address = instance.private_ip;
         let [a, b, c, d] = address.octets();
         let gateway = Ipv4Addr::new(a, b, c, if d == 1 { 2 } else { 1 });
+        let routed = format!("dhcp-option=121,0.0.0.0/0,{gateway},{METADATA_ADDRESS}/32,{gateway}");
         let (mtu, routing) = match instance.platform {
             Platform::Aws => (9001, format!("dhcp-option=3,{gateway}")),
+            Platform::Azure => (1500, routed),
+            Platform::Openstack => (1450, routed),
             Platform::Gce => (
                 1460,
                 format!(

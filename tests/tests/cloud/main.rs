@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use hive_testkit::cloud::{AWS, Emulator, GCP, Vendor};
+use hive_testkit::cloud::{AWS, AZURE, Emulator, GCP, OPENSTACK, Vendor};
 use hive_tests::cloud_guest::{self, Guest, Instance, Platform};
 use hive_tests::{Site, hive_program, said};
 
@@ -25,16 +25,22 @@ fn hive(cloud: &Emulator, site: &Site, args: &[&str]) -> String {
     said(&output)
 }
 
-fn launch(vendor: &Vendor, platform: Platform, prepare: impl FnOnce(&Emulator, &Site)) {
-    if let Some(reason) = Emulator::install()
+fn launch(
+    vendor: &Vendor,
+    platform: Platform,
+    config_drive: bool,
+    prepare: impl FnOnce(&Emulator, &Site),
+) {
+    if let Some(reason) = (vendor.install)()
         .err()
-        .or_else(|| hive_testkit::missing(&["dnsmasq", "nft"]))
+        .or_else(|| hive_testkit::missing(&["dnsmasq", "nft", "xorriso"]))
     {
         return hive_testkit::skip(reason);
     }
     let site = Site::new();
     fs::remove_file(site.path("inventory/services.yml")).unwrap();
     fs::write(site.path("inventory/hive.yml"), vendor.inventory(1)).unwrap();
+    println!("baking in {}", site.path("").display());
     site.ok(&["bake"]);
 
     cloud_guest::isolate();
@@ -50,9 +56,11 @@ fn launch(vendor: &Vendor, platform: Platform, prepare: impl FnOnce(&Emulator, &
         disk_gib: instance.disks[0].gib,
         mirror_gib: Some(instance.disks[1].gib),
         user_data: instance.user_data,
+        config_drive,
         private_ip: instance.private_ip,
         public_ip: instance.public_ip,
     });
+    println!("booting");
     guest.wait_for_ssh(22);
     println!("{}", hive(&cloud, &site, &["setup-hosts"]));
     let host = site.host("p-hive0");
@@ -69,7 +77,7 @@ fn launch(vendor: &Vendor, platform: Platform, prepare: impl FnOnce(&Emulator, &
 
 #[test]
 fn aws() {
-    launch(&AWS, Platform::Aws, |cloud, site| {
+    launch(&AWS, Platform::Aws, false, |cloud, site| {
         let output = hive(cloud, site, &["bake", "--format", "ami"]);
         let image = cloud
             .state()
@@ -81,8 +89,23 @@ fn aws() {
 }
 
 #[test]
+fn azure() {
+    launch(&AZURE, Platform::Azure, false, |_, _| ());
+}
+
+#[test]
+fn openstack_with_config_drive() {
+    launch(&OPENSTACK, Platform::Openstack, true, |_, _| ());
+}
+
+#[test]
+fn openstack_with_metadata() {
+    launch(&OPENSTACK, Platform::Openstack, false, |_, _| ());
+}
+
+#[test]
 fn gcp() {
-    launch(&GCP, Platform::Gce, |cloud, site| {
+    launch(&GCP, Platform::Gce, false, |cloud, site| {
         let first = hive(cloud, site, &["bake", "--format", "gce"]);
         // `publish` now has to bake and pack the image itself.
         fs::remove_dir_all(site.images()).unwrap();
