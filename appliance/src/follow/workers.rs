@@ -84,7 +84,9 @@ async fn work(
 }
 
 async fn carry_out(links: &Links, ip: IpAddr, order: &Order) -> Outcome {
-    if let (Order::Probe(_), Some(platform)) = (order, crate::observe::platform()) {
+    if let (Order::Probe(_), Some(platform)) = (order, crate::observe::platform())
+        && !platform.has_virtual_ips()
+    {
         return Outcome::Probed(Err(format!(
             "virtual IPs cannot move on {platform}; publish a port behind a load balancer instead"
         )));
