@@ -78,11 +78,7 @@ fn docker_and_the_driver_agree() {
 
     // Content of the image is there at first, and what a container leaves is there for the next one.
     assert_eq!(engine.runs("cat /srv/from-image").unwrap(), "image");
-    let story = host.story();
-    assert!(
-        story.starts_with(&UP) && story.ends_with(&DOWN),
-        "{story:?}"
-    );
+    assert_eq!(host.story(), [&UP[..], &DOWN].concat());
     assert!(host.is_let_go());
     engine.runs("mv /srv/from-image /srv/kept").unwrap();
     assert_eq!(engine.runs("ls /srv").unwrap(), "kept");

@@ -10,6 +10,7 @@
 
 mod containers;
 mod hands;
+mod linger;
 mod process;
 mod protocol;
 mod sweep;
@@ -42,6 +43,8 @@ struct Times {
     /// How long a volume that came too late for docker is kept for the next try. The swarm's is 5 s later
     /// unless the service says otherwise.
     keep: Duration,
+    /// How long a volume waits for a created container to start. Swarm's default restart delay is 5 s.
+    linger: Duration,
     /// Pause between tries when nobody waits, and between looks for what nobody uses.
     later: Duration,
     /// Pause between looks for containers whose end docker did not tell.
@@ -54,6 +57,7 @@ const TIMES: Times = Times {
     goes: Duration::from_secs(40),
     unmount: Duration::from_secs(50),
     keep: Duration::from_secs(20),
+    linger: Duration::from_secs(15),
     later: Duration::from_secs(5),
     missed: Duration::from_secs(60),
 };
@@ -65,6 +69,7 @@ struct Driver<H> {
     /// Volumes whose file system was checked and is not mounted yet. Only while somebody wants them: then this host
     /// has promoted them, and nobody else writes.
     checked: Mutex<BTreeSet<String>>,
+    first_mounts: linger::FirstMounts,
 }
 
 impl<H: Hands> Driver<H> {
@@ -73,6 +78,7 @@ impl<H: Hands> Driver<H> {
             hands,
             times,
             checked: Mutex::default(),
+            first_mounts: Mutex::default(),
         })
     }
 

@@ -25,6 +25,7 @@ impl<H: Hands> Driver<H> {
         id: &str,
         daemon: &str,
     ) -> Result<PathBuf, String> {
+        let was_idle = self.hands.users(name)?.count() == 0;
         // Counted first, so that the upkeep does not take it for idle on the way.
         self.count(name, |users| users.mounts(id, daemon))?;
         let mut brought = self.bring(name, id).await;
@@ -36,6 +37,8 @@ impl<H: Hands> Driver<H> {
         })?;
         if brought.is_err() {
             self.let_go_behind(name);
+        } else {
+            self.note_mount(name, daemon, was_idle);
         }
         self.hands.look_again(name);
         brought
@@ -122,6 +125,7 @@ impl<H: Hands> Driver<H> {
     /// # Errors
     /// The volume can't be let go yet, in words; that is tried on in the background.
     pub async fn unmount(self: &Arc<Self>, name: &str, id: &str) -> Result<(), String> {
+        self.linger(name)?;
         self.count(name, |users| users.unmounts(id))?;
         if let Some(record) = self.named(name)
             && let Err(why) = self.forget_ended(&record).await

@@ -32,6 +32,7 @@ const WELL: Times = Times {
     goes: LONG,
     unmount: LONG,
     keep: Duration::ZERO,
+    linger: Duration::ZERO,
     later: Duration::from_millis(20),
     missed: LONG,
 };
@@ -141,4 +142,17 @@ async fn what_can_t_be_used_here_is_refused_with_the_reason() {
     assert_eq!(status, StatusCode::NOT_FOUND);
     let (status, _) = docker.asks("VolumeDriver.Mount", json!([1])).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn a_lingering_volume_is_released_if_no_container_starts() {
+    let bench = Bench::with(&[sample::pair("db", 2)]);
+    let linger = Duration::from_secs(2);
+    let driver = Driver::new(Arc::clone(&bench), Times { linger, ..WELL });
+    *bench.contained.lock().unwrap() = true;
+    driver.mount("db", "create", "dockerd").await.unwrap();
+    driver.unmount("db", "create").await.unwrap();
+    assert_eq!(bench.story(), [Step::Promote, Step::Check, Step::Mount]);
+    bench.is_let_go().await;
+    assert_eq!(bench.count(), 0);
 }
