@@ -7,6 +7,7 @@
 
 #[allow(dead_code)] // three_engines uses the rest.
 mod engines;
+mod eviction;
 #[allow(dead_code)] // Tests of the crate use the rest.
 #[path = "../src/peers/sample.rs"]
 mod sample;

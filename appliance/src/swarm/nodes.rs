@@ -32,13 +32,29 @@ impl Engine {
     /// # Errors
     /// Docker does not answer, or is no manager with a majority; in words.
     pub async fn nodes(&self) -> Result<Vec<NodeEntry>, String> {
+        Ok(self.node_entries().await?.into_iter().map(node).collect())
+    }
+
+    /// The newest node of a host, with its state.
+    pub(crate) async fn node_state(
+        &self,
+        host: &str,
+    ) -> Result<Option<(NodeEntry, NodeState)>, String> {
+        let mut entries = self.node_entries().await?;
+        entries.sort_by(|a, b| b.created_at.cmp(&a.created_at));
+        Ok(entries.into_iter().find_map(|entry| {
+            let state = entry.status.as_ref()?.state?;
+            Some((node(entry), state)).filter(|(node, _)| node.host == host)
+        }))
+    }
+
+    async fn node_entries(&self) -> Result<Vec<Entry>, String> {
         let listed = async {
             let docker = self.connect()?;
             let listing = docker.list_nodes(None::<ListNodesOptions>);
             self.bounded("listing nodes", PATIENCE, listing).await
         };
-        let entries = listed.await.map_err(|e: EngineError| e.to_string())?;
-        Ok(entries.into_iter().map(node).collect())
+        listed.await.map_err(|e: EngineError| e.to_string())
     }
 }
 

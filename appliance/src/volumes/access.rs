@@ -86,6 +86,19 @@ impl Access {
         Some((swarm.node.clone()?, swarm.role == SwarmRole::Manager))
     }
 
+    /// Whether this host is a manager that has lost contact with `host`, but not with most of the others.
+    pub(super) fn misses(&self, host: &str) -> bool {
+        let is_manager = matches!(self.node(), Some((_, true)));
+        let view = self.view.borrow();
+        let mut missing = view
+            .peers
+            .iter()
+            .filter(|peer| peer.host != self.me && !peer.heard);
+        is_manager
+            && missing.clone().count() * 2 < self.hives.len()
+            && missing.any(|peer| short(&peer.host) == host && peer.last_heard.is_some())
+    }
+
     /// This host's own way to Raft, while it is a manager of the swarm with this epoch: for those who ask
     /// from elsewhere.
     ///

@@ -20,7 +20,23 @@ const HOLDS: Duration = Duration::from_secs(15);
 
 /// What was seen to last, and when.
 #[derive(Debug, Default)]
-pub struct SeenTo(Mutex<Option<(Instant, Wanted)>>);
+pub struct SeenTo {
+    last: Mutex<Option<(Instant, Wanted)>>,
+    suspended: Mutex<BTreeSet<String>>,
+}
+
+impl SeenTo {
+    /// Stops reconciling the labels of a host that is being evicted.
+    pub(super) fn suspend(&self, host: &str) {
+        locked(&self.suspended).insert(host.to_owned());
+    }
+
+    /// Reconciles the host's labels again from the next pass.
+    pub(super) fn resume(&self, host: &str) {
+        locked(&self.suspended).remove(host);
+        *locked(&self.last) = None;
+    }
+}
 
 /// What records want of nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,11 +81,12 @@ pub(super) async fn keep(host: &Host, records: &Records) -> Result<(), String> {
         return Ok(());
     };
     let (asked, wanted) = (Instant::now(), Wanted::by(records));
-    let before = locked(&host.labels.0).clone();
+    let before = locked(&host.labels.last).clone();
     if before.is_some_and(|(when, what)| asked - when < HOLDS && what == wanted) {
         return Ok(());
     }
-    let nodes = host.engine.nodes().await?;
+    let mut nodes = host.engine.nodes().await?;
+    nodes.retain(|node| !locked(&host.labels.suspended).contains(&node.host));
     if nodes.iter().any(|node| node.leader && node.id == own) {
         for Relabel {
             node,
@@ -81,7 +98,7 @@ pub(super) async fn keep(host: &Host, records: &Records) -> Result<(), String> {
             host.engine.act(&Action::Label { node, labels }).await?;
         }
     }
-    *locked(&host.labels.0) = Some((asked, wanted));
+    *locked(&host.labels.last) = Some((asked, wanted));
     Ok(())
 }
 

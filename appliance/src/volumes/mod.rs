@@ -16,6 +16,7 @@ mod care;
 mod carried;
 mod damage;
 mod effort;
+mod eviction;
 pub mod fence;
 mod format;
 mod grow;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hive_volumes::{Module, Record, State};
 use tokio::time::Instant;
 
+use super::eviction::is_evicted;
 use crate::swarm::{Engine, NodeEntry, Records, Written};
 
 /// How old what is told of the machines may be. The swarm takes far longer to call one down, and what is done
@@ -123,9 +124,9 @@ fn is_held(record: &Record) -> bool {
     record.identity.module == Module::Drbd84 && record.state.lease.holder.is_some()
 }
 
-/// Hosts with a node that is not down. A machine that was replaced has two for a while.
+/// Hosts with a node that is neither down nor evicted. A machine that was replaced has two for a while.
 fn there(nodes: &[NodeEntry]) -> BTreeSet<String> {
-    let up = nodes.iter().filter(|node| !node.down);
+    let up = nodes.iter().filter(|node| !node.down && !is_evicted(node));
     up.map(|node| node.host.clone()).collect()
 }
 
@@ -146,6 +147,10 @@ mod tests {
             node("1", "h0", true),
             node("2", "h0", false),
             node("3", "h1", true),
+            NodeEntry {
+                labels: [("hive.volume.db".into(), "unreachable".into())].into(),
+                ..node("4", "h2", false)
+            },
         ];
         assert_eq!(there(&nodes), BTreeSet::from(["h0".to_owned()]));
     }

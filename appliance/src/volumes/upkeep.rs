@@ -18,7 +18,7 @@ use super::effort::Effort;
 use super::host::Host;
 use super::raft::Reading;
 use super::schedule::{Schedule, Turn};
-use super::{kept, labels, look, report};
+use super::{eviction, kept, labels, look, report};
 
 /// Pause between readings while something is not as it should be.
 const UNSETTLED: Duration = Duration::from_secs(5);
@@ -41,6 +41,9 @@ enum News {
 /// Runs until the process ends.
 pub async fn run(host: Arc<Host>) {
     tokio::spawn(follow(Arc::clone(&host)));
+    for (peer, address) in host.addresses.iter().filter(|(peer, _)| *peer != host.me()) {
+        tokio::spawn(eviction::watch(Arc::clone(&host), peer.clone(), *address));
+    }
     let (sender, mut news) = mpsc::channel(QUEUE);
     let mut schedule = Schedule::default();
     let (mut read_at, mut reading, mut could_read) = (Some(Instant::now()), false, false);

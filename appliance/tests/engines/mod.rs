@@ -149,6 +149,25 @@ impl Machine {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
+    /// Sends a signal to the machine's first process and all its descendants.
+    #[allow(dead_code, reason = "not every test stalls a machine")]
+    pub fn signal(&self, signal: rustix::process::Signal) {
+        let mut pending = vec![self.power.as_ref().unwrap().pid().cast_signed()];
+        while let Some(pid) = pending.pop() {
+            let _ =
+                rustix::process::kill_process(rustix::process::Pid::from_raw(pid).unwrap(), signal);
+            for thread in fs::read_dir(format!("/proc/{pid}/task"))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                let children =
+                    fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+                pending.extend(children.split_whitespace().flat_map(str::parse::<i32>));
+            }
+        }
+    }
+
     /// A power cut.
     pub fn off(&mut self) {
         self.power = None;
