@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hive_runner::copy::Settings;
 use hive_site::service::Kept;
 use hive_site::{Evaluation, Injected, OnDisk, Outside, Site};
 
@@ -17,13 +18,17 @@ pub fn of(variables: &Variables) -> Result<Outside> {
         device_ids: variables.device_map()?,
         published_ports: variables.port_map()?,
     };
+    let mut injected = injected(variables);
+    if let Some(copy) = Settings::of(variables.root())? {
+        injected = injected.with_test_copy(copy.overrides());
+    }
     Ok(Outside {
         stage: Some(variables.stage()),
         surroundings: Arc::new(
             OnDisk::new(variables.root())
                 .with_vault_password_file(variables.text("vault_password_file")),
         ),
-        injected: injected(variables)
+        injected: injected
             .with_kept(kept)
             .with_first_hive(first_hive(variables)),
     })

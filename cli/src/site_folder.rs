@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use hive_runner::copy::Settings;
 use hive_site::{InMemory, Outside, Site, SourceFile, Stage, StageName, Warning};
 
 use crate::args::Global;
@@ -112,6 +113,11 @@ impl SiteFolder {
         }
     }
 
+    /// The settings of the site if it is a copy made by `hive test`.
+    pub fn test_copy(&self) -> Result<Option<Settings>> {
+        Settings::of(&self.root)
+    }
+
     /// The private folder of any stage.
     ///
     /// # Errors
@@ -147,7 +153,17 @@ pub fn variables(global: &Global) -> Result<Variables> {
     if global.verbose {
         given = given.with("verbose", true);
     }
-    Variables::resolve(&locate(global)?, &given)
+    let variables = Variables::resolve(&locate(global)?, &given)?;
+    match Settings::of(variables.root())? {
+        Some(copy) if copy.stage != variables.stage().name() => {
+            let (copied, wanted) = (copy.stage, variables.stage());
+            Err(Usage(format!(
+                "this is a test copy of stage {copied}; it has no stage {wanted}"
+            ))
+            .into())
+        }
+        _ => Ok(variables),
+    }
 }
 
 /// A path of the command line counts from the current folder.

@@ -9,7 +9,7 @@ fn it_writes_a_site_and_says_what_comes_next() {
     let site = Site::empty();
     assert_eq!(
         site.hive(&["init", "my"]),
-        "exit 0\n--- out\n--- err\nWrote\n  my/inventory/hive.yml\n  my/inventory/services.yml\n\
+        "exit 0\n--- out\n--- err\nWrote\n  my/inventory/hive.yml\n  my/inventory/services.yml\n  my/tests/web.sh\n\
          Next:\n  cd my\n  hive bake             build the image of stage `private`\n  hive run \
          p-hive0      boot one host in QEMU\n  hive ssh -t p-hive0   log in\n"
     );

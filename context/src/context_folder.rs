@@ -85,6 +85,11 @@ impl ContextFolder {
         self.path("seeds")
     }
 
+    /// If this file exists, virtual machines start with no route out.
+    pub fn isolation_marker(&self) -> PathBuf {
+        self.path("isolated")
+    }
+
     /// The private network of the virtual machines.
     pub fn switch(&self) -> PathBuf {
         self.path("run").join("switch")

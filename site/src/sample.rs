@@ -9,7 +9,13 @@ pub struct SampleFile {
     pub text: &'static str,
 }
 
-/// Every file of the sample site.
+/// The sample for `hive test`; it must be executable.
+pub const TEST: SampleFile = SampleFile {
+    path: "tests/web.sh",
+    text: include_str!("sample/web.sh"),
+};
+
+/// The inventory of the sample site.
 pub const FILES: [SampleFile; 2] = [
     SampleFile {
         path: "inventory/hive.yml",

@@ -1,6 +1,7 @@
 //! `hive init`: a small site that works as it is.
 
 use std::fs;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -18,7 +19,7 @@ const IGNORED: &str = ".hive/\n";
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Creates inventory/hive.yml with a `private` stage of three QEMU hosts, a \
-     service definition and a .gitignore. Existing files are never overwritten."
+     service definition, a test and a .gitignore. Existing files are never overwritten."
 )]
 pub struct Init {
     /// Directory of the new site; created if missing
@@ -38,6 +39,7 @@ impl Init {
             .unwrap_or_else(|| PathBuf::from("."));
         if let Some(there) = sample::FILES
             .iter()
+            .chain([&sample::TEST])
             .map(|f| dir.join(f.path))
             .find(|path| path.exists())
         {
@@ -47,29 +49,36 @@ impl Init {
             ));
         }
         for file in sample::FILES {
-            write_new(&dir.join(file.path), file.text)?;
+            write_new(&dir.join(file.path), file.text, 0o666)?;
         }
+        write_new(&dir.join(sample::TEST.path), sample::TEST.text, 0o777)?;
         let ignore = dir.join(".gitignore");
         if !ignore.exists() {
-            write_new(&ignore, IGNORED)?;
+            write_new(&ignore, IGNORED, 0o666)?;
         }
         output::say(&next_steps(&dir));
         Ok(ExitCode::SUCCESS)
     }
 }
 
-fn write_new(path: &Path, text: &str) -> Result<()> {
+fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
     let doing = || format!("writing {}", path.display());
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent).with_context(doing)?;
     }
-    let mut file = fs::File::create_new(path).with_context(doing)?;
+    let mut file = fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)
+        .with_context(doing)?;
     Ok(std::io::Write::write_all(&mut file, text.as_bytes()).with_context(doing)?)
 }
 
 fn next_steps(dir: &Path) -> String {
     let files: String = sample::FILES
         .iter()
+        .chain([&sample::TEST])
         .map(|f| format!("  {}\n", dir.join(f.path).display()))
         .collect();
     let enter = if dir == Path::new(".") {

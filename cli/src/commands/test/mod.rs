@@ -1,0 +1,214 @@
+//! `hive test`: the site's tests on a temporary copy of a stage.
+
+mod prepare;
+
+use std::fs;
+use std::path::{PathBuf, absolute};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::value_parser;
+use hive_runner::copy::{Settings, TestCopy};
+use hive_runner::report::{Case, Outcome, Report};
+use hive_runner::run::Run;
+use hive_runner::scripts;
+
+use crate::args::Global;
+use crate::cluster::session;
+use crate::error::{Result, Usage};
+use crate::variables::Variables;
+use crate::variables::definition::PHASES;
+use crate::{output, site_folder};
+
+const WEEK: u64 = 7 * 24 * 3600;
+
+/// Arguments.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Bakes and deploys a copy of the stage with its own keys and state, then runs each \
+     executable in tests/. In a test, `hive` commands address the copy. Logs are saved in \
+     .hive/test/STAGE/results; -v also prints them. Exits with status 1 if a phase or test fails."
+)]
+pub struct Test {
+    /// Tests by file name, with or without extension [default: all; none with --failover]
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Cut the power of each host in turn, and report how long each service takes to recover
+    #[arg(long)]
+    failover: bool,
+    /// Use this many hosts, all of them swarm nodes
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=32))]
+    hosts: Option<u8>,
+    /// Memory of each host [default: as defined for qemu and vagrant, else 2048]
+    #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(512..=1 << 20))]
+    memory: Option<u64>,
+    /// Let the hosts reach whatever this machine reaches, such as public registries
+    #[arg(long)]
+    online: bool,
+    /// Time limit of each test and each recovery
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = value_parser!(u64).range(1..=WEEK))]
+    timeout: u64,
+    /// Time limit of each phase
+    #[arg(long, value_name = "SECONDS", default_value_t = 3600, value_parser = value_parser!(u64).range(1..=WEEK))]
+    phase_timeout: u64,
+    /// Write a JUnit XML report
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Print the results as JSON
+    #[arg(long)]
+    json: bool,
+    /// Leave the copy running, unless the run is interrupted
+    #[arg(long)]
+    keep: bool,
+    /// Deploy the current files to the copy that --keep left, instead of creating one
+    #[arg(long, conflicts_with_all = ["hosts", "memory", "online"])]
+    reuse: bool,
+    /// Stop and delete the copy, and run nothing
+    #[arg(long, conflicts_with_all = ["names", "failover", "keep", "reuse", "list", "junit", "json"])]
+    clean: bool,
+    /// List the tests, and run nothing
+    #[arg(long, conflicts_with_all = ["failover", "keep", "reuse", "junit", "json"])]
+    list: bool,
+    /// Bake the host image with another build of hive, to compare the two
+    #[arg(long, value_name = "PROGRAM", hide = true)]
+    bake_with: Option<PathBuf>,
+}
+
+impl Test {
+    /// Runs the tests and removes the copy.
+    pub fn run(self, global: &Global) -> Result<ExitCode> {
+        // The real inventory is not evaluated: its lookups could create passwords in the real stage.
+        let real = site_folder::variables(global)?;
+        if Settings::of(real.root())?.is_some() {
+            return Err(
+                Usage("this site is a test copy; run `hive test` in the original".into()).into(),
+            );
+        }
+        let scripts = match self.clean || (self.failover && self.names.is_empty()) {
+            true => Vec::new(),
+            false => scripts::select(real.root(), &self.names)?,
+        };
+        if self.list {
+            output::data(
+                &scripts
+                    .into_iter()
+                    .map(|name| name + "\n")
+                    .collect::<String>(),
+            )?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        let copy = TestCopy::open(real.root(), real.stage())?;
+        if self.clean {
+            return copy.remove().map(|()| ExitCode::SUCCESS);
+        }
+        if scripts.is_empty() && !self.failover {
+            output::warn("tests/ has no executables; only the phases are tested");
+        }
+        let mut report = Report::default();
+        // Fails early on a bad path, and replaces the report of an earlier run.
+        self.write_junit(&report, &real)?;
+        let settings = self.settings(&copy, &real)?;
+        let work = self.execute(&copy, &settings, &real, global, &scripts, &mut report);
+        let mut keep = self.keep;
+        let result = session::run_part(work, || {
+            keep = false;
+            "interrupted; the test copy and its VMs were removed".into()
+        });
+        if keep {
+            let (root, stage) = (copy.root(), real.stage());
+            output::say(&format!(
+                "Kept the copy in {}; run `hive` there.\nRemove it with `hive -s {stage} test --clean`.",
+                root.display()
+            ));
+        } else {
+            copy.remove()?;
+        }
+        if let Err(error) = &result
+            && report.failed() == 0
+        {
+            report.cases.push(Case {
+                group: "phases",
+                name: "prepare".into(),
+                outcome: Outcome::Failed(error.last_cause()),
+                seconds: 0.0,
+                output: error.text(),
+            });
+        }
+        self.write_junit(&report, &real)?;
+        result?;
+        let needs_network = |case: &Case| {
+            matches!(case.outcome, Outcome::Failed(_)) && PHASES[1..].contains(&case.name.as_str())
+        };
+        if !settings.online && report.cases.iter().any(needs_network) {
+            output::say(
+                "hint: the hosts have no route out; if they pull images or packages, use --online",
+            );
+        }
+        match self.json {
+            true => output::json("test", &report)?,
+            false => output::data(&report.text())?,
+        }
+        Ok(ExitCode::from(u8::from(report.failed() > 0)))
+    }
+
+    /// The settings of the kept copy with `--reuse`. Otherwise, removes that copy and returns new ones.
+    fn settings(&self, copy: &TestCopy, real: &Variables) -> Result<Settings> {
+        let stage = real.stage().to_string();
+        if self.reuse {
+            let none =
+                || format!("stage {stage} has no test copy; create one with `hive test --keep`");
+            return Ok(Settings::of(&copy.root())?.with_context(none)?);
+        }
+        copy.remove()?;
+        Ok(Settings {
+            stage,
+            hosts: self.hosts.map(usize::from),
+            memory_mb: self.memory,
+            online: self.online,
+        })
+    }
+
+    async fn execute(
+        &self,
+        copy: &TestCopy,
+        settings: &Settings,
+        real: &Variables,
+        global: &Global,
+        scripts: &[String],
+        report: &mut Report,
+    ) -> Result<()> {
+        let folder = prepare::copy(copy, settings, real, global)?;
+        let stage = folder.stage(global)?;
+        let managers = stage.hosts().iter().filter(|host| host.may_manage).count();
+        if self.failover && managers < 3 {
+            return Err(Usage(format!("--failover needs 3 managers to keep quorum, and the copy has {managers}; use --hosts 3, or raise `number_of_managers`")).into());
+        }
+        let run = Run {
+            copy,
+            stage,
+            phases: PHASES,
+            scripts,
+            failover: self.failover,
+            timeout: Duration::from_secs(self.timeout),
+            phase_timeout: Duration::from_secs(self.phase_timeout),
+            baker: self
+                .bake_with
+                .as_ref()
+                .map_or_else(|| Ok(copy.hive()), absolute)?,
+            cache: global.cache.as_ref().map(absolute).transpose()?,
+            verbose: real.is_true("verbose"),
+        };
+        run.execute(report).await
+    }
+
+    fn write_junit(&self, report: &Report, real: &Variables) -> Result<()> {
+        if let Some(path) = &self.junit {
+            path.parent()
+                .map_or(Ok(()), fs::create_dir_all)
+                .and_then(|()| fs::write(path, report.junit(real.stage().name())))
+                .with_context(|| format!("writing {}", path.display()))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Fills a test copy with the site's files and variables.
+
+use std::path::Path;
+
+use hive_runner::copy::{Settings, TestCopy};
+use hive_site::StageName;
+
+use crate::args::Global;
+use crate::context_folder::ContextFolder;
+use crate::desired::vault::Vault;
+use crate::error::Result;
+use crate::site_folder::SiteFolder;
+use crate::variables::definition::{Definition, Scope, TABLE};
+use crate::variables::store::Store;
+use crate::variables::{GLOBAL, Source, Variables};
+
+/// Variables that describe the real hosts or the operator's connections to them.
+const STATE: [&str; 7] = [
+    "context_dir",
+    "start_phase",
+    "first_hive",
+    "ssh_host",
+    "port_forwarding",
+    "foward_zabbix",
+    "repository_docker_socket",
+];
+
+/// Creates or refreshes the copy, and reads its inventory.
+pub fn copy(
+    copy: &TestCopy,
+    settings: &Settings,
+    real: &Variables,
+    global: &Global,
+) -> Result<SiteFolder> {
+    let context = real.directory("context_dir");
+    let mut excluded = Vec::from_iter(context.iter().chain(&global.cache).cloned());
+    for stage in StageName::ALL {
+        excluded.extend(Variables::load(real.root(), stage)?.directory("context_dir"));
+    }
+    let context = context.map_or_else(
+        || ContextFolder::of(real.root(), real.stage()),
+        ContextFolder::at,
+    );
+    copy.update(settings, &context, &excluded)?;
+    variables(&copy.root(), settings, real)?;
+    // Creates the key now. Later, the operator's own files in secrets/ would look like a lost key.
+    Vault::open(&copy.context(), copy.context().path("secrets"), true)?;
+    SiteFolder::open(&Global {
+        root_dir: Some(copy.root()),
+        ..Global::default()
+    })
+}
+
+/// Stores the values for all stages, so that those which the copy sets for its stage take precedence.
+fn variables(root: &Path, settings: &Settings, real: &Variables) -> Result<()> {
+    let is_copied = |variable: &&Definition| {
+        let is_route_out = variable.name == "http_proxy" && !settings.online;
+        !(variable.secret
+            || variable.scope == Scope::Unkept
+            || STATE.contains(&variable.name)
+            || is_route_out
+            || variable.name == "verbose")
+    };
+    Store::update(root, |store| {
+        for name in TABLE.iter().filter(is_copied).map(|variable| variable.name) {
+            let Some(found) = real
+                .get(name)
+                .filter(|found| found.source != Source::Default)
+            else {
+                store.unset(name, GLOBAL)?;
+                continue;
+            };
+            let path = found.value.as_str().and_then(|text| match name {
+                "vault_password_file" | "ansible_playbook" => {
+                    Some(real.root().join(text)).filter(|path| path.exists())
+                }
+                "inventory_path" => {
+                    let path = real.root().join(text).canonicalize().ok()?;
+                    Some(root.join(path.strip_prefix(real.root()).unwrap_or(&path)))
+                }
+                _ => None,
+            });
+            let value =
+                path.map_or_else(|| found.value.clone(), |path| path.to_string_lossy().into());
+            store.set(name, GLOBAL, &value)?;
+        }
+        Ok(())
+    })
+}
