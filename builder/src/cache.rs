@@ -386,7 +386,7 @@ fn read_dir(dir: &Path) -> Result<Vec<PathBuf>> {
 
 /// SHA-256 as hex.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    hex(&Sha256::digest(bytes))
+    hex(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref())
 }
 
 /// SHA-256 of a file as hex, with its length.

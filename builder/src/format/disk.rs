@@ -218,6 +218,7 @@ fn write_table(out: &File, layout: &Layout, hash: &str, root: Uuid) -> Result<()
 /// Copies a file that is mostly empty, leaving out what is zero.
 fn copy_sparse(from: &File, to: &File, offset: u64) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER];
+    let zeros = vec![0u8; GRAIN];
     let mut at = 0;
     loop {
         let read = match from.read_at(&mut buffer, at) {
@@ -227,7 +228,7 @@ fn copy_sparse(from: &File, to: &File, offset: u64) -> io::Result<()> {
             Err(error) => return Err(error),
         };
         for (n, grain) in buffer[..read].chunks(GRAIN).enumerate() {
-            if grain.iter().any(|&b| b != 0) {
+            if *grain != zeros[..grain.len()] {
                 to.write_all_at(grain, offset + at + (n * GRAIN) as u64)?;
             }
         }

@@ -12,6 +12,7 @@ use std::os::unix::fs::FileExt;
 use std::thread;
 
 use hive_inventory::disk::VERITY_BLOCK;
+use ring::digest::{Context, SHA256};
 use sha2::{Digest, Sha256};
 
 use super::guid;
@@ -167,7 +168,7 @@ fn hash_stretch(
     salt: &[u8],
     digests: &mut [u8],
 ) -> Result<(), VerityError> {
-    let salted = Sha256::new_with_prefix(salt);
+    let salted = salted(salt);
     let mut buffer = vec![0; READ_BLOCKS * BLOCK];
     for (n, part) in digests.chunks_mut(READ_BLOCKS * DIGEST).enumerate() {
         let block = first + (n * READ_BLOCKS) as u64;
@@ -179,12 +180,21 @@ fn hash_stretch(
     Ok(())
 }
 
-fn hash_blocks(salted: &Sha256, data: &[u8], digests: &mut [u8]) {
+/// ring is faster than sha2 on CPUs without SHA extensions.
+fn salted(salt: &[u8]) -> Context {
+    let mut context = Context::new(&SHA256);
+    context.update(salt);
+    context
+}
+
+fn hash_blocks(salted: &Context, data: &[u8], digests: &mut [u8]) {
     for (block, digest) in data
         .chunks_exact(BLOCK)
         .zip(digests.chunks_exact_mut(DIGEST))
     {
-        digest.copy_from_slice(&salted.clone().chain_update(block).finalize());
+        let mut context = salted.clone();
+        context.update(block);
+        digest.copy_from_slice(context.finish().as_ref());
     }
 }
 
@@ -192,7 +202,7 @@ fn hash_blocks(salted: &Sha256, data: &[u8], digests: &mut [u8]) {
 ///
 /// A single data block has no level at all: its digest is the root hash, as in the kernel.
 fn tree(leaves: Vec<u8>, salt: &[u8]) -> ([u8; 32], Vec<Vec<u8>>) {
-    let salted = Sha256::new_with_prefix(salt);
+    let salted = salted(salt);
     let mut levels = Vec::new();
     let mut level = leaves;
     while level.len() > DIGEST {

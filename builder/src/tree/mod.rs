@@ -1,6 +1,7 @@
 //! The root file system: from locked packages to one EROFS file. Runs inside a
 //! [`crate::namespace`]; [`build`] reads as a list of what happens.
 
+mod bytecode;
 pub mod configure;
 pub mod database;
 pub mod finish;
@@ -70,7 +71,9 @@ pub fn build(task: &RootTask, progress: &dyn Progress) -> Result<()> {
 
     let chroot = Chroot::enter(root)?;
     let half = all.len();
-    configure::configure(&chroot, root, &unpacked, &|done| report(half + done))?;
+    bytecode::disabled(root, || {
+        configure::configure(&chroot, root, &unpacked, &|done| report(half + done))
+    })?;
     let release = kernel_release(root)?;
     if let Some(modules) = &task.modules {
         finish::add_modules(root, &release, modules)?;
@@ -116,13 +119,17 @@ fn kernel_release(root: &Path) -> Result<String> {
     }
 }
 
+/// Files are compressed separately. `-Efragments` would join the small ones into one stream, where an
+/// added file changes the compressed bytes of the others and enlarges what `hive upgrade` sends.
 fn erofs(task: &RootTask, root: &Path) -> Result<()> {
     let command = [
         "mkfs.erofs",
         "--quiet",
         &format!("-z{}", task.compression),
-        "-C65536",
-        "-Efragments,ztailpacking",
+        // An extent that always fits its cluster is compressed once. Otherwise mkfs.erofs searches
+        // for the longest input that fits, which takes over ten times as long with zstd.
+        "-C131072",
+        "--max-extent-bytes=126976",
         // Two workers on any machine: the bytes must not depend on the number of cores.
         "--workers=2",
         "-T0",

@@ -82,6 +82,11 @@ pub fn unpack(
         symlink(format!("usr/{name}"), root.join(name))
             .with_context(|| format!("linking {name}"))?;
     }
+    // Largest first, so that no thread is left alone with a large package at the end.
+    let mut order: Vec<_> = packages.iter().enumerate().collect();
+    order.sort_by_cached_key(|(_, package)| {
+        std::cmp::Reverse(package.path.metadata().map_or(0, |file| file.len()))
+    });
     let next = AtomicUsize::new(0);
     let finished = AtomicUsize::new(0);
     let results: Mutex<Vec<Option<Result<Unpacked>>>> =
@@ -92,10 +97,7 @@ pub fn unpack(
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                while let Some((i, package)) = {
-                    let i = next.fetch_add(1, Ordering::Relaxed);
-                    packages.get(i).map(|p| (i, p))
-                } {
+                while let Some(&(i, package)) = order.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let result = one(root, package, owners);
                     if let Ok(mut results) = results.lock() {
                         results[i] = Some(result);

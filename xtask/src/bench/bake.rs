@@ -1,8 +1,11 @@
 //! `cargo xtask bench bake`: how long bakes take, beside mmdebstrap and mkfs.erofs on the same package files.
+//!
+//! One round. `HIVE` names the CLI to measure instead of a release build, and `HIVE_BEFORE` an earlier
+//! release to compare it with.
 
 use std::fs;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::site::Site;
 use super::stock::{Archive, with_tree};
@@ -11,7 +14,9 @@ use crate::step::{self, Result, program, read, target};
 use crate::{build, debian};
 
 /// How the root is packed: as the builder does it, with the compression that its record names.
-const EROFS: [&str; 3] = ["-C65536", "-Efragments,ztailpacking", "--workers=2"];
+const EROFS: [&str; 3] = ["-C131072", "--max-extent-bytes=126976", "--workers=2"];
+/// The options of release 0.1.0, against which the target for a cold bake is defined.
+const EROFS_BASELINE: [&str; 3] = ["-C65536", "-Efragments,ztailpacking", "--workers=2"];
 /// A small package that no image has.
 const ONE_MORE: &str = "tree";
 
@@ -19,7 +24,8 @@ const ONE_MORE: &str = "tree";
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN, debian::TO_COMPARE])?;
     debian::subordinate_ids()?;
-    let site = Site::make("bake", build::hive()?)?;
+    let before = named_cli("HIVE_BEFORE").map(earlier_release).transpose()?;
+    let site = Site::make("bake", named_cli("HIVE").map_or_else(build::hive, Ok)?)?;
     step::run(&mut site.hive(&["bake"]))?;
 
     site.forget_steps()?;
@@ -42,20 +48,35 @@ pub fn run() -> Result {
     let archive = Archive::make(&site, "bake-archive", &packages, true)?;
     let out = room("bake")?;
     let image = out.join("root.erofs");
+    let (mkfs, compression) = (site.tool("mkfs.erofs", &out)?, site.compression()?);
+    let pack = |options: [&str; 3], result: &str| {
+        format!(
+            "start=$(date +%s%N) && {mkfs} --quiet -z{compression} {} {} \"$TREE\" && echo $((($(date +%s%N) - start) / 1000000)) >{}",
+            options.join(" "),
+            image.display(),
+            out.join(result).display()
+        )
+    };
     let hook = format!(
-        "rm -rf \"$TREE\"/var/cache/apt/* \"$TREE\"/var/lib/apt/lists/*; start=$(date +%s%N); {} --quiet -z{} {} {} \"$TREE\" && echo $((($(date +%s%N) - start) / 1000000)) >{}/milliseconds",
-        site.tool("mkfs.erofs", &out)?,
-        site.compression()?,
-        EROFS.join(" "),
-        image.display(),
-        out.display()
+        "rm -rf \"$TREE\"/var/cache/apt/* \"$TREE\"/var/lib/apt/lists/*; {} && {}",
+        pack(EROFS_BASELINE, "baseline"),
+        pack(EROFS, "alike")
     );
-    let together =
-        step::timed(&mut archive.mmdebstrap(Path::new("/dev/null"), &[with_tree(&hook)])?)?;
-    let erofs = milliseconds(&out.join("milliseconds"))?;
+    let total = step::timed(&mut archive.mmdebstrap(Path::new("/dev/null"), &[with_tree(&hook)])?)?;
+    let baseline = milliseconds(&out.join("baseline"))?;
+    let alike = milliseconds(&out.join("alike"))?;
+    let mmdebstrap = total.saturating_sub(baseline + alike);
 
-    site.append("hive.yml", &format!("image:\n  packages: [{ONE_MORE}]"))?;
-    let one_more = site.timed(&["bake"])?;
+    let one_more = add_package(&site)?;
+    let checksum = || read(program("sha256sum", &[]).arg(&raw));
+    let incremental = checksum()?;
+    site.forget_steps()?;
+    step::run(&mut site.hive(&["bake", "--offline"]))?;
+    if checksum()? != incremental {
+        return Err(
+            "the image with an added package differs from a cold bake of the same lock".into(),
+        );
+    }
 
     println!(
         "\n{} packages, {} CPUs",
@@ -68,10 +89,21 @@ pub fn run() -> Result {
     row("  only configuration changed", config);
     row("  the ISO on top of a cached image (target 5 s)", iso_time);
     row("  one package added (lock, download and bake)", one_more);
+    println!("    same bytes as a cold bake");
+    if let Some(before) = before {
+        row("  one package added, with HIVE_BEFORE", before);
+        ratio("    ratio (target 0.5)", one_more, before);
+    }
     println!("the same packages, from this disk, without an initrd");
-    row("  mmdebstrap", together.saturating_sub(erofs));
-    row("  mkfs.erofs, compressed as ours", erofs);
-    row("  together", together);
+    row("  mmdebstrap", mmdebstrap);
+    row("  mkfs.erofs, options of release 0.1.0", baseline);
+    ratio(
+        "    cold bake / both (target 0.45)",
+        cold,
+        mmdebstrap + baseline,
+    );
+    row("  mkfs.erofs, compressed as ours", alike);
+    ratio("    cold bake / both", cold, mmdebstrap + alike);
     println!("image");
     size("  hive.raw", raw_size);
     size("  hive.raw, blocks in use", used);
@@ -80,12 +112,33 @@ pub fn run() -> Result {
         &format!("  hive.iso, {ratio:.2} times hive.raw (target 1.1)"),
         iso_size,
     );
-    size("  hive.raw through zstd -19", compressed);
+    size("  hive.raw through zstd -3", compressed);
     size(
         "  mmdebstrap's root (no boot loader, no verity)",
         length(&image)?,
     );
     Ok(())
+}
+
+fn named_cli(variable: &str) -> Option<PathBuf> {
+    std::path::absolute(std::env::var_os(variable)?).ok()
+}
+
+/// The time that an earlier release takes for one added package.
+fn earlier_release(hive: PathBuf) -> Result<Duration> {
+    let site = Site::make("bake-before", hive)?;
+    site.forget_steps()?;
+    step::run(&mut site.hive(&["bake"]))?;
+    add_package(&site)
+}
+
+fn add_package(site: &Site) -> Result<Duration> {
+    site.append("hive.yml", &format!("image:\n  packages: [{ONE_MORE}]"))?;
+    site.timed(&["bake"])
+}
+
+fn ratio(what: &str, time: Duration, baseline: Duration) {
+    println!("{what:<58} {:>8.2}", time.div_duration_f64(baseline));
 }
 
 fn milliseconds(path: &Path) -> Result<Duration> {
@@ -113,14 +166,12 @@ fn allocated(path: &Path) -> Result<u64> {
 
 /// Bytes of the file compressed.
 fn compressed(path: &Path) -> Result<u64> {
-    let since = Instant::now();
     let out = target().join("bench/hive.raw.zst");
     read(
-        program("zstd", &["--quiet", "--force", "-19", "-T0", "-o"])
+        program("zstd", &["--quiet", "--force", "-3", "-T0", "-o"])
             .arg(&out)
             .arg(path),
     )?;
-    eprintln!("compressed in {:.0} s", since.elapsed().as_secs_f64());
     length(&out)
 }
 
