@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use hive_builder::format::seed_volume::Document;
 use hive_inventory::seed::MachineMatch;
+use hive_seeds::machines::wiring::{self, Cable};
 use hive_site::{Host, Provider, Stage};
 use serde::Serialize;
 
@@ -38,6 +39,9 @@ pub struct Seed {
     /// Write the seeds to a drive that has a HIVE-SEED partition or file system
     #[arg(long, value_name = "DEV", group = "target")]
     device: Option<PathBuf>,
+    /// Create a seed disk to attach to a VM; FILE ends in .img, .raw, .qcow2, .vmdk or .vdi
+    #[arg(long, value_name = "FILE", group = "target")]
+    disk: Option<PathBuf>,
     /// Print the seed of one host
     #[arg(long, group = "target")]
     stdout: bool,
@@ -71,7 +75,15 @@ impl Seed {
             return Err(Usage("--stdout prints the seed of one host".into()).into());
         }
         let context = folder.context().made()?;
-        let seeder = Seeder::open(&context, stage, Machines::OfProvider)?;
+        // A private VM network has no DHCP server that knows the inventory's addresses.
+        let is_local_vm =
+            self.disk.is_some() && matches!(stage.provider, Provider::Qemu | Provider::Vagrant);
+        let machines = if is_local_vm {
+            Machines::Here
+        } else {
+            Machines::OfProvider
+        };
+        let seeder = Seeder::open(&context, stage, machines)?;
         logins::save(&context, stage, &seeder.admin)?;
         let mut texts = Vec::new();
         for host in hosts {
@@ -100,6 +112,9 @@ impl Seed {
         } else if let Some(device) = &self.device {
             seed_target::into_device(device, &documents)?;
             Some(device)
+        } else if let Some(disk) = &self.disk {
+            seed_target::create_disk(disk, &documents)?;
+            Some(disk)
         } else {
             None
         };
@@ -113,14 +128,25 @@ impl Seed {
                     path
                 }
             };
-            written.push(describe(stage, host, path, &document.name));
+            let mut seed = describe(stage, host, path, &document.name);
+            if is_local_vm {
+                seed.machine = document::recognised_by(stage, host, true);
+                output::say(&format!(
+                    "{} needs network adapters with the MAC addresses {} (DHCP) and {} ({})",
+                    host.short_name(),
+                    wiring::mac(stage.name, host, Cable::Outside),
+                    wiring::mac(stage.name, host, Cable::Inside),
+                    host.address_with_prefix()
+                ));
+            }
+            written.push(seed);
         }
         self.tell(&written, medium.is_some())?;
         Ok(ExitCode::SUCCESS)
     }
 
     fn has_medium(&self) -> bool {
-        self.into.is_some() || self.device.is_some()
+        self.into.is_some() || self.device.is_some() || self.disk.is_some()
     }
 
     fn tell(&self, written: &[Written], medium: bool) -> Result<()> {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 mod device;
+mod disk;
 mod document;
 mod image;
 #[path = "../site/mod.rs"]
