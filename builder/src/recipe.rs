@@ -89,6 +89,11 @@ pub fn installer_packages() -> Vec<String> {
     names(&text("tools/installer.packages")).collect()
 }
 
+/// Packages of the tool root for Secure Boot.
+pub(crate) fn signing_packages() -> Vec<String> {
+    names(&text("tools/signing.packages")).collect()
+}
+
 /// The list of modules for the initrd.
 pub fn initrd_modules(kernel: KernelFlavour) -> String {
     text(&format!("initrd/modules.{}", flavour(kernel)))

@@ -8,6 +8,7 @@ mod account;
 mod authority;
 mod daemon;
 mod firewall;
+mod host_devices;
 mod network;
 pub mod options;
 mod public_key;
@@ -29,7 +30,7 @@ pub struct LayerFile {
 
 impl LayerFile {
     /// A text that everybody may read.
-    fn text(path: impl Into<String>, content: impl Into<String>) -> Self {
+    pub(crate) fn text(path: impl Into<String>, content: impl Into<String>) -> Self {
         Self {
             path: path.into(),
             mode: 0o644,

@@ -2,10 +2,14 @@
 //! that the builder's own distribution decides about nothing.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::bake::{BakeRequest, packages, steps};
+use crate::cache::Cache;
+use crate::fetch;
+use crate::lock::Lock;
 use crate::progress::Progress;
 use crate::tree::unpack::{Owners, PackageFile, unpack};
 
@@ -15,6 +19,30 @@ pub const STEP: &str = "tools";
 pub const SUITE: &str = "trixie";
 /// The root's folder in the step's output.
 pub const ROOT: &str = "root";
+
+/// The tool root of a package set, from the cache or fetched and unpacked now.
+pub(crate) fn ensure(
+    request: &BakeRequest,
+    lock: &Lock,
+    set: &str,
+    cache: &Cache,
+    progress: &dyn Progress,
+) -> Result<PathBuf> {
+    let locked = lock.set(set);
+    cache.uses(locked.iter().map(|package| package.sha256.as_str()));
+    let step = cache.step(set, &steps::tool_inputs(lock, set), |out| {
+        fetch::fetch(
+            cache,
+            &request.site,
+            || packages::archives(request),
+            &locked,
+            request.offline,
+            progress,
+        )?;
+        make(&packages::files(cache, lock, set), out, progress)
+    })?;
+    Ok(step.join(ROOT))
+}
 
 /// Makes the tool root. Its programs need no configuration, so no package script runs.
 ///

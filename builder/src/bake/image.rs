@@ -9,6 +9,7 @@ use hive_inventory::disk::{
     INITRD_SITE_ETC,
 };
 use hive_inventory::image::{BAKED_IMAGE_VERSION, BakedImage, KernelFlavour};
+use hive_inventory::options::SecureBoot;
 use serde::{Deserialize, Serialize};
 
 use super::record::{Record, modified};
@@ -20,6 +21,7 @@ use crate::deb::Deb;
 use crate::format::{disk, esp, initrd as cpio, modules, seed_volume, uki};
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
+use crate::secure_boot::{self, Signer};
 use crate::tree::unpack::PackageFile;
 use crate::tree::{MICROCODE, TIME_ZONES};
 use crate::{node_programs, recipe};
@@ -32,7 +34,8 @@ pub const STEP: &str = "image";
 ///
 /// Both consoles get the kernel's words; the last one named is `/dev/console`. A panic restarts the
 /// machine, so that the boot loader's count can fall back to the other slot.
-const CMDLINE: &str = "console=tty0 console=ttyS0,115200 panic=30 systemd.gpt_auto=no";
+/// Consoles are slow, so informational messages go to the journal only.
+const CMDLINE: &str = "console=tty0 console=ttyS0,115200 panic=30 systemd.gpt_auto=no loglevel=6 systemd.show_status=error";
 /// Where modules lie in the initrd.
 const MODULES_FOLDER: &str = "/lib/modules";
 /// The file name of images, without its ending.
@@ -123,6 +126,18 @@ pub fn write(
     parts: &Parts<'_>,
     progress: &dyn Progress,
 ) -> Result<Record> {
+    write_signed(request, steps, program, parts, None, progress)
+}
+
+/// [`write`], signed for Secure Boot if there is a signer.
+pub(super) fn write_signed(
+    request: &BakeRequest,
+    steps: &Steps,
+    program: &Path,
+    parts: &Parts<'_>,
+    signer: Option<&Signer<'_>>,
+    progress: &dyn Progress,
+) -> Result<Record> {
     if let Some(zone) = &request.settings.timezone {
         time_zone(zone, parts.root)?;
     }
@@ -149,8 +164,8 @@ pub fn write(
     // On the same file system as the final names, so that a rename is all that is left to do.
     let work = Scratch::after_sweep(&request.out, ".baking-")?;
     let esp_file = scratch_file(work.path(), "esp")?;
-    let boot = boot_files(parts.boot)?;
-    let uki = uki::assemble(&uki::Parts {
+    let mut boot = boot_files(parts.boot)?;
+    let mut uki = uki::assemble(&uki::Parts {
         stub: &boot.stub,
         os_release: &os_release(request, &image),
         cmdline: &cmdline,
@@ -161,12 +176,24 @@ pub fn write(
             &site_part_of_initrd(steps, &image, &cmdline)?,
         ],
     })?;
+    let mut additions = esp::Additions::default();
+    if let Some(signer) = signer {
+        boot.loader = signer.sign(&boot.loader)?;
+        uki = signer.sign(&uki)?;
+        additions
+            .files
+            .push((secure_boot::CERTIFICATE_FILE.into(), signer.certificate()?));
+        if secure_boot::mode(&steps.layer)? == SecureBoot::Enroll {
+            additions.files.extend(signer.enrollment_files()?);
+            additions.loader_conf = "secure-boot-enroll force\n";
+        }
+    }
     let content = esp::Content {
         boot_loader: &boot.loader,
         uki: &uki,
         image_version: &image.image_version,
     };
-    esp::write(&esp_file, &content)?;
+    esp::write_with(&esp_file, &content, &additions)?;
     let seed_file = scratch_file(work.path(), "seed")?;
     seed_volume::write(&seed_file, None)?;
     let root_path = parts.root.join("root.erofs");

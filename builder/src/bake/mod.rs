@@ -6,11 +6,13 @@ pub mod local_debs;
 mod module_version;
 #[cfg(test)]
 mod old_lock_tests;
+pub mod outdated;
 pub mod packages;
 pub mod plan;
 pub mod record;
 pub mod relock;
 pub mod request;
+pub mod sbom;
 pub mod steps;
 mod wanted;
 
@@ -19,12 +21,15 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use hive_inventory::image::DrbdModule;
+use hive_inventory::options::SecureBoot;
 
 use crate::cache::{Cache, Inputs};
 use crate::format::verity;
 use crate::lock::Lock;
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
+use crate::secure_boot::{self, Signer};
 use crate::tree::ground::Place;
 use crate::tree::unpack::PackageFile;
 use crate::{fetch, modules, tools, tree};
@@ -58,6 +63,10 @@ pub fn bake_with(
     program: &Path,
     progress: &dyn Progress,
 ) -> Result<BakeReport> {
+    let is_signed = secure_boot::mode(files)? != SecureBoot::Off;
+    if is_signed {
+        secure_boot::check_drbd(request.drbd.module == DrbdModule::Kernel)?;
+    }
     if let Err(missing) = crate::node_programs::check() {
         // A lock that must not change is only read, so its errors can be reported first.
         if request.locked {
@@ -68,7 +77,12 @@ pub fn bake_with(
     let start = Instant::now();
     fs::create_dir_all(&request.out)
         .with_context(|| format!("making {}", request.out.display()))?;
-    let lock = relock::lock_for(request, cache, progress)?;
+    let mut lock = relock::lock_for(request, cache, progress)?;
+    let mut signer = None;
+    if is_signed {
+        lock = relock::lock_for_signing(request, cache, progress)?;
+        signer = Some(Signer::open(request, &lock, cache, program, progress)?);
+    }
     // Also those that no step reads today: a later change may need them, and the archive may not have them any more.
     let packages = packages::of(&lock, request);
     cache.uses(packages.iter().map(|package| package.sha256.as_str()));
@@ -78,6 +92,8 @@ pub fn bake_with(
     {
         record.seen(&request.out)?;
         judge(&request.drbd, &record.image.drbd, progress)?;
+        sbom::write(request, &lock, &record)?;
+        secure_boot::export(&request.out, signer.as_ref())?;
         return Ok(report(&record, &[], start));
     }
     let mut bake = Bake {
@@ -87,6 +103,7 @@ pub fn bake_with(
         progress,
         lock,
         steps,
+        signer,
         rebuilt: Vec::new(),
     };
     bake.fetch()?;
@@ -98,8 +115,14 @@ pub fn bake_with(
         is_asked_for(&request.drbd, &drbd, &root)?;
         judge(&request.drbd, &drbd, progress)?;
     }
+    if is_signed {
+        // Any package of the site may have brought a module.
+        secure_boot::check_drbd(module_version::is_in_tree(&root)?)?;
+    }
     let initrd = bake.initrd(&root)?;
     let record = bake.image(&root, &initrd, &tools, &drbd)?;
+    sbom::write(request, &bake.lock, &record)?;
+    secure_boot::export(&request.out, bake.signer.as_ref())?;
     Ok(report(&record, &bake.rebuilt, start))
 }
 
@@ -129,6 +152,7 @@ struct Bake<'a> {
     progress: &'a dyn Progress,
     lock: Lock,
     steps: Steps,
+    signer: Option<Signer<'a>>,
     rebuilt: Vec<&'static str>,
 }
 
@@ -251,11 +275,12 @@ impl Bake<'_> {
             tools,
             drbd,
         };
-        let record = image::write(
+        let record = image::write_signed(
             self.request,
             &self.steps,
             self.program,
             &parts,
+            self.signer.as_ref(),
             self.progress,
         )?;
         self.progress.end(image::STEP);

@@ -50,6 +50,14 @@ pub(super) fn loaded_version(root: &Path, built: Option<&str>) -> Result<String>
     }
 }
 
+/// Whether the finished root loads the DRBD module of the kernel's own package.
+pub(super) fn is_in_tree(root: &Path) -> Result<bool> {
+    let modules = read(root, "modules/modules.dep")?;
+    Ok(modules
+        .lines()
+        .any(|line| line.starts_with("kernel/drivers/block/drbd/drbd.ko")))
+}
+
 fn read(root: &Path, file: &str) -> Result<String> {
     let path = root.join(file);
     std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))

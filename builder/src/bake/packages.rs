@@ -12,6 +12,8 @@ use crate::tree::unpack::PackageFile;
 pub const TOOLS: &str = "tools";
 /// The set of the tools for install media, shared by all stages.
 pub const INSTALLER: &str = "installer";
+/// The set of the tools for Secure Boot, shared by all stages.
+pub const SIGNING: &str = "signing";
 
 /// Name of a stage's package set: `host`, `kernel`, `boot` or `modules`.
 pub fn set(stage: &str, part: &str) -> String {

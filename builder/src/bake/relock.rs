@@ -117,6 +117,33 @@ pub fn lock_for_media(
     Ok(lock)
 }
 
+/// The lock with the tools for Secure Boot, which are added if they are missing.
+///
+/// # Errors
+/// As [`lock_for`].
+pub fn lock_for_signing(
+    request: &BakeRequest,
+    cache: &Cache,
+    progress: &dyn Progress,
+) -> Result<Lock> {
+    let _guard = Lock::turn(&request.site)?;
+    let before =
+        Lock::load(&request.site)?.context("the site has no hive.lock; run `hive lock`")?;
+    let wanted = wanted::signing(request);
+    if wanted.stands_in(&before, &request.site) {
+        return Ok(before);
+    }
+    if request.locked || request.offline {
+        bail!("hive.lock lacks the tools for Secure Boot; run `hive lock` and commit the result");
+    }
+    progress.begin(STEP, super::packages::SIGNING);
+    let mut relock = Relock::new(request, cache, None, progress, before);
+    relock.bring_up(wanted)?;
+    relock.lock.save(&request.site)?;
+    progress.end(STEP);
+    Ok(relock.lock)
+}
+
 fn resolve(
     request: &BakeRequest,
     cache: &Cache,
@@ -126,19 +153,8 @@ fn resolve(
 ) -> Result<(Lock, Vec<Change>)> {
     let _turn = Lock::turn(&request.site)?;
     let before = Lock::load(&request.site)?.unwrap_or_default();
-    let lock = Lock {
-        version: LOCK_VERSION,
-        ..before.clone()
-    };
-    let mut relock = Relock {
-        request,
-        cache,
-        update,
-        progress,
-        before,
-        lock,
-        resolvers: Vec::new(),
-    };
+    let mut relock = Relock::new(request, cache, update, progress, before);
+    relock.lock.version = LOCK_VERSION;
     for wanted in wanted::sets(request)? {
         match wanted.additions(&relock.before, &request.site) {
             Some(added) if update.is_none() => relock.extend(wanted, &added),
@@ -152,6 +168,9 @@ fn resolve(
     {
         // Physical machines are likely to need install media, but their image does not.
         progress.warn(&format!("cannot lock the tools for install media: {error}"));
+    }
+    if relock.before.request(super::packages::SIGNING).is_some() {
+        relock.bring_up(wanted::signing(request))?;
     }
     if let Some(modules) = wanted::modules(request, &relock.lock)? {
         relock.bring_up(modules)?;
@@ -177,16 +196,7 @@ pub(crate) fn container_images(
 ) -> Result<Lock> {
     let _guard = Lock::turn(&request.site)?;
     let before = Lock::load(&request.site)?.unwrap_or_default();
-    let lock = before.clone();
-    let mut relock = Relock {
-        request,
-        cache,
-        update,
-        progress,
-        before,
-        lock,
-        resolvers: Vec::new(),
-    };
+    let mut relock = Relock::new(request, cache, update, progress, before);
     for spec in specs {
         let wanted = wanted::container(request, spec)?;
         if (request.locked || request.offline) && !wanted.stands_in(&relock.before, &request.site) {
@@ -213,17 +223,35 @@ fn left_out(packages: &[String], next: &str) -> String {
     )
 }
 
-struct Relock<'a> {
+pub(super) struct Relock<'a> {
     request: &'a BakeRequest,
     cache: &'a Cache,
     update: Option<&'a [String]>,
     progress: &'a dyn Progress,
     before: Lock,
-    lock: Lock,
+    pub lock: Lock,
     resolvers: Vec<(String, Resolver)>,
 }
 
-impl Relock<'_> {
+impl<'a> Relock<'a> {
+    pub fn new(
+        request: &'a BakeRequest,
+        cache: &'a Cache,
+        update: Option<&'a [String]>,
+        progress: &'a dyn Progress,
+        before: Lock,
+    ) -> Self {
+        Self {
+            request,
+            cache,
+            update,
+            progress,
+            lock: before.clone(),
+            before,
+            resolvers: Vec::new(),
+        }
+    }
+
     /// Adds packages that the recipe gained, unless that fails or would move a pinned version.
     /// Upgrading hive must not upgrade a site's packages.
     fn extend(&mut self, wanted: Wanted, added: &[String]) {
@@ -247,7 +275,7 @@ impl Relock<'_> {
         ));
     }
 
-    fn bring_up(&mut self, wanted: Wanted) -> Result<()> {
+    pub fn bring_up(&mut self, wanted: Wanted) -> Result<()> {
         if self.update.is_none() && wanted.stands_in(&self.before, &self.request.site) {
             return Ok(());
         }
@@ -268,7 +296,7 @@ impl Relock<'_> {
     }
 
     /// The private apt root for these archives, updated once.
-    fn resolver(&mut self, image: &ImageSettings, debs: &[String]) -> Result<&Resolver> {
+    pub fn resolver(&mut self, image: &ImageSettings, debs: &[String]) -> Result<&Resolver> {
         let archives = archives(&self.request.site, image)?;
         let snapshots = crate::lock::archive::snapshots(image);
         let key = format!("{archives:?} {snapshots:?} {debs:?}");

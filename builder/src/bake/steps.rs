@@ -7,15 +7,16 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use hive_inventory::image::ImageSettings;
+use hive_inventory::options::SecureBoot;
 
 use super::BakeRequest;
 use super::image::{INITRD, STEP as IMAGE};
 use super::local_debs::LocalDebs;
-use super::packages::{TOOLS, set};
+use super::packages::{SIGNING, TOOLS, set};
 use super::wanted;
 use crate::cache::{Inputs, sha256_hex};
 use crate::lock::Lock;
-use crate::{modules, node_programs, recipe, site_layer, tools, tree};
+use crate::{modules, node_programs, recipe, secure_boot, site_layer, tools, tree};
 
 /// The builder's own sources: another builder may make something else from the same inputs.
 const CODE: &str = env!("HIVE_BUILDER_SOURCES");
@@ -54,7 +55,7 @@ impl Steps {
         files: &[site_layer::LayerFile],
         lock: &Lock,
     ) -> Result<Self> {
-        let tools = package_inputs(Inputs::default().text("hive itself", CODE), lock, TOOLS);
+        let tools = tool_inputs(lock, TOOLS);
         let modules = wanted::builds_modules(request, &LocalDebs::of(request)?).then(|| {
             package_inputs(
                 Inputs::default().text("hive itself", CODE),
@@ -95,7 +96,7 @@ impl Steps {
         let keys = request.keys.as_ref();
         let layer = site_layer::render(&request.name, &request.stage, &request.settings, keys)
             .context("generating host configuration from the site's settings")?;
-        let layer = [&layer, files].concat();
+        let mut layer = [&layer, files].concat();
         let mut image = Inputs::default()
             .text("hive itself", CODE)
             .text("root", root.key())
@@ -103,6 +104,10 @@ impl Steps {
             .text("site", &request.name)
             .text("stage", &request.stage);
         image = package_inputs(image, lock, &set(&request.stage, "boot"));
+        if secure_boot::mode(files)? != SecureBoot::Off {
+            layer.extend(secure_boot::certificate_file(request)?);
+            image = package_inputs(image, lock, SIGNING);
+        }
         for file in &layer {
             let link = file.symlink.clone().unwrap_or_default();
             let shape = format!("{:o} {link} {}", file.mode, sha256_hex(&file.content));
@@ -135,13 +140,9 @@ impl Steps {
     }
 }
 
-/// The inputs of the tool root for install media.
-pub(crate) fn installer_tools(lock: &Lock) -> Inputs {
-    package_inputs(
-        Inputs::default().text("hive itself", CODE),
-        lock,
-        super::packages::INSTALLER,
-    )
+/// The inputs of the tool root of a package set.
+pub(crate) fn tool_inputs(lock: &Lock, set: &str) -> Inputs {
+    package_inputs(Inputs::default().text("hive itself", CODE), lock, set)
 }
 
 fn package_inputs(mut inputs: Inputs, lock: &Lock, set: &str) -> Inputs {

@@ -108,6 +108,15 @@ pub(super) fn installer(request: &BakeRequest) -> Wanted {
     )
 }
 
+/// The tools for Secure Boot.
+pub(super) fn signing(request: &BakeRequest) -> Wanted {
+    tool_set(
+        &request.image,
+        super::packages::SIGNING,
+        recipe::signing_packages(),
+    )
+}
+
 fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
     Wanted {
         set: LockedSet {

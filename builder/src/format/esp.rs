@@ -69,6 +69,24 @@ pub fn file_name(image_version: &str) -> String {
 
 /// Writes the volume into `out`, which loses what it held, and returns its size in bytes.
 pub fn write(out: &File, content: &Content<'_>) -> Result<u64, EspError> {
+    write_with(out, content, &Additions::default())
+}
+
+/// What Secure Boot adds to the volume.
+#[derive(Debug, Default)]
+pub(crate) struct Additions {
+    /// Small files, by path.
+    pub files: Vec<(String, Vec<u8>)>,
+    /// Lines for `loader.conf`.
+    pub loader_conf: &'static str,
+}
+
+/// [`write`] with additions.
+pub(crate) fn write_with(
+    out: &File,
+    content: &Content<'_>,
+    additions: &Additions,
+) -> Result<u64, EspError> {
     let version = content.image_version;
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"._~^-+".contains(&b);
     if version.is_empty() || !version.bytes().all(plain) {
@@ -87,7 +105,13 @@ pub fn write(out: &File, content: &Content<'_>) -> Result<u64, EspError> {
     )?;
     let mut volume = Volume::open(device)?;
     volume.add_file(BOOT_LOADER, content.boot_loader)?;
-    volume.add_file("loader/loader.conf", LOADER_CONF.as_bytes())?;
+    volume.add_file(
+        "loader/loader.conf",
+        [LOADER_CONF, additions.loader_conf].concat().as_bytes(),
+    )?;
+    for (path, content) in &additions.files {
+        volume.add_file(path, content.as_slice())?;
+    }
     volume.add_file(&format!("{IMAGES}/{}", file_name(version)), content.uki)?;
     volume.finish()?;
     Ok(size)

@@ -15,4 +15,5 @@ pub mod modules;
 pub mod seed_volume;
 pub mod uki;
 pub mod verity;
+pub mod vhd;
 pub mod window;

@@ -12,15 +12,27 @@ use super::archive::Archive;
 
 /// `apt-get VERB` in a root (apt.conf(5)).
 pub(super) fn get(root: &Path, verb: &str) -> Program {
+    in_root("apt-get", root, verb)
+}
+
+/// `apt-cache VERB` in a root.
+pub(super) fn cache(root: &Path, verb: &str) -> Program {
+    in_root("apt-cache", root, verb)
+}
+
+fn in_root(name: &str, root: &Path, verb: &str) -> Program {
     let root = root.display();
-    let mut program = Program::new("apt-get")
-        .package("apt")
-        .env("LC_ALL", "C.UTF-8");
+    let mut program = Program::new(name).package("apt").env("LC_ALL", "C.UTF-8");
     for option in [
         format!("Dir::State={root}"),
         format!("Dir::State::lists={root}/lists"),
         format!("Dir::State::status={root}/status"),
         format!("Dir::Cache={root}"),
+        // Container images disable these caches, and every run then parses all indexes again.
+        "Dir::Cache::pkgcache=pkgcache.bin".into(),
+        "Dir::Cache::srcpkgcache=srcpkgcache.bin".into(),
+        // They also keep indexes compressed, which doubles the time to resolve a set.
+        "Acquire::GzipIndexes=false".into(),
         format!("Dir::Etc::sourcelist={root}/sources.list"),
         format!("Dir::Etc::preferences={root}/preferences"),
         "Dir::Etc::sourceparts=/dev/null".into(),

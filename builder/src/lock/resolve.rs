@@ -8,9 +8,10 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use hive_system::Program;
 
-use super::archive::Archive;
-use super::{LOCAL, Lock, LockedArchive, LockedPackage, apt, signature};
+use super::archive::{Archive, SECURITY};
+use super::{Change, LOCAL, Lock, LockedArchive, LockedPackage, apt, signature};
 use crate::cache::{Cache, Inputs, sha256_file, sha256_hex};
 use crate::deb::Deb;
 
@@ -132,7 +133,11 @@ impl Resolver {
         let list = root.join("sources.list");
         write_private(&list, &format!("{sources}{local_line}"))
             .with_context(|| format!("writing {}", list.display()))?;
+        // apt validates its binary cache by the size and time of each index, which only a local
+        // archive can leave unchanged. Otherwise the update need not discard it.
+        let has_local = !debs.is_empty() || archives.iter().any(|a| a.url.starts_with("file:"));
         apt::get(&root, "update")
+            .args(["-o", &format!("pkgCacheFile::Generate={has_local}")])
             .output()
             .map_err(|e| apt::update_error(e, archives))?;
         Ok(resolver)
@@ -212,6 +217,45 @@ impl Resolver {
             bail!("apt resolved {:?} to no package at all", request.names);
         }
         Ok(packages)
+    }
+
+    /// The changed packages of which the security archive has a version newer than the locked one.
+    /// A download's origin does not show this, because point releases include security updates.
+    pub(crate) fn security_updates(&self, changes: &[Change]) -> Result<Vec<String>> {
+        let security = self
+            .archives
+            .iter()
+            .find(|archive| archive.name == SECURITY);
+        let Some(security) = security.filter(|_| !changes.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let _guard = apt::turn(&self.root)?;
+        let listing = apt::cache(&self.root, "madison")
+            .args(changes.iter().map(|change| &change.name))
+            .text()?;
+        let mut names = Vec::new();
+        // NAME | VERSION | URL SUITE/COMPONENT ARCHITECTURE Packages
+        for line in listing.lines() {
+            let [name, version, origin] = line.split('|').map(str::trim).collect::<Vec<_>>()[..]
+            else {
+                continue;
+            };
+            if !security
+                .suites
+                .iter()
+                .any(|suite| origin.contains(&format!(" {suite}/")))
+            {
+                continue;
+            }
+            if let Some(change) = changes
+                .iter()
+                .find(|change| change.name == name && change.to.is_some())
+                && is_newer(version, change.from.as_deref().unwrap_or_default())?
+            {
+                names.push(name.to_owned());
+            }
+        }
+        Ok(names)
     }
 
     /// One line of `--print-uris`: `'URI' NAME_VERSION_ARCH.deb SIZE SHA256:HEX`.
@@ -307,6 +351,16 @@ impl Resolver {
     }
 }
 
+/// Compares Debian versions. An empty one is older than any other.
+fn is_newer(version: &str, than: &str) -> Result<bool> {
+    let program = Program::new("dpkg").args(["--compare-versions", version, "gt", than]);
+    let output = program
+        .command()
+        .output()
+        .map_err(|error| program.start_error(error))?;
+    Ok(output.status.success())
+}
+
 /// apt's preferences (apt_preferences(5)). A package file that the site names comes before what was
 /// locked, and before what an archive has of the same or a later version.
 fn pins(local: &[String], keep: &[LockedPackage]) -> String {
@@ -346,7 +400,7 @@ pub fn kept<'a>(lock: &'a Lock, set: &str, update: Option<&[String]>) -> Vec<&'a
 }
 
 /// The source package, from a path in Debian's pool layout: `pool/main/o/openssh/FILE`.
-fn source_name(package: &LockedPackage) -> Option<&str> {
+pub(crate) fn source_name(package: &LockedPackage) -> Option<&str> {
     let mut directories = package.path.strip_prefix("pool/")?.rsplit('/').skip(1);
     let (source, prefix) = (directories.next()?, directories.next()?);
     source.starts_with(prefix).then_some(source)

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use hive_fat::Volume;
 use hive_inventory::disk::{MIB, NAME_SEED};
-use hive_inventory::install::{HostInstall, MEDIA_SEEDS, MediaFile};
+use hive_inventory::install::{HostInstall, MEDIA_ESP, MEDIA_SEEDS, MediaFile};
 use serde::{Deserialize, Serialize};
 
 use crate::bake::{BakeReport, BakeRequest, Format, packages, relock, steps};
@@ -25,6 +25,7 @@ use crate::chroot::ToolTask;
 use crate::format::{esp, guid, iso, seed_volume};
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
+use crate::secure_boot::{CERTIFICATE_FILE, Signer};
 use crate::{fetch, tools};
 use payload::PayloadFile;
 
@@ -104,7 +105,7 @@ pub fn is_current(request: &MediaRequest<'_>) -> Result<bool> {
     let key = key(
         request,
         &baked.image.image_version,
-        &steps::installer_tools(&lock),
+        &steps::tool_inputs(&lock, packages::INSTALLER),
         &payload::list(&request.payload)?,
     )?;
     Ok(record::current(&request.bake.out, request.format, &key).is_some())
@@ -125,7 +126,7 @@ pub fn bake(
     let boot = packages::set(&bake.stage, "boot");
     let needed = [lock.set(packages::INSTALLER), lock.set(&boot)].concat();
     cache.uses(needed.iter().map(|package| package.sha256.as_str()));
-    let tool_inputs = steps::installer_tools(&lock);
+    let tool_inputs = steps::tool_inputs(&lock, packages::INSTALLER);
     let key = key(request, &report.image_version, &tool_inputs, &payload)?;
     if let Some(media) = record::current(&bake.out, format, &key) {
         return Ok(media);
@@ -139,15 +140,7 @@ pub fn bake(
         progress,
     )?;
     progress.begin(format.name(), "");
-    let tools = cache
-        .step(packages::INSTALLER, &tool_inputs, |out| {
-            tools::make(
-                &packages::files(cache, &lock, packages::INSTALLER),
-                out,
-                progress,
-            )
-        })?
-        .join(tools::ROOT);
+    let tools = tools::ensure(bake, &lock, packages::INSTALLER, cache, progress)?;
 
     let scratch = Scratch::after_sweep(&bake.out, ".baking-")?;
     let work = scratch.path();
@@ -164,12 +157,20 @@ pub fn bake(
         hosts: request.hosts.clone(),
         payload: payload.iter().map(|item| item.file.clone()).collect(),
     };
-    let installer =
+    let mut installer =
         content::write(&tree, parts).context("collecting the files of the installer")?;
+    // The installer is signed if the image is.
+    let mut certificate = None;
+    if tree.join(MEDIA_ESP).join(CERTIFICATE_FILE).exists() {
+        let signer = Signer::open(bake, &lock, cache, program, progress)?;
+        installer = signer.sign(&installer)?;
+        certificate = Some(signer.certificate()?);
+    }
     copy_payload(&tree, &payload).context("copying the payload")?;
     match format {
         MediaFormat::Iso => {
-            let task = iso_task(work, tools, &installer).context("preparing the ISO")?;
+            let task = iso_task(work, tools, &installer, certificate.as_deref())
+                .context("preparing the ISO")?;
             namespace::run(program, &Task::Tool(task), progress)
                 .context("writing the ISO (xorriso)")?;
             let file = File::options()
@@ -212,10 +213,18 @@ fn key(
         .key())
 }
 
-fn iso_task(work: &Path, tools: PathBuf, installer: &[u8]) -> Result<ToolTask> {
+fn iso_task(
+    work: &Path,
+    tools: PathBuf,
+    installer: &[u8],
+    certificate: Option<&[u8]>,
+) -> Result<ToolTask> {
     let size = (installer.len() as u64 + 2 * MIB).next_multiple_of(MIB);
     let mut volume = Volume::open(fat(&work.join("esp"), size, "HIVE-BOOT")?)?;
     volume.add_file(esp::BOOT_LOADER, installer)?;
+    if let Some(certificate) = certificate {
+        volume.add_file(CERTIFICATE_FILE, certificate)?;
+    }
     volume.finish()?;
     seed_volume::write(&content::create(&work.join("seed"))?, None)?;
     let tree = MediaFormat::Pxe.output();

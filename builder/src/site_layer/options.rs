@@ -25,6 +25,7 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
     if !arguments.is_empty() {
         files.push(LayerFile::text(KERNEL_ARGUMENTS, arguments.join(" ")));
     }
+    files.extend(super::host_devices::render(options));
     if let Some(rate) = options.resync_min_rate {
         files.push(LayerFile::text(
             "drbd.d/global_common.conf",
@@ -35,6 +36,7 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         firewall::rules(&options.firewall)
             .map(|rules| LayerFile::text("hive/firewall.d/30-site.nft", rules)),
     );
+    files.extend(crate::secure_boot::mode_file(options.secure_boot));
     files
 }
 

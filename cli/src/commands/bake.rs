@@ -8,6 +8,7 @@ use anyhow::Context;
 use hive_builder::bake::{self, BakeReport, BakeRequest, Format, StepPlan};
 use hive_builder::cache::Cache;
 use hive_builder::media::{self, Media, MediaFormat};
+use hive_builder::vm_image::VmFormat;
 use hive_builder::{site_layer, verify};
 use hive_site::Stage;
 
@@ -25,7 +26,8 @@ use crate::site_keys;
 /// Arguments.
 #[derive(Debug, Default, clap::Args)]
 #[command(
-    after_help = "Images are written to .hive/STAGE/images; hive.raw is a bootable disk image. \
+    after_help = "Images are written to .hive/STAGE/images; hive.raw is a bootable disk image \
+     and sbom.cdx.json lists its packages. \
      Unchanged steps are reused from the cache. The same hive binary, lock file, inventory and \
      public keys produce the same bytes. The image contains no secrets."
 )]
@@ -39,7 +41,7 @@ pub struct Bake {
     /// Fail rather than use the network
     #[arg(long)]
     offline: bool,
-    /// Image formats, comma-separated: raw, qcow2, iso (installer), pxe (network installer), gce, ami (uploads to AWS); raw is always written
+    /// Image formats, comma-separated: raw, qcow2, iso (installer), pxe (network installer), vhd (Azure), box (Vagrant with libvirt), ova, gce, ami (uploads to AWS); raw is always written
     #[arg(long, value_name = "FORMAT", value_delimiter = ',', value_parser = format, default_value = "raw")]
     format: Vec<Output>,
     /// Omit the stage's public admin key from the image, so that only a seed grants login
@@ -81,10 +83,13 @@ fn format(word: &str) -> Result<Output, String> {
         "qcow2" => Ok(Output::Disk(Format::Qcow2)),
         "iso" => Ok(Output::Media(MediaFormat::Iso)),
         "pxe" => Ok(Output::Media(MediaFormat::Pxe)),
+        "vhd" => Ok(Output::Export(ExportFormat::Vm(VmFormat::Vhd))),
+        "box" => Ok(Output::Export(ExportFormat::Vm(VmFormat::Box))),
+        "ova" => Ok(Output::Export(ExportFormat::Vm(VmFormat::Ova))),
         "gce" => Ok(Output::Export(ExportFormat::Gce)),
         "ami" => Ok(Output::Export(ExportFormat::Ami)),
         other => Err(format!(
-            "unknown format `{other}`; formats are raw, qcow2, iso, pxe, gce and ami"
+            "unknown format `{other}`; formats are raw, qcow2, iso, pxe, vhd, box, ova, gce and ami"
         )),
     }
 }
@@ -131,7 +136,7 @@ impl Bake {
             request.keys = site_keys::find_public(&context)?;
             let mut plan = bake::plan_with(&request, &layer(stage)?, &cache)?;
             let baked = plan.last().is_some_and(|step| step.cached);
-            plan.extend(exports::plan(&exported, &folder, baked));
+            plan.extend(exports::plan(&exported, &folder, stage, baked));
             for format in installers {
                 let wanted = install_media::request(&folder, stage, &request, format);
                 plan.push(StepPlan {
@@ -167,7 +172,7 @@ impl Bake {
                 install_media::bake(&folder, stage, &request, format, &mut report, &cache)
             })
             .collect::<Result<Vec<_>>>()?;
-        let exports = exports::create(&exported, &folder, stage)?;
+        let exports = exports::create(&exported, &folder, stage, &request, &cache)?;
         if self.implied {
             output::say(&summary(&report, stage));
         } else if self.json {
@@ -182,6 +187,15 @@ impl Bake {
             )?;
         } else {
             output::say(&summary(&report, stage));
+            let certificate = request
+                .out
+                .join(hive_builder::secure_boot::CERTIFICATE_FILE);
+            if certificate.exists() {
+                output::say(&format!(
+                    "  Secure Boot certificate {}",
+                    certificate.display()
+                ));
+            }
             output::data(&files_text(&report))?;
             for export in exports {
                 output::data(&format!("{export}\n"))?;

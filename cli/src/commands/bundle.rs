@@ -129,6 +129,9 @@ fn create(global: &Global, file: &Path, sources: &Sources) -> Result<()> {
 
     relock::lock_for(&request, &cache, &reporter)?;
     relock::lock_for_media(&request, &cache, &reporter)?;
+    if context.stage.options.secure_boot != hive_inventory::options::SecureBoot::Off {
+        relock::lock_for_signing(&request, &cache, &reporter)?;
+    }
     let specs = images::specs(&context, &services)?;
     let lock = images::lock(&context, &specs, &cache, None)?;
     let mut writer = Writer::new(&request.name, &request.stage, lock, &cache)?;

@@ -1,12 +1,16 @@
 //! `hive lock`: which packages, exactly.
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
-use hive_builder::bake::{packages, relock};
+use hive_builder::bake::{outdated, packages, relock};
 use hive_builder::cache::Cache;
+use hive_builder::lock::archive::SECURITY;
 use hive_builder::lock::{Change, Lock as LockFile};
 use hive_builder::progress::Progress;
+use hive_inventory::options::SecureBoot;
+use hive_site::Stage;
 use serde::Serialize;
 
 use super::bake;
@@ -15,6 +19,9 @@ use crate::error::{CommandError, Result};
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
 use crate::{images, output};
+
+/// The exit status of `--outdated` when there are updates, as with `dnf check-update`.
+const UPDATES_PENDING: u8 = 100;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -27,6 +34,12 @@ pub struct Lock {
     /// Update the named packages, or all, to the latest versions
     #[arg(long, value_name = "PKG", num_args = 0..)]
     update: Option<Vec<String>>,
+    /// List pending updates without changing hive.lock; exit with status 100 if there are any
+    #[arg(long, conflicts_with = "update")]
+    outdated: bool,
+    /// With --outdated, consider only security updates
+    #[arg(long, requires = "outdated", conflicts_with = "update")]
+    security: bool,
     /// Print what changed as JSON
     #[arg(long)]
     json: bool,
@@ -54,6 +67,9 @@ impl Lock {
             None => folder.site.stages.values().collect(),
         };
         let cache = Cache::open(global.cache.as_deref())?;
+        if self.outdated {
+            return self.list_outdated(&folder, &stages, &cache);
+        }
         let reporter = Reporter::new();
         let before = LockFile::load(&folder.root)?.unwrap_or_default();
         let unknown = self
@@ -74,6 +90,9 @@ impl Lock {
             let resolved = relock::relock(&request, &cache, self.update.as_deref(), &reporter);
             reporter.finish(&step, if resolved.is_ok() { "" } else { "failed" });
             resolved?;
+            if stage.options.secure_boot != SecureBoot::Off {
+                relock::lock_for_signing(&request, &cache, &reporter)?;
+            }
             let context = images::context(global, &folder, stage)?;
             match images::services(&context).and_then(|services| images::specs(&context, &services))
             {
@@ -122,6 +141,51 @@ impl Lock {
         });
         Ok(ExitCode::SUCCESS)
     }
+
+    fn list_outdated(
+        &self,
+        folder: &SiteFolder,
+        stages: &[&Stage],
+        cache: &Cache,
+    ) -> Result<ExitCode> {
+        let requests = stages
+            .iter()
+            .map(|stage| bake::request(folder, stage, Vec::new()))
+            .collect::<Result<Vec<_>>>()?;
+        for request in requests.iter().filter(|_| self.security) {
+            if packages::archives(request)?
+                .iter()
+                .all(|archive| archive.name != SECURITY)
+            {
+                let error = anyhow!("stage {} has no security archive to check", request.stage);
+                return Err(CommandError::from(error)
+                    .hint("set `security_mirror` under `image:` in inventory/hive.yml"));
+            }
+        }
+        let mut updates = outdated::outdated(&requests, cache, &Reporter::new())?;
+        updates.retain(|update| update.security || !self.security);
+        if self.json {
+            output::json("outdated", &updates)?;
+        } else if !updates.is_empty() {
+            for update in &updates {
+                let mark = if update.security { " [security]" } else { "" };
+                output::data(&format!(
+                    "{}{mark} ({})\n",
+                    update.change,
+                    update.sets.join(", ")
+                ))?;
+            }
+            output::say("run `hive lock --update` to apply these updates");
+        } else if std::io::stderr().is_terminal() {
+            // cron mails any output.
+            output::say("no pending updates");
+        }
+        Ok(ExitCode::from(if updates.is_empty() {
+            0
+        } else {
+            UPDATES_PENDING
+        }))
+    }
 }
 
 /// Drops from the lock what belonged to stages that the inventory no longer has.
@@ -133,7 +197,7 @@ fn forget_old_stages(folder: &SiteFolder) -> Result<()> {
     let before = lock.clone();
     lock.retain_sets(|set| {
         let stage = set.split('.').next().unwrap_or(set);
-        [packages::TOOLS, packages::INSTALLER].contains(&set)
+        [packages::TOOLS, packages::INSTALLER, packages::SIGNING].contains(&set)
             || folder.site.stages.keys().any(|known| known.name() == stage)
     });
     if lock != before {

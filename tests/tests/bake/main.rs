@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, missing_docs, reason = "stories")]
 
 mod confined;
+mod formats;
 mod interrupted;
 mod refused;
 mod reproducible;
