@@ -44,7 +44,7 @@ pub fn config_file(context: &ContextFolder) -> PathBuf {
 /// # Errors
 /// The folder can't be written.
 pub fn save(context: &ContextFolder, user: &str, identity: &Path, logins: &[Login]) -> Result<()> {
-    if is_somebodys(context) {
+    if is_custom(context) {
         for name in [CONFIG, KNOWN] {
             let (path, kept) = (context.path(name), context.path(format!("{name}.before")));
             match fs::rename(&path, &kept) {
@@ -73,7 +73,7 @@ pub fn save_for_later(
     identity: &Path,
     logins: &[Login],
 ) -> Result<()> {
-    if !is_somebodys(context) {
+    if !is_custom(context) {
         return write_both(context, "", user, identity, logins);
     }
     write_both(context, BESIDE, user, identity, logins)?;
@@ -85,7 +85,8 @@ pub fn save_for_later(
     Ok(())
 }
 
-fn is_somebodys(context: &ContextFolder) -> bool {
+/// Whether the stage has an `ssh_config` that hive did not write.
+pub fn is_custom(context: &ContextFolder) -> bool {
     let text = fs::read_to_string(config_file(context));
     text.is_ok_and(|text| !text.starts_with(OURS))
 }
@@ -151,7 +152,7 @@ fn config(user: &str, identity: &Path, known: &Path, logins: &[Login]) -> String
 }
 
 /// A path that may hold spaces and percent signs, which are tokens to ssh.
-fn quoted(path: &Path) -> String {
+pub fn quoted(path: &Path) -> String {
     format!("\"{}\"", path.to_string_lossy().replace('%', "%%"))
 }
 

@@ -106,11 +106,13 @@ pub fn mirrored(stage: &Stage, host: &Host, here: bool) -> Option<MirroredDisk> 
     if none || !host.mirrors {
         return None;
     }
+    let groups = stage.options.volume_groups.get(host.short_name());
+    let default = groups.and_then(|groups| groups.first());
     Some(MirroredDisk {
         device,
         gigabytes: host.mirrored_disk_gb,
-        volume_group: VOLUME_GROUP.into(),
-        pool: POOL.into(),
+        volume_group: default.map_or(VOLUME_GROUP, |group| &group.name).into(),
+        pool: default.map_or(POOL, |group| &group.pool).into(),
     })
 }
 

@@ -25,7 +25,9 @@ pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkE
         .map(|network| interface(network, host))
         .collect::<Result<_, _>>()?;
     let is_own = |network: &KickstartNetwork| network.ips.get(host.index) == Some(&host.private_ip);
-    if let Some(first) = networks.first().filter(|_| !networks.iter().any(is_own)) {
+    let additional = stage.options.host_networks.get(host.short_name());
+    let is_assigned = networks.iter().any(is_own) || additional.is_some_and(|a| a.is_dedicated);
+    if let Some(first) = networks.first().filter(|_| !is_assigned) {
         return Err(NetworkError {
             interface: first.interface.clone(),
             fault: format!(
