@@ -132,6 +132,11 @@ impl<T: Read + Write + Seek> Volume<T> {
 
     /// Writes the tables out and gives the disk back; without it the changes are lost.
     pub fn finish(mut self) -> Result<T, FatError> {
+        self.write_tables()?;
+        Ok(self.disk)
+    }
+
+    pub(crate) fn write_tables(&mut self) -> Result<(), FatError> {
         let bytes = self.table.bytes().to_vec();
         for copy in 0..self.geometry.fats {
             self.write_at(self.geometry.fat_offset(copy), &bytes)?;
@@ -141,8 +146,7 @@ impl<T: Read + Write + Seek> Volume<T> {
             let at = u64::from(self.geometry.info_sector) * u64::from(self.geometry.sector);
             self.write_at(at, &info)?;
         }
-        self.disk.flush().map_err(io("flush the tables"))?;
-        Ok(self.disk)
+        self.disk.flush().map_err(io("flush the tables"))
     }
 
     fn enlist(
@@ -181,21 +185,21 @@ impl<T: Read + Write + Seek> Volume<T> {
         Ok(())
     }
 
-    fn write_at(&mut self, at: u64, bytes: &[u8]) -> Result<(), FatError> {
+    pub(crate) fn write_at(&mut self, at: u64, bytes: &[u8]) -> Result<(), FatError> {
         self.disk
             .seek(SeekFrom::Start(at))
             .and_then(|_| self.disk.write_all(bytes))
             .map_err(io("write into a file or folder"))
     }
 
-    fn take(&mut self, previous: Option<u32>, path: &str) -> Result<u32, FatError> {
+    pub(crate) fn take(&mut self, previous: Option<u32>, path: &str) -> Result<u32, FatError> {
         match self.table.take(previous) {
             Some(cluster) if self.geometry.has_cluster(cluster) => Ok(cluster),
             _ => Err(self.full(path)),
         }
     }
 
-    fn full(&self, path: &str) -> FatError {
+    pub(crate) fn full(&self, path: &str) -> FatError {
         FatError::Full {
             path: path.to_owned(),
             free: self.free_bytes(),

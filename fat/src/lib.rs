@@ -8,6 +8,7 @@
 //!
 //! Format: Microsoft, "FAT: General Overview of On-Disk Format", version 1.03.
 
+mod atomic;
 mod directory;
 mod error;
 mod fill;

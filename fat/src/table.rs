@@ -119,7 +119,7 @@ impl Table {
         }
     }
 
-    fn set(&mut self, cluster: u32, value: u32) {
+    pub fn set(&mut self, cluster: u32, value: u32) {
         let c = cluster as usize;
         match self.kind {
             FatKind::Fat12 => {

@@ -1,0 +1,151 @@
+//! Changes that survive a power failure, given that a sector is written whole or not at all.
+//!
+//! Each is on the medium when it returns. An interruption can leak clusters or leave a complete file
+//! under its short name alone, but never a partial file.
+
+use std::io::{Read, Seek, Write};
+
+use crate::error::io;
+use crate::volume::{Place, Volume, runs, split};
+use crate::{FatError, directory, name};
+
+const SECTOR: usize = 512;
+
+impl<T: Read + Write + Seek> Volume<T> {
+    /// Creates or replaces a file, and creates its parent directories.
+    pub fn write_atomically(&mut self, path: &str, content: &[u8]) -> Result<(), FatError> {
+        let (parent, last) = split(path)?;
+        name::check(last)?;
+        let size = u32::try_from(content.len()).map_err(|_| self.full(path))?;
+        self.create_directories(parent)?;
+        let old = self.file_entry(path)?;
+        let chain = self.allocate(path, content.len())?;
+        self.store(&chain, content)?;
+        let first = chain.first().copied().unwrap_or(0);
+        let Some(old) = old else {
+            return self.link(parent, last, false, first, size);
+        };
+        let place = self.folder(parent)?;
+        let mut bytes = self.folder_bytes(&place)?;
+        let record = &mut bytes[old.slots.1 * 32..][..32];
+        record[20..22].copy_from_slice(&first.to_le_bytes()[2..]);
+        record[26..28].copy_from_slice(&first.to_le_bytes()[..2]);
+        record[28..].copy_from_slice(&size.to_le_bytes());
+        self.update_directory(&place, &bytes)?;
+        self.free(old.cluster)
+    }
+
+    /// Removes a file if it exists.
+    pub fn remove_atomically(&mut self, path: &str) -> Result<(), FatError> {
+        let Some(entry) = self.file_entry(path)? else {
+            return Ok(());
+        };
+        let place = self.folder(split(path)?.0)?;
+        let mut bytes = self.folder_bytes(&place)?;
+        directory::delete(&mut bytes, &entry);
+        self.update_directory(&place, &bytes)?;
+        self.free(entry.cluster)
+    }
+
+    fn file_entry(&mut self, path: &str) -> Result<Option<directory::Entry>, FatError> {
+        match self.entry(path) {
+            Ok(entry) if entry.folder => Err(FatError::Kind {
+                path: path.to_owned(),
+                wanted: "file",
+            }),
+            Err(FatError::Missing(_)) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    fn create_directories(&mut self, path: &str) -> Result<(), FatError> {
+        if path.is_empty() || self.exists(path)? {
+            return Ok(());
+        }
+        let (parent, last) = split(path)?;
+        name::check(last)?;
+        self.create_directories(parent)?;
+        let above = if parent.is_empty() {
+            0
+        } else {
+            self.entry(parent)?.cluster
+        };
+        let own = self.take(None, path)?;
+        self.store(&[own], &directory::dots(own, above))?;
+        self.link(parent, last, true, own, 0)
+    }
+
+    fn allocate(&mut self, path: &str, bytes: usize) -> Result<Vec<u32>, FatError> {
+        if bytes as u64 > self.free_bytes() {
+            return Err(self.full(path));
+        }
+        let mut chain = Vec::new();
+        for _ in 0..bytes.div_ceil(self.geometry.cluster_bytes() as usize) {
+            chain.push(self.take(chain.last().copied(), path)?);
+        }
+        Ok(chain)
+    }
+
+    /// Fills clusters that nothing refers to yet, padded with zeros.
+    fn store(&mut self, chain: &[u32], mut content: &[u8]) -> Result<(), FatError> {
+        for (first, count) in runs(chain, self.clusters_at_once()) {
+            let mut buffer = vec![0; count * self.geometry.cluster_bytes() as usize];
+            let (head, rest) = content.split_at(content.len().min(buffer.len()));
+            buffer[..head.len()].copy_from_slice(head);
+            content = rest;
+            self.write_at(self.geometry.cluster_offset(first), &buffer)?;
+        }
+        self.write_tables()
+    }
+
+    fn free(&mut self, first: u32) -> Result<(), FatError> {
+        if first != 0 {
+            let chain = self.table.chain(first)?;
+            self.table.release(&chain);
+        }
+        self.write_tables()
+    }
+
+    fn link(
+        &mut self,
+        parent: &str,
+        name: &str,
+        is_directory: bool,
+        first: u32,
+        size: u32,
+    ) -> Result<(), FatError> {
+        loop {
+            let place = self.folder(parent)?;
+            let mut bytes = self.folder_bytes(&place)?;
+            let record =
+                directory::encode(name, &directory::entries(&bytes), is_directory, first, size);
+            if let Some(slot) = directory::free_slots(&bytes, record.len() / 32) {
+                bytes[slot * 32..][..record.len()].copy_from_slice(&record);
+                return self.update_directory(&place, &bytes);
+            }
+            let Place::Clusters(chain) = place else {
+                return Err(self.full(name));
+            };
+            let next = self.take(None, name)?;
+            self.store(&[next], &[])?;
+            self.table.set(chain[chain.len() - 1], next);
+            self.write_tables()?;
+        }
+    }
+
+    /// Writes changed sectors in order, so that an entry's last record, which makes it exist, lands last.
+    fn update_directory(&mut self, place: &Place, bytes: &[u8]) -> Result<(), FatError> {
+        let before = self.folder_bytes(place)?;
+        let offsets = self
+            .extents(place)
+            .into_iter()
+            .flat_map(|(at, length)| (at..at + length).step_by(SECTOR));
+        for (at, (old, new)) in offsets.zip(before.chunks(SECTOR).zip(bytes.chunks(SECTOR))) {
+            if old != new {
+                self.write_at(at, new)?;
+                self.disk.flush().map_err(io("flush a directory"))?;
+            }
+        }
+        Ok(())
+    }
+}
