@@ -131,7 +131,7 @@ pub fn wait(
     }
 }
 
-fn loader_esp() -> Option<Guid> {
+pub(crate) fn loader_esp() -> Option<Guid> {
     parse_variable(&fs::read(LOADER_VARIABLE).ok()?)
 }
 

@@ -16,7 +16,7 @@ use hive_firstboot::root_program::RootPrograms;
 use hive_firstboot::state::{self, State};
 use hive_firstboot::{
     block_scan, etc_layer, grow, handover, identity, kernel_partitions, last_words, mounts,
-    sealed_image, slot, switch_root, verity,
+    sealed_image, seed_override, slot, switch_root, trial, verity,
 };
 use hive_inventory::disk::NAME_STATE;
 use rustix::mount::{MountFlags, mount};
@@ -27,6 +27,7 @@ const REPLACE: &str =
 
 fn main() {
     if std::process::id() != 1 {
+        trial::run_if_guard();
         eprintln!(
             "hive-init is started by the kernel as the first process of a hive image, not by hand"
         );
@@ -41,7 +42,10 @@ fn main() {
         hive_firstboot::install::run(&console, &cmdline);
     }
     match mounted.and_then(|()| boot(&console, &cmdline)) {
-        Err(failure) => last_words::stop(&console, &failure, panic),
+        Err(failure) => {
+            trial::record_failure(&failure);
+            last_words::stop(&console, &failure, panic)
+        }
     }
 }
 
@@ -55,6 +59,7 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     ));
     let mut drivers = Drivers::load_listed(console)?;
     mounts::efi_variables();
+    trial::start_guard(console);
 
     let root_guid = sealed_image::root_guid(&root)?;
     let patience = cmdline::seconds(cmdline, cmdline::ARG_WAIT, cmdline::WAIT_SECONDS);
@@ -85,6 +90,7 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     let slot = activate_root(&disk_name, &table, root_guid, &root)?;
     let programs = RootPrograms::new(mounts::SYSROOT)?;
     let state = open_state(&disk, &disk_name, &table, &programs, &root, console)?;
+    files = seed_override::apply(&mut identity, &site).unwrap_or(files);
     identity::keep_seed(&disk, &disk_name, &table, &mut identity, console);
     let own_key = match identity.seed() {
         Some(seed) if seed.ssh_host_key.is_some() => None,

@@ -18,4 +18,5 @@ pub mod options;
 pub mod seed;
 pub mod settings;
 pub mod syntax;
+pub mod upgrade;
 pub mod volumes;

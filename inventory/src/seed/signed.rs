@@ -13,6 +13,8 @@ use super::{SEED_VERSION, Seed, SeedError};
 
 /// What goes before the text when it is signed, so that a signature means nothing elsewhere.
 const DOMAIN: &[u8] = b"hive seed\0";
+/// The same for the manifest of an upgrade.
+const MANIFEST_DOMAIN: &[u8] = b"hive upgrade manifest\0";
 
 /// A seed as it lies on a stick.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +81,15 @@ impl VerifyingKey {
         STANDARD.encode(self.0)
     }
 
+    /// Whether `signature` is this key's [signature](SigningKey::sign_manifest) of a manifest.
+    pub fn verifies_manifest(&self, text: &str, signature: &str) -> bool {
+        let message = [MANIFEST_DOMAIN, text.as_bytes()].concat();
+        let key = UnparsedPublicKey::new(&ED25519, self.0);
+        STANDARD
+            .decode(signature)
+            .is_ok_and(|signature| key.verify(&message, &signature).is_ok())
+    }
+
     /// Opens an envelope: checks version, signature and names, in this order.
     ///
     /// # Errors
@@ -141,6 +152,11 @@ impl SigningKey {
         let mut bytes = [0; 32];
         bytes.copy_from_slice(self.0.public_key().as_ref());
         VerifyingKey(bytes)
+    }
+
+    /// Signs the manifest of an upgrade, and returns the signature in base64.
+    pub fn sign_manifest(&self, text: &str) -> String {
+        STANDARD.encode(self.0.sign(&[MANIFEST_DOMAIN, text.as_bytes()].concat()))
     }
 
     /// Signs a seed.
