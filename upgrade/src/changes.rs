@@ -1,0 +1,137 @@
+//! Differences between two images, or two seeds, for the operator.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, ensure};
+use hive_inventory::seed::Seed;
+use serde::{Deserialize, Serialize};
+
+type Map = BTreeMap<String, String>;
+
+/// What an image consists of.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Contents {
+    /// Versions by package name.
+    pub packages: Map,
+    /// Contents of the site layer's files, by path below `/etc`.
+    pub settings: Map,
+}
+
+fn differing<'a>(
+    old: &'a Map,
+    new: &'a Map,
+) -> impl Iterator<Item = (&'a String, Option<&'a String>, Option<&'a String>)> {
+    let keys: BTreeSet<_> = old.keys().chain(new.keys()).collect();
+    keys.into_iter()
+        .map(|key| (key, old.get(key), new.get(key)))
+        .filter(|(_, old, new)| old != new)
+}
+
+/// One line per changed package, file and line in a file.
+pub fn of_image(old: &Contents, new: &Contents) -> Vec<String> {
+    let mark = |old: Option<&String>, new: Option<&String>| match (old, new) {
+        (None, _) => '+',
+        (_, None) => '-',
+        _ => '~',
+    };
+    let mut lines = Vec::new();
+    for (name, old, new) in differing(&old.packages, &new.packages) {
+        let versions: Vec<_> = old.into_iter().chain(new).cloned().collect();
+        lines.push(format!(
+            "{} {name} {}",
+            mark(old, new),
+            versions.join(" -> ")
+        ));
+    }
+    for (path, old, new) in differing(&old.settings, &new.settings) {
+        lines.push(format!("{} /etc/{path}", mark(old, new)));
+        let [old, new] =
+            [old, new].map(|text| text.map_or(Vec::new(), |text| text.lines().collect()));
+        for (sign, these, others) in [('-', &old, &new), ('+', &new, &old)] {
+            let only = these.iter().filter(|line| !others.contains(line));
+            lines.extend(
+                only.map(|line| format!("    {sign} {}", line.replace(char::is_control, " "))),
+            );
+        }
+    }
+    lines
+}
+
+/// The parts of a seed that differ. The swarm's ID does not count: a member has it on disk.
+pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
+    let mut swarm = new.swarm.clone();
+    swarm.known.clone_from(&old.swarm.known);
+    let parts = [
+        ("peers", old.peers != new.peers),
+        ("network", old.interfaces != new.interfaces),
+        ("certificate", old.identity != new.identity),
+        ("admin keys", old.admin_keys != new.admin_keys),
+        ("ssh host key", old.ssh_host_key != new.ssh_host_key),
+        ("swarm options", old.swarm != swarm),
+        ("disks", old.disks != new.disks),
+    ];
+    parts
+        .into_iter()
+        .filter_map(|(name, differs)| differs.then_some(name))
+        .collect()
+}
+
+/// Refuses changes that a running host cannot follow.
+pub fn check_seed(old: &Seed, new: &Seed) -> Result<()> {
+    ensure!(
+        (&old.site, &old.stage, &old.host) == (&new.site, &new.stage, &new.host),
+        "the seed is for {} in stage {}, but the host is {} in stage {}",
+        new.host,
+        new.stage,
+        old.host,
+        old.stage
+    );
+    if let Some(node) = old.me().filter(|peer| peer.member.is_some()) {
+        ensure!(
+            new.me()
+                .is_some_and(|peer| peer.address == node.address && peer.member.is_some()),
+            "{} is a swarm node at {} and cannot change its address or leave the swarm in place; restore the inventory, or power the host off and reinstall it",
+            old.host,
+            node.address
+        );
+        ensure!(
+            old.swarm.data_path_port == new.swarm.data_path_port,
+            "data_path_port is fixed when the swarm is bootstrapped; restore it in the inventory"
+        );
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_packages_files_and_lines() {
+        let map = |pairs: &[(&str, &str)]| {
+            pairs
+                .iter()
+                .map(|&(key, value)| (key.into(), value.into()))
+                .collect()
+        };
+        let old = Contents {
+            packages: map(&[("a", "1"), ("b", "1"), ("c", "1")]),
+            settings: map(&[("hosts", "x\ny\n")]),
+        };
+        let new = Contents {
+            packages: map(&[("a", "1"), ("b", "2"), ("d", "3")]),
+            settings: map(&[("hosts", "x\nz\n")]),
+        };
+        assert_eq!(
+            of_image(&old, &new),
+            [
+                "~ b 1 -> 2",
+                "- c 1",
+                "+ d 3",
+                "~ /etc/hosts",
+                "    - y",
+                "    + z"
+            ]
+        );
+    }
+}

@@ -1,0 +1,207 @@
+//! Observes all hosts and carries out the steps of a rollout.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use serde::de::DeserializeOwned;
+
+use super::{Refused, Remote, in_parallel};
+use crate::protocol::{HostState, Request};
+use crate::rollout::{self, Goal, Observation, Step};
+use crate::swarm::{Change, Swarm};
+
+const POLL: Duration = Duration::from_secs(3);
+/// How long a stage may be unable to spare a host. Elections and promotions end well within this.
+const BLOCKED: Duration = Duration::from_secs(300);
+/// How long moved tasks may take to start. A service that keeps crashing must not stop the rollout.
+const STARTING: Duration = Duration::from_secs(120);
+/// A normal boot passes through states that read like errors, so only longer waits are explained.
+const QUIET: Duration = Duration::from_secs(90);
+
+/// The hosts of a stage.
+pub struct Fleet {
+    /// By short name.
+    pub hosts: BTreeMap<String, Remote>,
+    /// Hosts to query for the swarm, starting with the last one that responded.
+    managers: Vec<String>,
+}
+
+impl Fleet {
+    /// Connects to all hosts.
+    pub fn connect(hosts: BTreeMap<String, Remote>) -> Self {
+        let mut fleet = Self {
+            hosts,
+            managers: Vec::new(),
+        };
+        fleet.observe();
+        fleet
+    }
+
+    /// Sends a request to a host.
+    pub fn call<T: DeserializeOwned>(&mut self, host: &str, request: &Request) -> Result<T> {
+        self.hosts
+            .get_mut(host)
+            .context("unknown host")?
+            .call(request)
+            .with_context(|| host.to_owned())
+    }
+
+    /// Queries the swarm and then every host.
+    pub fn observe(&mut self) -> Observation {
+        let mut candidates = std::mem::take(&mut self.managers).into_iter();
+        let (swarm, manager) = candidates
+            .find_map(|host| Some((self.call::<Swarm>(&host, &Request::Swarm).ok()?, host)))
+            .unzip();
+        let hosts = in_parallel(&mut self.hosts, |(name, remote)| {
+            (
+                name.clone(),
+                remote
+                    .call::<HostState>(&Request::State)
+                    .map_err(|error| format!("{error:#}")),
+            )
+        });
+        let seen = Observation {
+            swarm,
+            hosts: hosts.into_iter().collect(),
+        };
+        let can_respond = |state: &HostState| {
+            state.is_member
+                && !state.is_restarting
+                && state
+                    .status
+                    .as_ref()
+                    .is_some_and(|status| status.docker.is_some())
+        };
+        self.managers = self
+            .hosts
+            .keys()
+            .filter(|name| seen.host(name).is_some_and(can_respond))
+            .cloned()
+            .collect();
+        self.managers
+            .sort_by_key(|name| Some(name) != manager.as_ref());
+        seen
+    }
+
+    /// Like [`Self::observe`], but waits out a leader election.
+    pub fn observe_patiently(&mut self) -> Observation {
+        let since = Instant::now();
+        loop {
+            let seen = self.observe();
+            if seen.swarm.is_some() || self.managers.is_empty() || since.elapsed() > 10 * POLL {
+                return seen;
+            }
+            sleep(POLL);
+        }
+    }
+
+    /// Runs until the goal is reached, a host fails, or a step takes longer than `timeout`.
+    pub fn roll(&mut self, goal: &Goal, timeout: Duration, report: &dyn Fn(&str)) -> Result<()> {
+        let (mut since, mut explained, mut lock) = (Instant::now(), BTreeSet::new(), None);
+        let mut blocked_since = None;
+        loop {
+            let seen = self.observe();
+            // Another operator's progress counts too.
+            if seen.swarm.is_some() && seen.lock() != lock.as_ref() {
+                (since, lock) = (Instant::now(), seen.lock().cloned());
+            }
+            let step = rollout::next(goal, &seen);
+            let was_blocked = blocked_since.take();
+            let is_starting = seen
+                .swarm
+                .as_ref()
+                .is_some_and(|swarm| swarm.nodes.len() > 1 && swarm.tasks_are_starting());
+            let outcome = match step {
+                Step::Done => return Ok(()),
+                Step::Failed(reason) => bail!(reason),
+                Step::Blocked(reason) => {
+                    ensure!(
+                        blocked_since
+                            .insert(was_blocked.unwrap_or_else(Instant::now))
+                            .elapsed()
+                            < BLOCKED,
+                        reason
+                    );
+                    Err(reason)
+                }
+                Step::Wait(reason) => Err(reason),
+                Step::Reboot(..) if is_starting && since.elapsed() < STARTING.min(timeout / 2) => {
+                    Err("tasks are starting".into())
+                }
+                Step::Reboot(lock, image) => {
+                    let suffix = image
+                        .as_ref()
+                        .map(|image| format!(" into image {}", image.version))
+                        .unwrap_or_default();
+                    let result = self.call(
+                        &lock.host,
+                        &Request::Reboot {
+                            boot_id: lock.boot_id,
+                            image,
+                        },
+                    );
+                    // The connection could outlive the host's network and block until it times out.
+                    self.managers.retain(|name| *name != lock.host);
+                    self.hosts
+                        .entry(lock.host.clone())
+                        .and_modify(Remote::disconnect);
+                    match result {
+                        Err(error) if error.is::<Refused>() => return Err(error),
+                        result => describe(result, format!("{}: rebooting{suffix}", lock.host)),
+                    }
+                }
+                Step::Accept(host, version) => {
+                    let message = format!("{host}: accepted image {version}");
+                    describe(self.call(&host, &Request::Accept(version)), message)
+                }
+                Step::Change(change) => self.change(change, &seen),
+            };
+            match outcome {
+                Ok(message) => {
+                    report(&message);
+                    (since, explained) = (Instant::now(), BTreeSet::new());
+                }
+                Err(reason) => {
+                    ensure!(
+                        since.elapsed() < timeout,
+                        "timed out after {} s: {reason}",
+                        timeout.as_secs()
+                    );
+                    if (blocked_since.is_some() || since.elapsed() > QUIET)
+                        && explained.insert(reason.clone())
+                    {
+                        report(&format!("waiting: {reason}"));
+                    }
+                    sleep(POLL);
+                }
+            }
+        }
+    }
+
+    fn change(&mut self, change: Change, seen: &Observation) -> Result<String, String> {
+        let message = match &change {
+            Change::Lock(lock) => format!("{}: next to restart", lock.host),
+            Change::Availability(node, availability) => {
+                format!("{}: availability set to {availability}", node.host)
+            }
+            Change::Unlock(_) => format!(
+                "{}: back in service",
+                seen.lock().map_or("", |lock| &lock.host)
+            ),
+        };
+        let manager = self
+            .managers
+            .first()
+            .ok_or("no manager is reachable")?
+            .clone();
+        describe(self.call(&manager, &Request::Change(change)), message)
+    }
+}
+
+fn describe(result: Result<()>, success: String) -> Result<String, String> {
+    result
+        .map(|()| success)
+        .map_err(|error| format!("{error:#}"))
+}

@@ -1,0 +1,254 @@
+//! The agent in a directory tree, with stand-ins for systemd's programs that log their calls.
+
+use std::fs;
+
+use hive_firstboot::blockdev::FileDisk;
+use hive_firstboot::etc_layer::{SiteLayer, render};
+use hive_firstboot::state::write_lasting;
+use hive_inventory::seed::Seed;
+use hive_inventory::upgrade::ESP_FAILURE;
+use hive_upgrade::agent::Agent;
+use hive_upgrade::protocol::{HostState, NextImage, Request};
+use hive_upgrade::slots::esp::Esp;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::disk::{boot, volume};
+use crate::fixture::Site;
+
+const PROGRAM: &str = r#"#!/bin/sh
+call="${0##*/} $*"
+echo "$call" >>"${0%/*}/../../run/calls"
+case $call in
+"systemctl reboot" | "systemctl is-active ssh.service" | "systemctl stop hive-seed-revert.timer") ;;
+"systemctl reload hive-firewall.service" | "systemctl restart hived.service" | "networkctl reload") ;;
+"systemctl --no-block try-restart follow-swarm-service.service") ;;
+"systemd-run "*" --on-active=120 "*" upgrade revert-seed") ;;
+*) exit 1 ;;
+esac
+"#;
+
+struct Host {
+    site: Site,
+    disk: FileDisk,
+    agent: Agent,
+}
+
+impl Host {
+    fn new() -> Self {
+        let site = Site::new();
+        for name in ["systemctl", "systemd-run", "networkctl"] {
+            write_lasting(&site.path("usr/bin").join(name), 0o755, PROGRAM.as_bytes()).unwrap();
+        }
+        let host = Self {
+            disk: site.install("a"),
+            agent: Agent::new(&site.path("")),
+            site,
+        };
+        host.write(
+            "etc/hive/seed-key.pub",
+            host.site.key.verifying_key().to_text(),
+        );
+        host.write("etc/hive/admin", "admin\n");
+        host.write("etc/systemd/system/follow-swarm-service.service", "");
+        host.boot(true);
+        host
+    }
+
+    fn write(&self, path: &str, text: impl ToString) {
+        write_lasting(&self.site.path(path), 0o644, text.to_string().as_bytes()).unwrap();
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.site.path(path)).unwrap_or_default()
+    }
+
+    /// Boots, lets the timeout pass and runs the supervisor. Returns the version booted.
+    fn boot(&self, has_quorum: bool) -> String {
+        drop(fs::remove_dir_all(self.site.path("run")));
+        let version = boot(&self.disk);
+        let image =
+            hive_upgrade::uki::describe(&Esp::open(&self.disk).unwrap().uki(&version).unwrap())
+                .unwrap()
+                .image;
+        let report = json!({
+            "version": 2, "image": image, "disk": "/disk", "slot": "", "seed_source": "disk",
+            "first_boot": false, "notices": [],
+        });
+        let status = json!({
+            "version": 2, "host": "h0", "ready": has_quorum, "waiting_for": [], "boot": report,
+            "root_verified": true, "docker": "26", "swarm": {"role": "manager", "quorum": has_quorum},
+        });
+        self.write("run/hive/boot.json", report);
+        self.write("run/hive/status.json", status);
+        self.write("proc/uptime", "601.00 1.00");
+        let boot_id = "proc/sys/kernel/random/boot_id";
+        self.write(boot_id, self.read(boot_id) + "x");
+        self.agent.run(&["supervise"]).unwrap();
+        version
+    }
+
+    fn call<T: DeserializeOwned>(&self, request: Request) -> Result<T, String> {
+        let mut output = Vec::new();
+        self.agent
+            .serve(&mut format!("{}\n", json!(request)).as_bytes(), &mut output)
+            .unwrap();
+        serde_json::from_str(String::from_utf8(output).unwrap().lines().nth(1).unwrap()).unwrap()
+    }
+
+    fn state(&self) -> HostState {
+        self.call(Request::State).unwrap()
+    }
+
+    fn try_image(&self, version: &str, is_rollback: bool) -> Result<(), String> {
+        let image = Some(NextImage {
+            version: version.into(),
+            timeout: 600,
+            is_rollback,
+        });
+        self.call(Request::Reboot {
+            boot_id: self.state().boot_id,
+            image,
+        })
+    }
+
+    fn is_rebooting(&self) -> bool {
+        self.read("run/calls").contains("reboot")
+    }
+}
+
+#[test]
+fn failing_images_fall_back_and_accepted_ones_stay() {
+    let host = Host::new();
+    let (b, c) = (host.site.bake("b", 2), host.site.bake("c", 3));
+    host.site.stage(&host.disk, "a", &b).unwrap();
+    host.call::<()>(Request::Reboot {
+        boot_id: "earlier".into(),
+        image: None,
+    })
+    .unwrap();
+    assert!(host.try_image("c", false).is_err() && !host.is_rebooting());
+
+    host.try_image("b", false).unwrap();
+    assert_eq!(boot(&host.disk), "b");
+    volume(&host.disk, "esp")
+        .write_atomically(ESP_FAILURE, b"bad root")
+        .unwrap();
+    assert_eq!(host.boot(true), "a");
+    assert_eq!(
+        host.state().failure.unwrap().to_string(),
+        "image b failed and was rolled back: bad root"
+    );
+
+    host.try_image("b", false).unwrap();
+    assert_eq!(host.boot(false), "b");
+    assert!(host.is_rebooting());
+    assert!(
+        host.site
+            .stage(&host.disk, "b", &c)
+            .unwrap_err()
+            .to_string()
+            .contains("on trial")
+    );
+    assert_eq!(host.boot(true), "a");
+    assert!(
+        host.state()
+            .failure
+            .unwrap()
+            .to_string()
+            .contains("not rejoined")
+    );
+    assert!(host.agent.run(&["rollback"]).is_err());
+
+    host.site.stage(&host.disk, "a", &c).unwrap();
+    host.try_image("c", false).unwrap();
+    for has_quorum in [true, false, false, true] {
+        assert_eq!(host.boot(has_quorum), "c");
+        assert!(!host.is_rebooting() && host.state().failure.is_none());
+    }
+
+    host.try_image(&host.state().selection.previous.unwrap(), true)
+        .unwrap();
+    assert_eq!([host.boot(true), host.boot(true)], ["a", "a"]);
+    assert_eq!(host.state().selection.previous, None);
+
+    host.write(
+        "sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c",
+        "\x06\0\0\0\x01",
+    );
+    assert!(
+        host.try_image("c", false)
+            .unwrap_err()
+            .contains("Secure Boot")
+    );
+}
+
+fn seed(addresses: &[u8], dhcp: bool) -> Seed {
+    let peer = |(index, last)| json!({"host": format!("h{index}.example"), "address": format!("192.0.2.{last}"), "member": "manager"});
+    let seed = json!({
+        "version": 2, "site": "example", "stage": "private", "host": "h0.example",
+        "admin_keys": ["ssh-ed25519 AAAA"], "interfaces": [{"name": "eth0", "dhcp": dhcp}],
+        "peers": addresses.iter().enumerate().map(peer).collect::<Vec<_>>(),
+    });
+    serde_json::from_value(seed).unwrap()
+}
+
+#[test]
+fn a_seed_is_stored_only_when_confirmed() {
+    let host = Host::new();
+    let files = |seed: &Seed| {
+        render(
+            Some(seed),
+            &SiteLayer {
+                admin: "admin".into(),
+                ..SiteLayer::default()
+            },
+        )
+        .unwrap()
+    };
+    let is_in_force = |seed: &Seed| {
+        Seed::from_json(&host.read("run/hive/seed.json")).unwrap() == *seed
+            && files(seed)
+                .iter()
+                .all(|file| host.read(&format!("etc/{}", file.path)).as_bytes() == file.content)
+    };
+    let signed = |seed: &Seed| json!(host.site.key.sign(seed).unwrap()).to_string();
+    let apply = |text| host.call::<()>(Request::ApplySeed(text));
+    let confirm = |text| host.call::<()>(Request::ConfirmSeed(text));
+    let stored = || volume(&host.disk, "HIVE-SEED").read_file("seed.json").ok();
+    let (first, offline, grown) = (seed(&[1], true), seed(&[1], false), seed(&[1, 2], true));
+    host.write("run/hive/seed.json", json!(first));
+    for file in files(&first) {
+        host.write(
+            &format!("etc/{}", file.path),
+            String::from_utf8(file.content).unwrap(),
+        );
+    }
+
+    let foreign = json!(Site::new().key.sign(&grown).unwrap()).to_string();
+    assert!(apply(foreign).unwrap_err().contains("signature"));
+    assert!(
+        apply(signed(&seed(&[9], true)))
+            .unwrap_err()
+            .contains("cannot change its address")
+    );
+    assert_eq!(host.read("run/calls"), "");
+
+    apply(signed(&offline)).unwrap();
+    assert!(is_in_force(&offline));
+    host.agent.run(&["revert-seed"]).unwrap();
+    assert_eq!(
+        host.read("run/calls").matches("networkctl reload").count(),
+        2
+    );
+    assert!(confirm(signed(&offline)).is_err());
+    assert!(is_in_force(&first) && stored().is_none());
+
+    for seed in [&grown, &first] {
+        apply(signed(seed)).unwrap();
+        confirm(signed(seed)).unwrap();
+        host.agent.run(&["revert-seed"]).unwrap();
+        assert!(is_in_force(seed));
+        assert_eq!(stored().unwrap(), signed(seed).as_bytes());
+    }
+}
