@@ -18,7 +18,7 @@ use crate::decisions::{self, Served};
 use crate::member::{self, View};
 use crate::paths::Paths;
 use crate::peers::{Questions, VOLUMES_PATH};
-use crate::{console, durable, esp, notify, observe, swarm, volumes};
+use crate::{console, durable, esp, handover, notify, observe, swarm, volumes};
 
 /// Pause between rounds until the node was ready once: somebody waits for it.
 const PAUSE_STARTING: Duration = Duration::from_secs(1);
@@ -81,6 +81,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         questions.insert(VOLUMES_PATH, volumes::answers(host.clone()));
         tokio::spawn(volumes::run(host));
     }
+    questions.insert(handover::PATH, handover::answers(paths.docker.clone()));
     let member = member::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);
     tokio::select! {

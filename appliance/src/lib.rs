@@ -24,6 +24,7 @@ pub mod durable;
 pub mod esp;
 pub mod follow;
 pub mod follow_status;
+pub mod handover;
 pub mod layers;
 pub mod member;
 pub mod mirrored_disk;

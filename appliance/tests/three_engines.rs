@@ -364,3 +364,79 @@ fn a_swarm_that_docker_founded_without_its_settings_gets_them_all_the_same() {
         years(&machine) >= 9
     });
 }
+
+#[test]
+#[ignore = "suite rollout"]
+fn a_node_hands_over_its_tasks_and_its_manager_role() {
+    let no_busybox = engines::image::busybox()
+        .is_none()
+        .then(|| "no static busybox".into());
+    if let Some(reason) = missing().or(no_busybox) {
+        return hive_testkit::skip(reason);
+    }
+    let (runtime, directory, switch) = (runtime(), tempfile::tempdir().unwrap(), Switch::new());
+    let authority = Authority::new("engines CA");
+    let [e1, e2] = [1, 2].map(|number| {
+        let mut machine = Machine::new(directory.path(), &format!("e{number}"), address(number));
+        machine.on(&switch, &seed(&authority, number, &[1, 2]));
+        machine
+    });
+    let all = [&e1, &e2];
+    let observe = |host: &str| {
+        runtime
+            .block_on(hive_upgrade::swarm::observe(
+                &directory.path().join(host).join("run/docker.sock"),
+            ))
+            .unwrap_or_default()
+    };
+    wait("two nodes", &all, || {
+        observe("e1").alternatives("").count() == 2
+    });
+    for machine in all {
+        runtime.block_on(engines::image::import(&machine.docker(), &[]));
+    }
+    let service = serde_json::json!({
+        "Name": "sleeper",
+        "Mode": {"Replicated": {"Replicas": 2}},
+        "TaskTemplate": {
+            "ContainerSpec": {"Image": "tiny", "Command": ["/bin/busybox", "sleep", "9999"], "StopGracePeriod": 1},
+            "Networks": [{"Target": "host"}],
+        },
+    });
+    runtime
+        .block_on(
+            e1.docker()
+                .create_service(serde_json::from_value(service).unwrap(), None),
+        )
+        .unwrap();
+    wait("a task on the worker", &all, || {
+        observe("e1")
+            .node("e2")
+            .is_some_and(|node| node.running_tasks == 1)
+    });
+
+    for (machine, leaving, staying) in [(&e2, "e2", "e1"), (&e1, "e1", "e2")] {
+        let root = directory.path().join(leaving);
+        let handover = |verb| {
+            machine.within(&[
+                env!("CARGO_BIN_EXE_hived"),
+                "--below",
+                root.to_str().unwrap(),
+                "handover",
+                verb,
+            ]);
+            observe(staying)
+        };
+        let swarm = handover("begin");
+        let [gone, rest] = [leaving, staying].map(|host| swarm.node(host).unwrap());
+        assert_eq!(
+            (gone.running_tasks, rest.running_tasks, gone.is_manager),
+            (0, 2, false),
+            "{swarm:?}"
+        );
+        assert_eq!(
+            handover("end").node(leaving).unwrap().availability,
+            NodeSpecAvailabilityEnum::ACTIVE
+        );
+    }
+}

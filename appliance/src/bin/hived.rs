@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use hive_appliance::decisions::{self, Request};
 use hive_appliance::paths::Paths;
 use hive_appliance::volumes::{fence, power};
-use hive_appliance::{console, daemon, follow_status, mirrored_disk};
+use hive_appliance::{console, daemon, follow_status, handover, mirrored_disk};
+use hive_upgrade::agent::Agent;
 
 const USAGE: &str = "\
 hived                    run as the node's daemon (hived.service)
@@ -25,6 +26,11 @@ hived disks              prepare the disk for mirrored volumes (hive-disks.servi
 hived docker-mtu         write the network's MTU into Docker's configuration (docker.service)
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
 hived volumes down       unmount them and take them down, as the host goes down
+hived upgrade rollback   boot the previous image from the next reboot on
+hived upgrade serve | supervise | revert-seed | supports VERSION
+                         the host's side of upgrades and seed changes
+hived handover begin | end
+                         drain this node for a reboot, or reactivate it (hive-handover.service)
 hived repository …       run backups, log collection and monitoring
 hived fence-peer         may this host go on without its peer? (DRBD's handler)
 ";
@@ -53,6 +59,11 @@ fn main() -> ExitCode {
         ["layer", arguments @ ..] => hive_appliance::layers::run(&paths, arguments)
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
+        ["upgrade", arguments @ ..] => Agent::new(&root)
+            .run(arguments)
+            .map_err(|e| format!("{e:#}")),
+        ["handover", "begin"] => handover::begin(&paths),
+        ["handover", "end"] => handover::end(&paths),
         ["disks"] => mirrored_disk::run(&paths),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["volumes", "up"] => power::up(&paths),

@@ -1,0 +1,177 @@
+//! Drains this node before an ordinary reboot and reactivates it afterwards (hive-handover.service).
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hive_inventory::disk::HIVED_PORT;
+use hive_inventory::seed::{Member, Peer};
+use hive_upgrade::protocol::HANDOVER;
+use hive_upgrade::swarm::{self, Availability, Change, Swarm};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::member::site::{Place, place};
+use crate::paths::Paths;
+use crate::peers::{Answers, Questioner};
+use crate::{calendar, durable, observe};
+
+/// Where a worker asks a manager to set its availability.
+pub(crate) const PATH: &str = "/v1/availability";
+const POLL: Duration = Duration::from_secs(1);
+/// The longest delay of a reboot.
+const LIMIT: Duration = Duration::from_secs(120);
+/// The delay if no manager responds.
+const NO_MANAGER: Duration = Duration::from_secs(20);
+
+fn short(name: &str) -> &str {
+    name.split('.').next().unwrap_or(name)
+}
+
+/// Sets a node's availability if one is given, and returns the swarm as it was before.
+async fn execute(socket: &Path, host: &str, availability: Option<Availability>) -> Option<Swarm> {
+    let seen = swarm::observe(socket).await.ok()?;
+    if let Some(availability) = availability {
+        swarm::apply(
+            socket,
+            &Change::Availability(seen.node(host)?.clone(), availability),
+        )
+        .await
+        .ok()?;
+    }
+    Some(seen)
+}
+
+/// Serves [`PATH`]. A peer can change only the node that its certificate names.
+pub(crate) fn answers(socket: PathBuf) -> Answers {
+    Arc::new(move |peer, request| {
+        let socket = socket.clone();
+        Box::pin(async move {
+            let availability = serde_json::from_slice(&request).ok()?;
+            serde_json::to_vec(&execute(&socket, short(&peer), availability).await).ok()
+        })
+    })
+}
+
+struct Handover<'a> {
+    socket: &'a Path,
+    marker: PathBuf,
+    host: &'a str,
+    managers: Vec<&'a Peer>,
+    peers: Questioner,
+}
+
+impl Handover<'_> {
+    async fn request(&self, availability: Option<Availability>) -> Option<Swarm> {
+        if let Some(swarm) = execute(self.socket, self.host, availability).await {
+            return Some(swarm);
+        }
+        let request = serde_json::to_vec(&availability).ok()?;
+        for manager in &self.managers {
+            if let Ok(response) = self
+                .peers
+                .ask(&manager.host, PATH, request.clone().into())
+                .await
+                && let Ok(Some(swarm)) = serde_json::from_slice(&response)
+            {
+                return Some(swarm);
+            }
+        }
+        None
+    }
+
+    async fn drain(&self) -> Result<(), String> {
+        let may_manage = |host: &str| self.managers.iter().any(|peer| short(&peer.host) == host);
+        let mut last_response = Instant::now();
+        while last_response.elapsed() < NO_MANAGER {
+            if let Some(swarm) = self.request(None).await {
+                last_response = Instant::now();
+                let Some(node) = swarm
+                    .node(self.host)
+                    .filter(|_| swarm.alternatives(self.host).next().is_some())
+                else {
+                    return Ok(());
+                };
+                let is_moving = node.running_tasks > 0
+                    || swarm.tasks_are_starting()
+                    || swarm.roles_are_changing()
+                    || swarm.has_successor(self.host, may_manage);
+                if node.availability == Availability::ACTIVE {
+                    durable::store(&self.marker, b"").map_err(|error| error.to_string())?;
+                    self.request(Some(Availability::DRAIN)).await;
+                } else if !is_moving || !self.marker.exists() {
+                    return Ok(());
+                }
+            }
+            sleep(POLL).await;
+        }
+        Err("cannot hand over services: no manager with quorum responds".into())
+    }
+
+    async fn reactivate(&self) -> Result<(), String> {
+        while self.marker.exists() {
+            let swarm = self.request(None).await.unwrap_or_default();
+            if let Some(node) = swarm.node(self.host).filter(|node| node.is_up)
+                && (node.availability != Availability::DRAIN
+                    || self.request(Some(Availability::ACTIVE)).await.is_some())
+            {
+                return fs::remove_file(&self.marker)
+                    .map_err(|error| format!("removing {HANDOVER}: {error}"));
+            }
+            sleep(3 * POLL).await;
+        }
+        Ok(())
+    }
+}
+
+fn run(
+    paths: &Paths,
+    work: impl AsyncFnOnce(&Handover<'_>) -> Result<(), String>,
+) -> Result<(), String> {
+    let hive = match place(observe::seed(&paths.seed)?.as_ref()) {
+        Place::Hive(hive) => hive,
+        _ => return Ok(()),
+    };
+    let handover = Handover {
+        socket: &paths.docker,
+        marker: paths.root().join(HANDOVER.trim_start_matches('/')),
+        host: short(&hive.config.me),
+        managers: hive
+            .hives
+            .iter()
+            .filter(|peer| peer.member == Some(Member::Manager))
+            .collect(),
+        peers: Questioner::new(
+            &hive.config.me,
+            &hive.hives,
+            &hive.identity,
+            HIVED_PORT,
+            calendar::now,
+        )?,
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime
+        .map_err(|error| error.to_string())?
+        .block_on(work(&handover))
+}
+
+/// Drains this node if it is active and not the last one, and waits for its tasks to move.
+///
+/// # Errors
+/// No manager responds, or the tasks do not move in time.
+pub fn begin(paths: &Paths) -> Result<(), String> {
+    run(paths, async |handover| {
+        let drained = timeout(LIMIT, handover.drain()).await;
+        drained.map_err(|_| format!("services were still moving after {} s", LIMIT.as_secs()))?
+    })
+}
+
+/// Reactivates this node if [`begin`] drained it. Waits for a manager indefinitely.
+///
+/// # Errors
+/// The seed is unusable.
+pub fn end(paths: &Paths) -> Result<(), String> {
+    run(paths, async |handover| handover.reactivate().await)
+}
