@@ -12,6 +12,7 @@ use crate::error::{CommandError, Result, Usage};
 use crate::output;
 use crate::phases::{self, Context, Options};
 use crate::site_status::{self, HostStatus};
+use crate::upgrade::seeds::Delivery;
 
 /// How long hosts are listened to before what is missing is judged again though none of them said anything.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -20,11 +21,10 @@ const PATIENCE: u64 = 900;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Exits with status 0 once all hosts are ready and form one swarm, and 1 on \
+#[command(after_help = "Delivers changed seeds to running hosts. \
+     Exits with status 0 once all hosts are ready and form one swarm, and 1 on \
      timeout. With -l, only the named hosts must be ready. With -C, checks once and exits with \
-     status 1 if anything is missing."
-)]
+     status 1 if anything is missing.")]
 pub struct SetupHosts {
     /// Stop waiting after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
@@ -87,9 +87,16 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
     let since = Instant::now();
     let mut told = Vec::new();
     let mut following = site_status::follow(&context.private, stage);
+    let mut seeds = Delivery::default();
     loop {
         let hosts = following.hosts();
-        let missing = missing(context, &hosts);
+        if seeds.update(context, &hosts)? {
+            // The hosts' daemons have restarted, and their addresses may have changed.
+            following = site_status::follow(&context.private, stage);
+            continue;
+        }
+        let mut missing = missing(context, &hosts);
+        missing.extend_from_slice(&seeds.pending);
         let lines = progress(&hosts, &missing, since.elapsed());
         for news in lines.iter().filter(|line| !told.contains(*line)) {
             output::say(news);

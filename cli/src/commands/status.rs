@@ -11,6 +11,7 @@ use crate::mirrored::reports;
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
 use crate::site_status::{self, HostStatus, volumes};
+use crate::upgrade::outdated::Notices;
 use crate::{output, roles};
 
 /// How long `--watch` listens before it judges again though no host said anything.
@@ -43,12 +44,15 @@ impl Status {
         let context = folder.context();
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
+        let mut outdated = Notices::default();
         loop {
             let mut hosts = match &mut following {
                 Some(following) => following.hosts(),
                 None => site_status::ask(&context, stage)?,
             };
-            roles::hosts::note_pending(&Context::outside_phase(global, &folder)?, &mut hosts);
+            let site = Context::outside_phase(global, &folder)?;
+            roles::hosts::note_pending(&site, &mut hosts);
+            outdated.add_to(&site, &mut hosts);
             let content = site_status::missing(stage, &hosts).is_empty();
             if content {
                 site_status::remember_swarm(&context, stage, &hosts)?;

@@ -28,7 +28,7 @@ const NOT_FOUND: i32 = 127;
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
     #[error(
-        "{0} runs an image without backups, log collection and monitoring; run `hive bake` and reinstall it"
+        "{0} runs an image without backups, log collection and monitoring; run `hive bake` and `hive upgrade`"
     )]
     Unsupported(String),
     #[error("cannot reach {0}: {1}")]

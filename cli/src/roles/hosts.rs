@@ -60,7 +60,7 @@ pub fn apply(context: &Context<'_>, statuses: &[HostStatus]) -> Result<()> {
         };
         let Some(layers) = remote.layers()? else {
             output::warn(&format!(
-                "{} runs an image without support for addon roles, proxies and hive_docker_api; bake a new image and reflash it",
+                "{} runs an image without support for addon roles, proxies and hive_docker_api; run `hive bake` and `hive upgrade`",
                 host.name
             ));
             continue;

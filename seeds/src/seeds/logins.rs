@@ -70,7 +70,7 @@ pub fn remember(context: &ContextFolder, stage: &Stage, logins: &[Login]) -> Res
 }
 
 /// The address on the network with the way out, if the stage describes its networks.
-fn address(stage: &Stage, host: &Host) -> String {
+pub fn address(stage: &Stage, host: &Host) -> String {
     let networks = stage.kickstart.as_ref().map_or(&[][..], |k| &k.networks);
     let outside = networks.iter().find(|network| network.gateway.is_some());
     let outside = outside.and_then(|network| network.ips.get(host.index));

@@ -52,6 +52,15 @@ impl<'a> Seeder<'a> {
         })
     }
 
+    /// Whether the host's seed can be recreated without generating a key.
+    pub fn has_keys(context: &ContextFolder, host: &Host) -> bool {
+        let of_stage = ["seed-key.pk8", "ca/cakey.pem"].map(|name| context.path(name));
+        let of_host = ["key.pem", "ssh_host_ed25519_key"]
+            .map(|name| context.host(host.short_name()).join(name));
+        of_stage.iter().chain(&of_host).all(|path| path.exists())
+            && matches!(AdminKey::find(context), Ok(Some(_)))
+    }
+
     /// The signed seed of a host. As long as nothing changes, it is the same every time.
     ///
     /// # Errors

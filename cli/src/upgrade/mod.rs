@@ -1,0 +1,56 @@
+//! Connects a stage to [`hive_upgrade`]: rollouts, seed delivery and status notices.
+
+pub mod outdated;
+pub mod rollout;
+pub mod seeds;
+
+use hive_builder::node_programs;
+use hive_site::{Host, Provider};
+use hive_upgrade::client::Remote;
+
+use crate::admin_key::AdminKey;
+use crate::error::Result;
+use crate::phases::Context;
+use crate::seeds::logins;
+use crate::{machines, remote, ssh_files};
+
+/// The agent of a host. The second login follows the inventory, which a change may just have put in force.
+fn agent(context: &Context<'_>, host: &Host) -> Remote {
+    let (stage, private) = (context.stage, &context.private);
+    let login = |extra: &[String]| {
+        // A shared connection would not prove that a new login works.
+        let common = [
+            "ControlPath=none",
+            "BatchMode=yes",
+            "LogLevel=ERROR",
+            "ConnectTimeout=30",
+            "ServerAliveInterval=10",
+            "ServerAliveCountMax=6",
+        ];
+        let options = common.into_iter().chain(extra.iter().map(String::as_str));
+        remote::ssh(&ssh_files::config_file(private))
+            .args(options.flat_map(|option| ["-o", option]))
+            .arg(&host.name)
+    };
+    let agent = Remote::new(login(&[]), node_programs::get("hived").ok());
+    if ssh_files::is_custom(private) {
+        return agent;
+    }
+    let mut options = vec![format!("User={}", stage.settings.admin)];
+    if !machines::are_here(private, stage) {
+        options.push(format!("Port={}", stage.ssh_port()));
+        if stage.provider == Provider::Kickstart {
+            options.push(format!("HostName={}", logins::address(stage, host)));
+        }
+    }
+    agent.or_login(login(&options))
+}
+
+/// Rewrites `ssh_config` once all hosts follow the inventory.
+fn save_logins(context: &Context<'_>) -> Result<()> {
+    let is_wanted = context.options.limit.is_empty() && !ssh_files::is_custom(&context.private);
+    match AdminKey::find(&context.private)?.filter(|_| is_wanted) {
+        Some(admin) => logins::save(&context.private, context.stage, &admin),
+        None => Ok(()),
+    }
+}
