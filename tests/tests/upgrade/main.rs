@@ -1,0 +1,54 @@
+//! One host through upgrades, fallbacks and seed changes, and images under Secure Boot.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod images;
+mod secure_boot;
+mod seeds;
+
+use hive_tests::{Site, said};
+
+const HOST: &str = "p-hive0";
+
+fn contains(text: &str, expected: &str) {
+    assert!(text.contains(expected), "no {expected:?} in:\n{text}");
+}
+
+fn status(site: &Site) -> String {
+    said(&site.hive(&["status"]))
+}
+
+fn running_site() -> Site {
+    println!("== first boot");
+    let site = Site::alone();
+    site.host(HOST).run();
+    site
+}
+
+#[test]
+#[ignore = "suite upgrade"]
+fn a_host_takes_good_images_and_survives_bad_ones() {
+    let site = running_site();
+    let node = || site.host(HOST).ready().swarm.unwrap().node.unwrap();
+    let before = node();
+    images::corrupt_then_intact_root(&site);
+    images::failing_docker(&site);
+    seeds::peers_and_certificate(&site);
+    images::settings_then_rollback(&site);
+    let text = status(&site);
+    assert!(!text.contains("seed is out of date"), "{text}");
+    seeds::network_change_reverts(&site);
+    assert_eq!(node(), before);
+}
+
+#[test]
+#[ignore = "suite upgrade"]
+fn a_hanging_image_falls_back() {
+    let site = running_site();
+    images::hang(&site);
+    println!("== hive reboot");
+    let boot_id = || site.host(HOST).sh("cat /proc/sys/kernel/random/boot_id");
+    let before = boot_id();
+    site.ok(&["reboot", "--yes"]);
+    assert_ne!(boot_id(), before);
+}
