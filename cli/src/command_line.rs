@@ -56,6 +56,10 @@ pub enum Command {
     Ssh(commands::ssh::Ssh),
     /// Show the state of the hosts and the swarm
     Status(commands::status::Status),
+    /// Install the baked image on running hosts, with automatic rollback
+    Upgrade(commands::upgrade::Upgrade),
+    /// Drain and reboot hosts one at a time
+    Reboot(commands::reboot::Reboot),
     /// Show which hosts hold virtual IPs and HIVE_MARK labels
     Vips(commands::vips::Vips),
     /// List or revert the changes of addon roles to /etc
@@ -118,6 +122,11 @@ pub enum Command {
     Rebalance(commands::rebalance::Rebalance),
     /// Serve a live web dashboard of the swarm
     Ui(commands::ui::Ui),
+    /// Run the site's tests on a temporary copy of a stage in QEMU
+    Test(commands::test::Test),
+    /// Inject a failure into a local VM, or undo it
+    #[command(subcommand)]
+    Fault(commands::fault::Fault),
     /// Set a variable
     Set(commands::variables::Set),
     /// Print the value of a variable

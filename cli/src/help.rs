@@ -5,7 +5,7 @@ use clap::{Command, CommandFactory, FromArgMatches};
 use crate::command_line::Args;
 
 /// Headings with the names of their subcommands. Any other subcommand is listed under [`OTHER`].
-const GROUPS: [(&str, &str); 7] = [
+const GROUPS: [(&str, &str); 8] = [
     (
         "Images and media",
         "init lock bake seed flash publish images bundle",
@@ -15,13 +15,17 @@ const GROUPS: [(&str, &str); 7] = [
         "all build-infra setup-hosts build-images build-volumes build-networks \
          deploy-services initialize-services",
     ),
-    ("Hosts", "run ssh status volumes vips ui addons proxy"),
+    (
+        "Hosts",
+        "run ssh status upgrade reboot volumes vips ui addons proxy",
+    ),
     ("Services", "stack ps logs exec cp rollback rebalance"),
     ("Recovery", "doctor backup found recover rejoin"),
     (
         "Inventory",
         "inventory list-hosts list-services list-volumes schema",
     ),
+    ("Testing", "test fault"),
     ("Variables", "set get unset list"),
 ];
 

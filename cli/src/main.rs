@@ -30,6 +30,7 @@ mod site_folder;
 mod site_status;
 #[cfg(test)]
 mod test_stages;
+mod upgrade;
 mod variables;
 
 use std::process::ExitCode;

@@ -44,6 +44,26 @@ const ARROWS: &[(&str, &[&str])] = &[
             "hive-system",
         ],
     ),
+    (
+        "hive-runner",
+        &[
+            "hive-context",
+            "hive-qemu",
+            "hive-records",
+            "hive-site",
+            "hive-ssh",
+            "hive-volumes",
+        ],
+    ),
+    (
+        "hive-upgrade",
+        &[
+            "hive-fat",
+            "hive-firstboot",
+            "hive-inventory",
+            "hive-system",
+        ],
+    ),
     ("hive-fat", &[]),
     ("hive-gpt", &[]),
     ("hive-qemu", &["hive-system"]),
@@ -74,6 +94,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "hive-providers",
         &[
+            "hive-system",
             "hive-builder",
             "hive-context",
             "hive-inventory",
@@ -96,6 +117,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "hive-appliance",
         &[
+            "hive-upgrade",
             "hive-layers",
             "hive-inventory",
             "hive-membership",
@@ -121,8 +143,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "hive",
         &[
+            "hive-upgrade",
             "hive-layers",
             "hive-roles",
+            "hive-runner",
             "hive-inventory",
             "hive-templates",
             "hive-site",

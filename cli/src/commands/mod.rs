@@ -18,6 +18,7 @@ pub mod doctor;
 mod doctor_local;
 pub mod doctor_network;
 pub mod exec;
+pub mod fault;
 pub mod flash;
 pub mod images;
 pub mod init;
@@ -32,6 +33,7 @@ pub mod proxy;
 pub mod ps;
 pub mod publish;
 pub mod rebalance;
+pub mod reboot;
 pub mod rollback;
 pub mod run;
 pub mod schema;
@@ -40,7 +42,9 @@ pub mod setup_hosts;
 pub mod ssh;
 pub mod stack;
 pub mod status;
+pub mod test;
 pub mod ui;
+pub mod upgrade;
 pub mod variables;
 pub mod verify;
 pub mod vips;
@@ -71,6 +75,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Publish(publish) => publish.run(&global),
         Command::Ssh(ssh) => ssh.run(&global),
         Command::Status(status) => status.run(&global),
+        Command::Upgrade(upgrade) => upgrade.run(&global),
+        Command::Reboot(reboot) => reboot.run(&global),
         Command::Vips(vips) => vips.run(&global),
         Command::Addons(addons) => addons.run(&global),
         Command::Proxy => proxy::run(&global),
@@ -98,6 +104,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Rebalance(rebalance) => rebalance.run(&global),
         Command::Stack(stack) => stack.run(&global),
         Command::Ui(ui) => ui.run(&global),
+        Command::Test(test) => test.run(&global),
+        Command::Fault(fault) => fault.run(&global),
         Command::Set(set) => set.run(&global),
         Command::Get(get) => get.run(&global),
         Command::Unset(unset) => unset.run(&global),
