@@ -60,7 +60,7 @@ fn the_units_work_before_and_after_a_reboot() {
     fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
     fs::write(
         site.path("inventory/group_vars/all.yml"),
-        "hive_backup_volumes: all\n",
+        "hive_backup_volumes: [data]\n",
     )
     .unwrap();
     host.run();
@@ -77,7 +77,7 @@ fn the_units_work_before_and_after_a_reboot() {
         .status();
     assert!(load.unwrap().success());
     site.ok(&["set", "tls_logging", "true"]);
-    site.ok(&["build-volumes"]);
+    host.sh(&include_str!("single_replica.sh").replace('\'', r"'\''"));
     site.ok(&["deploy-services"]);
     host.sh("docker service inspect app | grep tcp+tls");
     check_units(&site, &host, 1);

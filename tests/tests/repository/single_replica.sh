@@ -1,0 +1,13 @@
+# build-volumes mirrors nothing on one host, so this writes the record of a volume with a single replica.
+set -e
+state='{"turn":1,"size":335544320,"on_no_quorum":"io-error","hosts":{"p-hive0":{"node_id":0,"kind":"copy"}},
+"birth":"unborn","lease":{"holder":null,"current":[],"epoch":0}}'
+printf %032d 7 | docker config create hive.volume-secret -
+echo '{"version":1,"name":"data","birthmark":"0000000000000002","id":2,"file_system":"xfs","group":"drbdvg",
+"pool":"drbdpool","module":"drbd84","peers":1,"secret":"hive.volume-secret"}' |
+  docker config create -l hive.volume.version=1 -l "hive.volume.state=$state" hive.volume.data -
+# Without a peer, only a forced promotion makes the replica UpToDate.
+timeout 200 sh -c 'until docker config inspect hive.volume.data | grep -q minting; do sleep 2; done'
+drbdsetup primary 2 --force
+drbdsetup secondary 2
+timeout 200 sh -c 'until docker config inspect hive.volume.data | grep -q formatted; do sleep 2; done'
