@@ -14,6 +14,7 @@ pub mod checklist;
 pub mod clock;
 pub mod cloud_guest;
 pub mod cluster;
+mod debugging;
 pub mod drbd_packages;
 pub mod followed;
 mod host;
@@ -72,6 +73,7 @@ pub fn is_root() -> bool {
 impl Site {
     /// The sample site, not yet locked.
     pub fn new() -> Self {
+        debugging::pause_on_panic();
         let site = Self {
             dir: tempfile::Builder::new()
                 .prefix("hive-e2e-")
@@ -124,6 +126,7 @@ impl Site {
 
     /// The command in this site, not yet started.
     pub fn command(&self, args: &[&str]) -> Command {
+        debugging::trace(args);
         let mut command = Command::new(hive_program());
         command.args(args).current_dir(self.dir.path());
         command

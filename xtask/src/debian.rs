@@ -67,6 +67,38 @@ pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports pea
 /// For fetching the demo's page.
 pub const TO_DEMO: &[Need] = &[program_of("curl", "curl", "fetches the sample page")];
 
+/// For the suite `cloud`.
+pub const FOR_CLOUD: &[Need] = &[program_of("xorriso", "xorriso", "writes a config drive")];
+
+/// For the suite `cloud-api`.
+pub const FOR_CLOUD_API: &[Need] = &[
+    program_of("npm", "npm", "installs Azurite"),
+    file_of(
+        "/usr/lib/python3/dist-packages/keystone",
+        "python3-keystone",
+        "OpenStack's identity service",
+    ),
+    file_of(
+        "/usr/lib/python3/dist-packages/glance",
+        "python3-glance",
+        "OpenStack's image service",
+    ),
+    file_of(
+        "/usr/lib/python3/dist-packages/nova",
+        "python3-nova",
+        "the schemas of OpenStack's compute API",
+    ),
+];
+
+/// For the suite `prepared`.
+pub const FOR_PREPARED: &[Need] = &[
+    program_of("mmdebstrap", "mmdebstrap", "builds a stock Debian system"),
+    program_of("mcopy", "mtools", "fills its ESP"),
+    program_of("sfdisk", "fdisk", "partitions its disk"),
+    program_of("ganesha.nfsd", "nfs-ganesha-vfs", "serves NFS"),
+    program_of("socat", "socat", "connects to it in its namespace"),
+];
+
 /// For the suite `repository`.
 pub const FOR_REPOSITORY: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to back up"),

@@ -36,10 +36,12 @@ cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
+cargo xtask bench failover  PostgreSQL outage when the leader loses power, beside the CLI in HIVE_BASELINE
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
 cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
+cargo xtask bench upgrade   bytes sent for one added package, beside the full image
 cargo xtask bench vip       how long a virtual IP is not answered for after failures, beside keepalived
 cargo xtask bench volumes   writing through a mirrored volume, beside plain DRBD and a disk without a mirror
 ";
@@ -66,9 +68,11 @@ fn main() -> ExitCode {
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),
+        ["bench", "failover"] => test::e2e("failover", "postgresql"),
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),
+        ["bench", "upgrade"] => bench::upgrade::run(),
         ["bench", "publish"] => bench::publish::run(),
         ["bench", "vip"] => bench::vip::run(),
         ["bench", "volumes"] => bench::volumes::run(),

@@ -40,8 +40,17 @@ pub fn without_machines() -> Result {
 /// Runs the tests of a suite whose names contain `filter`.
 pub fn e2e(suite: &str, filter: &str) -> Result {
     let selections = suites::named(suite)?;
+    if suite == "prepared" {
+        debian::install(&[debian::FOR_PREPARED])?;
+    }
     if suite == "repository" {
         debian::install(&[debian::FOR_REPOSITORY])?;
+    }
+    if suite == "cloud" {
+        debian::install(&[debian::FOR_CLOUD])?;
+    }
+    if suite == "cloud-api" {
+        debian::install(&[debian::FOR_CLOUD_API])?;
     }
     with_programs(|parts, outcome, programs, _| {
         for tests in selections {

@@ -11,6 +11,7 @@ pub mod plan;
 pub mod publish;
 mod site;
 mod stock;
+pub mod upgrade;
 pub mod vip;
 pub mod volumes;
 
