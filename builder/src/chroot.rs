@@ -134,7 +134,7 @@ impl Chroot {
         let variables = self.environment.iter();
         let program =
             given(variables.fold(program, |program, (name, value)| program.env(name, value)));
-        let outside = File::open("/").context("opening the root folder")?;
+        let outside = File::open("/").context("opening the root directory")?;
         chroot(&self.root)
             .and_then(|()| chdir("/"))
             .with_context(|| format!("entering {}", self.root.display()))?;

@@ -109,7 +109,7 @@ fn explanation(failure: Option<anyhow::Error>, log: Option<&str>) -> anyhow::Err
     };
     if let Some(hash) = missing_patch(log) {
         return anyhow!(
-            "this drbd-dkms has no compatibility patch for the image's kernel: drbd-kernel-compat/cocci_cache/{hash}/compat.patch is missing in its source, and a bake neither asks LINBIT's online service for it nor has coccinelle to make it. Take a drbd-dkms that carries it, or build DRBD once against this kernel's headers on a machine with coccinelle and add the folder {hash} that it makes there to the package"
+            "this drbd-dkms has no compatibility patch for the image's kernel: drbd-kernel-compat/cocci_cache/{hash}/compat.patch is missing in its source, and a bake neither asks LINBIT's online service for it nor has coccinelle to make it. Take a drbd-dkms that carries it, or build DRBD once against this kernel's headers on a machine with coccinelle and add the resulting directory {hash} to the package"
         );
     }
     let lines: Vec<&str> = log.lines().collect();

@@ -189,7 +189,7 @@ impl<T: Read + Write + Seek> Volume<T> {
         self.disk
             .seek(SeekFrom::Start(at))
             .and_then(|_| self.disk.write_all(bytes))
-            .map_err(io("write into a file or folder"))
+            .map_err(io("write into a file or directory"))
     }
 
     pub(crate) fn take(&mut self, previous: Option<u32>, path: &str) -> Result<u32, FatError> {

@@ -117,7 +117,7 @@ impl<T: Read + Seek> Volume<T> {
             }
         }
         Err(FatError::NotFat(format!(
-            "the file {path:?} is {left} bytes shorter than its folder says"
+            "the file {path:?} is {left} bytes shorter than its directory entry specifies"
         )))
     }
 
@@ -164,7 +164,7 @@ impl<T: Read + Seek> Volume<T> {
             self.disk
                 .seek(SeekFrom::Start(at))
                 .and_then(|_| self.disk.read_exact(&mut out[start..]))
-                .map_err(io("read a folder"))?;
+                .map_err(io("read a directory"))?;
         }
         Ok(out)
     }

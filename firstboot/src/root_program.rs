@@ -26,7 +26,7 @@ impl RootPrograms {
                 .and_then(|()| mount_change(&target, MountPropagationFlags::PRIVATE))
                 .explain(
                     format!("cannot show {place} to the programs of the root file system"),
-                    format!("the root file system has no folder {place}; bake the image again"),
+                    format!("the root file system has no directory {place}; bake the image again"),
                 )?;
         }
         Ok(Self { root })

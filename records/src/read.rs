@@ -22,7 +22,7 @@ pub fn config(config: &Config) -> Option<Result<Record, String>> {
     let version = config.version.as_ref().and_then(|version| version.index);
     let (Ok(data), Some(version), Some(id)) = (data, version, config.id.as_deref()) else {
         return Some(Err(format!(
-            "docker tells no data, version or id of the config {name}"
+            "Docker returned no data, version or ID for the config {name}"
         )));
     };
     let read = document::read(document::Config {

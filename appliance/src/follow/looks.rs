@@ -134,7 +134,7 @@ fn told(before: &mut Option<String>, result: Result<(), String>) {
     if before.is_some() != now.is_some() {
         match &now {
             Some(words) => eprintln!("<5>{words}"),
-            None => eprintln!("<6>mended: {}", before.as_deref().unwrap_or_default()),
+            None => eprintln!("<6>resolved: {}", before.as_deref().unwrap_or_default()),
         }
     }
     *before = now;

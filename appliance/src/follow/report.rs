@@ -49,7 +49,7 @@ impl Told {
             (None, Some(words)) => lines.push(format!(
                 "<4>{words}; `df /run` shows whether it is full. Until it is written, `hive vips` shows this host as it was"
             )),
-            (Some(words), None) => lines.push(format!("<6>mended: {words}")),
+            (Some(words), None) => lines.push(format!("<6>resolved: {words}")),
             _ => {}
         }
         (self.report, self.fault) = (report, fault);

@@ -52,7 +52,7 @@ impl Bench {
     ) -> Result<T, String> {
         if !self.lock().insert(work.clone()) {
             return Err(format!(
-                "{work} of an earlier try has still not ended; the kernel waits for a device, and `dmesg` may tell which"
+                "{work} of an earlier attempt is still blocked on a device; check `dmesg`"
             ));
         }
         let place = Place {
@@ -127,7 +127,7 @@ mod tests {
         assert!(late.unwrap_err().contains("did not end"));
         let long = Duration::from_secs(60);
         let again = bench.work("mounting x".into(), long, || Ok(())).await;
-        assert!(again.unwrap_err().contains("earlier try"));
+        assert!(again.unwrap_err().contains("earlier attempt"));
         let other = bench.work("mounting y".into(), long, || Ok(())).await;
         assert_eq!(other, Ok(()));
         drop(release);

@@ -126,7 +126,7 @@ fn is_to_be_cleared(bytes: u64, end: u64, cleared: u64, grown: u64) -> Result<bo
 
 fn unknown(record: &Record) -> String {
     let device = record.identity.device();
-    format!("the kernel does not tell the size of {device}")
+    format!("the kernel does not report the size of {device}")
 }
 
 /// Writes zeros, not a discard, which may be carried out differently on each host.

@@ -281,7 +281,7 @@ impl Host {
         match proc_drbd::version(&text) {
             Some((_, 1)) => Ok(Status::Old(text)),
             Some(_) => Ok(Status::New(self.bench.run(drbd::status(), STATUS).await?)),
-            None => Err(format!("{PROC_DRBD} does not tell DRBD's version")),
+            None => Err(format!("{PROC_DRBD} does not contain DRBD's version")),
         }
     }
 

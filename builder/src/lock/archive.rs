@@ -143,7 +143,7 @@ pub fn archives(site: &Path, image: &ImageSettings) -> Result<Vec<Archive>> {
         let key = site.join(&extra.key);
         if !key.is_file() {
             bail!(
-                "the key of archive `{}` is missing: {} (path `key:` is relative to the site folder)",
+                "the key of archive `{}` is missing: {} (path `key:` is relative to the site directory)",
                 extra.name,
                 key.display()
             );

@@ -90,7 +90,7 @@ impl Kind {
             Self::Boolean => "true or false (or yes, no, 1, 0)".to_owned(),
             Self::Enum(words) => format!("one of {}", words.join(", ")),
             Self::Integer => "a whole number".to_owned(),
-            Self::Directory => "a folder".to_owned(),
+            Self::Directory => "a directory".to_owned(),
             Self::Dict => r#"names and values, as JSON has them: {"name": 1}"#.to_owned(),
             Self::Text => "a text".to_owned(),
         };

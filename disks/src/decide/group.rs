@@ -22,7 +22,7 @@ pub(super) fn look(wanted: &MirroredDisk, scan: &Scan) -> Option<Decision> {
                 .map(|g| format!("{} on {}", g.uuid, devices(g).join(", ")))
                 .collect();
             return Some(Decision::Wait(format!(
-                "there are {} volume groups called {name} ({}), and which one is this host's can't be told: take the disk of the other one out, or rename it with `vgrename UUID NEWNAME`",
+                "there are {} volume groups called {name} ({}), and hive cannot determine which belongs to this host: remove the other one's disk, or rename it with `vgrename UUID NEWNAME`",
                 groups.len(),
                 all.join("; ")
             )));

@@ -97,7 +97,7 @@ fn install(
         && !dialog.wants_reinstall(name)
     {
         boot_entry::register(Path::new(boot_entry::VARIABLES), esp, false).explain(
-            format!("cannot tell the firmware to boot from {name}"),
+            format!("cannot create a UEFI boot entry for {name}"),
             "remove the install media",
         )?;
         return Ok(RebootCommand::Restart);

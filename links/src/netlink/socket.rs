@@ -41,7 +41,7 @@ pub(crate) async fn request(doing: &str, request: &Request) -> Result<Vec<Messag
         }
         ask(doing, request).await?.ok_or_else(|| Error::Answer {
             doing: doing.to_owned(),
-            what: "it changed each time while it was told".to_owned(),
+            what: "it changed during every attempt to read it".to_owned(),
         })
     };
     timeout(PATIENCE, answers).await.map_err(|_| Error::Late {

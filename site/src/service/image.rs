@@ -178,7 +178,9 @@ pub(crate) fn role_names(
             let help = match spelling::nearest(&name, known.iter().map(String::as_str)) {
                 Some(meant) => format!("did you mean `{meant}`?"),
                 None => {
-                    format!("only building or initializing needs it, in the folder `roles/{name}`")
+                    format!(
+                        "only building or initializing needs it, in the directory `roles/{name}`"
+                    )
                 }
             };
             report.warn(item.place, format!("there is no role `{name}`"), help);
@@ -241,7 +243,7 @@ mod tests {
         let told: Vec<_> = warnings
             .map(|w| (w.message.as_str(), w.help.as_deref()))
             .collect();
-        let nowhere = "only building or initializing needs it, in the folder `roles/mine`";
+        let nowhere = "only building or initializing needs it, in the directory `roles/mine`";
         assert_eq!(
             told,
             [
