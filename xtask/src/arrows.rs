@@ -30,7 +30,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hive-volumes", &["hive-system"]),
     ("hive-records", &["hive-volumes"]),
     ("hive-registry", &["hive-builder", "hive-system"]),
-    ("hive-repository", &["hive-inventory", "hive-system"]),
+    (
+        "hive-repository",
+        &["hive-inventory", "hive-system", "hive-volumes"],
+    ),
     ("hive-system", &[]),
     ("hive-layers", &[]),
     (

@@ -23,8 +23,14 @@ const MOUNT_POINT: &str = "/run/hive/snapshot";
 /// In hundredths of a percent. Writes consume pool space while a snapshot exists, and a full pool fails all volumes.
 const MAX_POOL_USAGE: u32 = 9000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-const ARCHIVE: &str =
-    r#"mount -t "$1" -o "$2" "$3" "$4" && cd "$4" && shift 4 && tar --sparse "$@" -czf - ."#;
+/// Archives `$5`, the subdirectory that containers see. A volume that was never mounted lacks it and counts as empty.
+const ARCHIVE: &str = r#"set -e
+mount -t "$1" -o "$2" "$3" "$4"
+entries=$(ls "$4")
+case $entries in "" | lost+found) mount -t tmpfs none "$4"; mkdir "$4/$5" ;; esac
+cd "$4/$5"
+shift 5
+tar --sparse "$@" -czf - ."#;
 
 static IN_USE: Mutex<()> = Mutex::new(());
 
@@ -105,6 +111,7 @@ impl<'a> Snapshot<'a> {
             "ro"
         };
         let mut args = vec![self.file_system.as_str(), options, &self.device, &directory];
+        args.push(hive_volumes::driver::FOLDER);
         args.extend(TAR_OPTIONS);
         let shell = Shell::new(Program::new("nice").args(["unshare", "--mount"]));
         shell.stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
