@@ -21,7 +21,6 @@ services:
           sync -f /srv
         fi
         exec $as_postgres postgres -k /tmp
-    stop_signal: SIGINT
     # Swarm reports the task as running only once PostgreSQL accepts connections.
     healthcheck:
       test: [CMD, pg_isready]
