@@ -14,6 +14,7 @@ const UNTRACKED: &[&str] = &[
     ".pwd.lock",
     "docker/key.json",
     "hive/tls",
+    "issue.d/50-hive",
     "lvm/archive",
     "lvm/backup",
     "lvm/devices",

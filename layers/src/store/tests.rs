@@ -72,6 +72,14 @@ fn every_kind_of_change_survives_a_reboot_and_is_reverted_by_a_reset() {
 }
 
 #[test]
+fn the_console_status_of_hived_is_not_recorded() {
+    let host = Host::new();
+    host.sh("mkdir issue.d");
+    host.record(Addon, "touch issue.d/50-hive.issue issue.d/role.issue");
+    assert_eq!(host.store.list()[0].paths, ["issue.d/role.issue"]);
+}
+
+#[test]
 fn manual_edits_and_volume_definitions_are_not_recorded() {
     let host = Host::new();
     host.sh("touch manual");
