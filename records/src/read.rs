@@ -65,7 +65,7 @@ mod tests {
                 .unwrap()
                 .unwrap_err()
         };
-        assert!(told(Some("!")).contains("no data, version or id"));
+        assert!(told(Some("!")).contains("no data, version or ID"));
         let cause = told(Some("e30="));
         assert!(
             cause.contains("identity: missing field `version`"),

@@ -183,7 +183,10 @@ mod tests {
         assert_eq!(told.tell(report()), [""; 0]);
         fs::remove_file(&folder).unwrap();
         let lines = told.tell(report());
-        assert!(lines.len() == 1 && lines[0].contains("mended"), "{lines:?}");
+        assert!(
+            lines.len() == 1 && lines[0].contains("resolved"),
+            "{lines:?}"
+        );
         assert_eq!(read(&path), Some(report()));
         assert_eq!(told.tell(report()), [""; 0]);
     }
