@@ -36,11 +36,12 @@ impl Accelerator {
     /// Before QEMU 8, `cx16` under emulation makes Linux double-fault early in its boot. Processors that promise fast
     /// string instructions (`erms` and its like) have Linux clear and copy memory with them, and emulation does that
     /// byte by byte: a tenth of a boot went by in clearing pages. Not all versions know all of the names.
+    /// Without five-level paging (`la57`) and nested virtualization (`svm`), a boot takes another tenth less.
     pub fn cpu(self, version: Version) -> &'static str {
         match self {
-            Self::Tcg if version.major < 8 => "max,cx16=off,erms=off,fsrm=off",
-            Self::Tcg if version.major < 9 => "max,erms=off,fsrm=off",
-            Self::Tcg => "max,erms=off,fsrm=off,fsrs=off",
+            Self::Tcg if version.major < 8 => "max,cx16=off,erms=off,fsrm=off,la57=off,svm=off",
+            Self::Tcg if version.major < 9 => "max,erms=off,fsrm=off,la57=off,svm=off",
+            Self::Tcg => "max,erms=off,fsrm=off,fsrs=off,la57=off,svm=off",
             Self::Kvm => "host",
         }
     }

@@ -39,10 +39,9 @@ pub fn run() -> Result {
         "image:\n  packages: [initramfs-tools, linux-base, zstd]",
     )?;
     step::run(&mut site.hive(&["bake"]))?;
-    let first = ours(&site)?;
-    let second = ours(&site)?;
     let stock = Stock::make(&site)?;
-    let (stock_first, stock_second) = (stock.boot()?, stock.boot()?);
+    let (first, stock_first) = boot_both(&site, &stock)?;
+    let (second, stock_second) = boot_both(&site, &stock)?;
 
     println!(
         "\nsoftware emulation, 1 CPU, 1536 MiB          power-on to Docker, then kernel start to Docker"
@@ -89,6 +88,18 @@ struct Boot {
     wall: Duration,
     /// From the start of the kernel, by its own clock.
     uptime: Duration,
+}
+
+/// Boots hive and the baseline at the same time, because the speed of a shared machine can halve within minutes.
+fn boot_both(site: &Site, stock: &Stock) -> Result<(Boot, Boot)> {
+    std::thread::scope(|scope| {
+        let baseline = scope.spawn(|| stock.boot());
+        let hive = ours(site);
+        let baseline = baseline
+            .join()
+            .map_err(|_| "the baseline's thread panicked")?;
+        Ok((hive?, baseline?))
+    })
 }
 
 /// Boots our host, waits until it is ready, and switches it off.
@@ -143,9 +154,9 @@ impl Stock {
         let log = File::create(file("console.log")).map_err(|e| format!("making a log: {e}"))?;
         // As hive-qemu has it for hosts of hive.
         let cpu = match qemu_major()? {
-            ..8 => "max,cx16=off,erms=off,fsrm=off",
-            8 => "max,erms=off,fsrm=off",
-            _ => "max,erms=off,fsrm=off,fsrs=off",
+            ..8 => "max,cx16=off,erms=off,fsrm=off,la57=off,svm=off",
+            8 => "max,erms=off,fsrm=off,la57=off,svm=off",
+            _ => "max,erms=off,fsrm=off,fsrs=off,la57=off,svm=off",
         };
         let mut command = program(
             "qemu-system-x86_64",
