@@ -2,7 +2,6 @@
 
 use std::env;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::outcome::Outcome;
@@ -162,22 +161,14 @@ fn selected(
 }
 
 /// Runs the three-host benchmark with this name. The measured code runs on the hosts, so the debug CLI is enough.
-pub fn benchmark(name: &str, clocks: Clocks) -> Result {
+pub fn benchmark(name: &str) -> Result {
     debian::install(&[debian::TO_RUN, debian::FOR_STORIES])?;
     debian::subordinate_ids()?;
     let programs = built(&build::node_programs()?)?;
     let mut command = find(&programs, suites::SERVICES.program)?.command();
     command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
-    step::run(&mut clocks(command, None))
-}
-
-/// Sets the clock of a command, given its deadline.
-pub type Clocks = fn(Command, Option<SystemTime>) -> Command;
-
-/// Leaves the clock unscaled.
-pub fn real_time(command: Command, _: Option<SystemTime>) -> Command {
-    command
+    step::run(&mut slow_motion::fitting(command, None))
 }
 
 fn until() -> Result<Option<SystemTime>> {

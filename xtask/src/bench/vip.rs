@@ -9,5 +9,5 @@ use crate::test;
 
 /// Measures and prints.
 pub fn run() -> Result {
-    test::benchmark("vip::bench::keepalived_beside_ours", test::real_time)
+    test::benchmark("vip::bench::keepalived_beside_ours")
 }

@@ -4,9 +4,9 @@
 //! The measuring is a test of `tests/tests/services/volumes`; here is what it needs.
 
 use crate::step::Result;
-use crate::{slow_motion, test};
+use crate::test;
 
 /// Measures and prints. What counts are ratios, so the hosts may have the slow clocks that keep them a swarm.
 pub fn run() -> Result {
-    test::benchmark("volumes::bench::beside_plain_drbd", slow_motion::fitting)
+    test::benchmark("volumes::bench::beside_plain_drbd")
 }
