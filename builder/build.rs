@@ -43,8 +43,8 @@ fn main() {
 
     println!("cargo::rerun-if-changed=../images");
     let mut hash = Sha256::new();
-    // What writes the bytes of an image: besides these sources the libraries that they use.
-    for path in ["src", "../fat/src", "../inventory/src", "../Cargo.lock"] {
+    // All code that writes image bytes. The builder may use no crate of the workspace but the shared ones.
+    for path in ["src", "../crates/shared", "../Cargo.lock"] {
         println!("cargo::rerun-if-changed={path}");
         sources(Path::new(path), &mut hash);
     }

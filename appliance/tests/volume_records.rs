@@ -9,8 +9,8 @@ use hive_appliance::swarm::{Engine, Written};
 use hive_volumes::{Birth, Identity, State};
 
 fn documents() -> (Identity, State) {
-    let identity = include_str!("../../volumes/tests/golden/record-1.json");
-    let state = include_str!("../../volumes/tests/golden/state-1.json");
+    let identity = include_str!("../../crates/host/volumes/tests/golden/record-1.json");
+    let state = include_str!("../../crates/host/volumes/tests/golden/state-1.json");
     (
         serde_json::from_str(identity).unwrap(),
         serde_json::from_str(state).unwrap(),

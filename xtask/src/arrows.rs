@@ -1,191 +1,65 @@
-//! Which crate may use which: the arrows of docs/architecture.md, checked against cargo's own view.
+//! Checks the dependency rules of `crates/README.md` against cargo's metadata.
+
+use std::path::Path;
 
 use serde_json::Value;
 
 use crate::step::{Result, cargo, read};
 
-/// Any crate may use this one as a dev-dependency.
-const TESTKIT: &str = "hive-testkit";
+/// A crate's place in the workspace, which decides what it may depend on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Group {
+    Shared,
+    /// Ships in the image.
+    Host,
+    /// `builder` and `qemu`, which know nothing of sites.
+    Standalone,
+    Operator,
+    Cli,
+    Tests,
+    Testkit,
+    Xtask,
+}
 
-/// What is not written here is not used.
-const ARROWS: &[(&str, &[&str])] = &[
-    ("hive-inventory", &[]),
-    ("hive-templates", &[]),
-    (
-        "hive-site",
-        &[
-            "hive-inventory",
-            "hive-links",
-            "hive-templates",
-            "hive-volumes",
-        ],
-    ),
-    ("hive-deploy", &["hive-site"]),
-    ("hive-compose", &["hive-deploy", "hive-site"]),
-    ("hive-ui", &[]),
-    ("hive-membership", &["hive-inventory"]),
-    ("hive-disks", &["hive-gpt", "hive-inventory", "hive-system"]),
-    ("hive-links", &["hive-inventory", "hive-system"]),
-    // Its tests let DRBD's own programs read what it renders.
-    ("hive-volumes", &["hive-system"]),
-    ("hive-records", &["hive-volumes"]),
-    ("hive-registry", &["hive-builder", "hive-system"]),
-    (
-        "hive-repository",
-        &["hive-inventory", "hive-system", "hive-volumes"],
-    ),
-    ("hive-system", &[]),
-    ("hive-layers", &[]),
-    (
-        "hive-roles",
-        &[
-            "hive-context",
-            "hive-deploy",
-            "hive-layers",
-            "hive-site",
-            "hive-ssh",
-            "hive-system",
-        ],
-    ),
-    (
-        "hive-runner",
-        &[
-            "hive-context",
-            "hive-qemu",
-            "hive-records",
-            "hive-site",
-            "hive-ssh",
-            "hive-volumes",
-        ],
-    ),
-    (
-        "hive-upgrade",
-        &[
-            "hive-fat",
-            "hive-firstboot",
-            "hive-inventory",
-            "hive-system",
-        ],
-    ),
-    ("hive-fat", &[]),
-    ("hive-gpt", &[]),
-    ("hive-qemu", &["hive-system"]),
-    ("hive-context", &["hive-site"]),
-    (
-        "hive-ssh",
-        &[
-            "hive-context",
-            "hive-deploy",
-            "hive-inventory",
-            "hive-site",
-            "hive-system",
-        ],
-    ),
-    (
-        "hive-seeds",
-        &[
-            "hive-gpt",
-            "hive-builder",
-            "hive-context",
-            "hive-inventory",
-            "hive-qemu",
-            "hive-site",
-            "hive-ssh",
-            "hive-system",
-        ],
-    ),
-    (
-        "hive-providers",
-        &[
-            "hive-system",
-            "hive-builder",
-            "hive-context",
-            "hive-inventory",
-            "hive-qemu",
-            "hive-seeds",
-            "hive-site",
-            "hive-ssh",
-        ],
-    ),
-    (
-        "hive-firstboot",
-        &[
-            "hive-gpt",
-            "hive-inventory",
-            "hive-layers",
-            "hive-system",
-            "hive-fat",
-        ],
-    ),
-    (
-        "hive-appliance",
-        &[
-            "hive-upgrade",
-            "hive-layers",
-            "hive-inventory",
-            "hive-membership",
-            "hive-disks",
-            "hive-links",
-            "hive-records",
-            "hive-repository",
-            "hive-volumes",
-            "hive-system",
-            "hive-fat",
-        ],
-    ),
-    (
-        "hive-builder",
-        &[
-            "hive-gpt",
-            "hive-inventory",
-            "hive-layers",
-            "hive-system",
-            "hive-fat",
-        ],
-    ),
-    (
-        "hive",
-        &[
-            "hive-upgrade",
-            "hive-layers",
-            "hive-roles",
-            "hive-runner",
-            "hive-inventory",
-            "hive-templates",
-            "hive-site",
-            "hive-context",
-            "hive-ssh",
-            "hive-seeds",
-            "hive-providers",
-            "hive-compose",
-            "hive-deploy",
-            "hive-ui",
-            "hive-registry",
-            "hive-records",
-            "hive-repository",
-            "hive-volumes",
-            "hive-system",
-            "hive-builder",
-            "hive-qemu",
-        ],
-    ),
-    // They use the command as a person would; the FAT reader looks at what it wrote.
-    (
-        "hive-tests",
-        &[
-            "hive-gpt",
-            "hive-inventory",
-            "hive-system",
-            "hive-qemu",
-            "hive-fat",
-            TESTKIT,
-        ],
-    ),
-    (TESTKIT, &[]),
-    ("xtask", &[]),
-];
+impl Group {
+    /// The group of the crate in this directory, relative to the workspace.
+    fn of(directory: &Path) -> Option<Self> {
+        let parts: Vec<&str> = directory.iter().filter_map(|part| part.to_str()).collect();
+        Some(match parts[..] {
+            ["crates", "shared", _] => Self::Shared,
+            ["crates", "host", _] | ["appliance" | "firstboot"] => Self::Host,
+            ["builder" | "qemu"] => Self::Standalone,
+            ["crates", "operator", _] => Self::Operator,
+            ["cli"] => Self::Cli,
+            ["tests"] => Self::Tests,
+            ["tests", "testkit"] => Self::Testkit,
+            ["xtask"] => Self::Xtask,
+            _ => return None,
+        })
+    }
+}
 
-/// Checks them all.
+struct Crate<'a> {
+    name: &'a str,
+    group: Group,
+}
+
+impl Crate<'_> {
+    fn may_use(&self, other: &Self, is_dev: bool) -> bool {
+        use Group::{Cli, Host, Operator, Shared, Standalone, Testkit, Tests, Xtask};
+        match (self.group, other.group) {
+            (_, Testkit) => is_dev || self.group == Tests,
+            _ if other.name == "hive-appliance" => false,
+            (Shared | Testkit | Xtask, _) | (_, Cli | Tests | Xtask) => false,
+            (_, Shared) | (Operator | Cli, _) | (Host, Host) => true,
+            // End-to-end tests use the `hive` binary as an operator would.
+            (Tests, _) => other.name == "hive-qemu",
+            (Host | Standalone, _) => false,
+        }
+    }
+}
+
+/// Checks every crate of the workspace.
 pub fn check() -> Result {
     let text = read(&mut cargo(&[
         "metadata",
@@ -201,30 +75,35 @@ pub fn check() -> Result {
         return Ok(());
     }
     Err(format!(
-        "{}\nthe arrows are in docs/architecture.md and xtask/src/arrows.rs",
+        "{}\nthe rules are in crates/README.md",
         wrong.join("\n")
     ))
 }
 
 fn violations(metadata: &Value) -> Vec<String> {
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let name = |value: &Value| value["name"].as_str().unwrap_or_default().to_owned();
-    let packages = list(&metadata["packages"]);
-    let ours: Vec<String> = packages.iter().map(name).collect();
+    fn list(value: &Value) -> &[Value] {
+        value.as_array().map_or(&[], Vec::as_slice)
+    }
+    fn text(value: &Value) -> &str {
+        value.as_str().unwrap_or_default()
+    }
     let mut wrong = Vec::new();
-    for package in &packages {
-        let from = name(package);
-        let Some((_, allowed)) = ARROWS.iter().find(|(crate_, _)| *crate_ == from) else {
-            wrong.push(format!("{from} is in no arrow"));
-            continue;
-        };
-        for dependency in list(&package["dependencies"]) {
-            let to = name(&dependency);
-            if to == TESTKIT && dependency["kind"] == "dev" {
-                continue;
-            }
-            if ours.contains(&to) && !allowed.contains(&to.as_str()) {
-                wrong.push(format!("{from} may not use {to}"));
+    let mut crates = Vec::new();
+    for package in list(&metadata["packages"]) {
+        let name = text(&package["name"]);
+        let manifest = Path::new(text(&package["manifest_path"]));
+        let manifest = manifest.strip_prefix(text(&metadata["workspace_root"]));
+        match manifest.ok().and_then(Path::parent).and_then(Group::of) {
+            Some(group) => crates.push((Crate { name, group }, list(&package["dependencies"]))),
+            None => wrong.push(format!("{name} is in no group")),
+        }
+    }
+    for (from, dependencies) in &crates {
+        for dependency in *dependencies {
+            let name = text(&dependency["name"]);
+            let to = crates.iter().find(|(to, _)| to.name == name);
+            if to.is_some_and(|(to, _)| !from.may_use(to, dependency["kind"] == "dev")) {
+                wrong.push(format!("{} may not use {name}", from.name));
             }
         }
     }
@@ -236,19 +115,45 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    /// The violations when the crate in one directory depends on the crate in another.
+    fn violations_of(from: &str, to: &str, kind: Option<&str>) -> Vec<String> {
+        let name = |directory: &str| format!("hive-{}", directory.rsplit('/').next().unwrap());
+        violations(&json!({"workspace_root": "/w", "packages": [
+            {
+                "name": name(from),
+                "manifest_path": format!("/w/{from}/Cargo.toml"),
+                "dependencies": [{"name": name(to), "kind": kind}, {"name": "serde"}],
+            },
+            {"name": name(to), "manifest_path": format!("/w/{to}/Cargo.toml")},
+        ]}))
+    }
+
     #[test]
-    fn what_is_not_allowed_is_named() {
-        let metadata = json!({"packages": [
-            {"name": "hive-qemu", "dependencies": [{"name": "hive-system"}, {"name": "serde"}]},
-            {"name": "hive-system", "dependencies": [{"name": "hive-qemu"}]},
-            {"name": "stranger", "dependencies": []},
-        ]});
-        assert_eq!(
-            violations(&metadata),
-            [
-                "hive-system may not use hive-qemu",
-                "stranger is in no arrow"
-            ]
-        );
+    fn dependencies_follow_the_groups() {
+        for (from, to, is_allowed) in [
+            ("appliance", "crates/host/volumes", true),
+            ("appliance", "builder", false),
+            ("crates/host/links", "crates/operator/site", false),
+            ("crates/operator/site", "crates/host/links", true),
+            ("crates/operator/site", "cli", false),
+            ("crates/shared/fat", "crates/shared/gpt", false),
+            ("builder", "crates/shared/gpt", true),
+            ("builder", "crates/host/layers", false),
+            ("qemu", "builder", false),
+            ("cli", "appliance", false),
+            ("cli", "tests/testkit", false),
+            ("tests", "qemu", true),
+            ("tests", "builder", false),
+        ] {
+            let found = violations_of(from, to, None);
+            assert_eq!(found.is_empty(), is_allowed, "{from} -> {to}: {found:?}");
+        }
+        assert!(violations_of("cli", "tests/testkit", Some("dev")).is_empty());
+    }
+
+    #[test]
+    fn a_crate_outside_the_groups_is_named() {
+        let found = violations_of("new", "qemu", None);
+        assert_eq!(found, ["hive-new is in no group"]);
     }
 }

@@ -16,10 +16,11 @@ use crate::step::{self, Result};
 /// A program with tests.
 #[derive(Debug)]
 pub struct Program {
-    /// The folder of its package in the workspace.
+    /// The base name of its package's directory.
     pub package: String,
     /// The target: the library, a binary or a file of tests.
     pub target: String,
+    directory: PathBuf,
     file: PathBuf,
 }
 
@@ -39,9 +40,10 @@ fn program(line: &str) -> Option<Program> {
         return None;
     }
     let manifest = Path::new(message["manifest_path"].as_str()?);
-    let package = manifest.parent()?.file_name()?.to_string_lossy();
+    let directory = manifest.parent()?;
     Some(Program {
-        package: package.into_owned(),
+        package: directory.file_name()?.to_string_lossy().into_owned(),
+        directory: directory.to_owned(),
         target: message["target"]["name"].as_str()?.to_owned(),
         file: message["executable"].as_str()?.into(),
     })
@@ -97,11 +99,10 @@ impl Program {
 
     /// As cargo runs it: in the folder of its package.
     pub fn command(&self) -> Command {
-        let folder = step::root().join(&self.package);
         let mut command = Command::new(&self.file);
         let path = std::env::var("PATH").unwrap_or_default();
         command
-            .current_dir(&folder)
+            .current_dir(&self.directory)
             // File system tools are not in an ordinary user's PATH.
             .env("PATH", format!("{path}:/usr/sbin:/sbin"))
             .env("HIVE", step::target().join("debug/hive"))
@@ -110,7 +111,7 @@ impl Program {
                 "HIVE_ACCEL",
                 std::env::var("HIVE_ACCEL").as_deref().unwrap_or("tcg"),
             )
-            .env("CARGO_MANIFEST_DIR", &folder);
+            .env("CARGO_MANIFEST_DIR", &self.directory);
         command
     }
 
@@ -190,6 +191,7 @@ mod tests {
             Program {
                 package: "xtask".to_owned(),
                 target: own.to_owned(),
+                directory: folder.clone(),
                 file,
             }
         });

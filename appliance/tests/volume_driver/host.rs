@@ -41,8 +41,8 @@ pub struct Host {
 impl Host {
     /// Below a folder, and up.
     pub fn new(folder: &Path) -> Arc<Self> {
-        let identity = include_str!("../../../volumes/tests/golden/record-1.json");
-        let state = include_str!("../../../volumes/tests/golden/state-1.json");
+        let identity = include_str!("../../../crates/host/volumes/tests/golden/record-1.json");
+        let state = include_str!("../../../crates/host/volumes/tests/golden/state-1.json");
         let mut record = Record {
             identity: serde_json::from_str(identity).unwrap(),
             state: serde_json::from_str(state).unwrap(),

@@ -174,8 +174,8 @@ mod tests {
     use crate::site_status::volumes::tests::pair;
 
     fn record() -> Record {
-        let identity = include_str!("../../../volumes/tests/golden/record-1.json");
-        let state = include_str!("../../../volumes/tests/golden/state-1.json");
+        let identity = include_str!("../../../crates/host/volumes/tests/golden/record-1.json");
+        let state = include_str!("../../../crates/host/volumes/tests/golden/state-1.json");
         let state = state.replace("p-hive", "h");
         let identity = identity.replace("\"db\"", "\"data\"");
         Record {

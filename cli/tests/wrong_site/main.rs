@@ -2,7 +2,7 @@
 //! its place and what to do, the exit code is 1, nothing in the site folder has changed, and no host was
 //! asked for anything.
 //!
-//! The sites and the messages are those of `site/tests/invalid` and `site/tests/services/invalid`, to the
+//! The sites and the messages are those of `crates/operator/site/tests/invalid` and `crates/operator/site/tests/services/invalid`, to the
 //! letter. Those in `cli/tests/wrong_site/sites` are wrong only when templates are evaluated as the
 //! command does it, or with what is persisted (`dot-hive`); `UPDATE_FIXTURES=1` writes their messages anew.
 
@@ -21,7 +21,7 @@ const PERSISTED: &str = "published_port_map:\n  private: {}\nstage:\n  global: p
 const ROLES: [&str; 4] = ["python-aptk", "hive-syslog", "web", "web-init"];
 
 fn tests_of_site() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../site/tests")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/operator/site/tests")
 }
 
 /// The wrong sites of a folder, by name.

@@ -1,5 +1,5 @@
 //! `cargo xtask bench upgrade`: bytes sent for one added package and for a changed setting, beside
-//! the full image. `upgrade/tests/images.rs` runs the slot writer and prints the figures.
+//! the full image. `crates/host/upgrade/tests/images.rs` runs the slot writer and prints the figures.
 
 use std::fs;
 

@@ -143,11 +143,11 @@ pub(super) mod tests {
     }
 
     pub(in super::super) fn records(module: &str) -> Records {
-        let identity = include_str!("../../../../volumes/tests/golden/record-1.json");
+        let identity = include_str!("../../../../crates/host/volumes/tests/golden/record-1.json");
         let identity = identity
             .replace("\"db\"", "\"data\"")
             .replace("drbd84", module);
-        let state = include_str!("../../../../volumes/tests/golden/state-1.json");
+        let state = include_str!("../../../../crates/host/volumes/tests/golden/state-1.json");
         let record = Record {
             identity: serde_json::from_str(&identity).unwrap(),
             state: serde_json::from_str(&state.replace("p-hive", "h")).unwrap(),

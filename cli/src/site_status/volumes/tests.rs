@@ -122,8 +122,8 @@ fn a_silent_hosts_copy_is_what_its_peer_sees() {
 
 #[test]
 fn a_record_without_a_report_is_shown() {
-    let identity = include_str!("../../../../volumes/tests/golden/record-1.json");
-    let state = include_str!("../../../../volumes/tests/golden/state-1.json");
+    let identity = include_str!("../../../../crates/host/volumes/tests/golden/record-1.json");
+    let state = include_str!("../../../../crates/host/volumes/tests/golden/state-1.json");
     let record = hive_volumes::Record {
         identity: serde_json::from_str(identity).unwrap(),
         state: serde_json::from_str(state).unwrap(),

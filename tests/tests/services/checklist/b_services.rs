@@ -81,7 +81,7 @@ pub const BOXES: &[Item<Cluster>] = &[
         id: "B13r",
         name: "pull with a registry's credentials",
         how: How::Skip(
-            "no registry can be reached from the machines; deploy/tests has one with a password",
+            "no registry can be reached from the machines; crates/operator/deploy/tests has one with a password",
         ),
     },
 ];

@@ -30,7 +30,7 @@ pub const BOXES: &[Item<Stage>] = &[
 const NOTICED: Duration = Duration::from_secs(10);
 
 /// Blocks are written shortly before the first death, and none after it: the copy that comes back waits for the one that
-/// stayed, which takes both for equal (`volumes/src/seen/half_agreed.rs`).
+/// stayed, which takes both for equal (`crates/host/volumes/src/seen/half_agreed.rs`).
 fn other_first(stage: &Stage) {
     let volume = FILLED[1].0;
     let [user, returns, stays] = ready(stage, volume, volume);
@@ -57,7 +57,7 @@ fn other_first(stage: &Stage) {
     stage.same_below_drbd();
 }
 
-/// The copy that comes back last is filled by two at once (`volumes/src/seen/standstill.rs`).
+/// The copy that comes back last is filled by two at once (`crates/host/volumes/src/seen/standstill.rs`).
 fn user_first(stage: &Stage) {
     let [user, returns, _] = ready(stage, RECORDS, WRITER);
     let cluster = &stage.cluster;

@@ -65,7 +65,7 @@ impl Schema {
     /// Returns the reference page.
     pub fn markdown(&self) -> String {
         let mut page = format!(
-            "<!-- Generated from site/src/schema; see CONTRIBUTING.md. -->\n\n# {}\n\n\
+            "<!-- Generated from crates/operator/site/src/schema; see CONTRIBUTING.md. -->\n\n# {}\n\n\
              Keys of a YAML file in a [site's](../guide/site.md) `inventory/` directory, starting \
              with the top level.\nKeys that start with `x-` are ignored.\n",
             self.title

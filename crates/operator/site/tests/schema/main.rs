@@ -17,7 +17,7 @@ const PROBE: &str = "qqqqqqqq";
 
 fn workspace() -> PathBuf {
     let package = std::env::var("CARGO_MANIFEST_DIR");
-    Path::new(package.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR"))).join("..")
+    Path::new(package.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR"))).join("../../..")
 }
 
 /// For each object below `node`: a document with [`PROBE`] in that object, and the object's keys.
@@ -127,7 +127,7 @@ fn every_object_has_exactly_the_keys_of_the_parser() {
     }
     assert!(
         mismatches.is_empty(),
-        "update site/src/schema:\n{}",
+        "update crates/operator/site/src/schema:\n{}",
         mismatches.join("\n")
     );
 }
@@ -140,7 +140,7 @@ fn a_validator_accepts_the_examples_and_rejects_mistakes() {
     };
     let schemas = [Definition::Hive, Definition::Services];
     let status = Command::new(venv.join("bin/python"))
-        .arg("site/tests/schema/validate.py")
+        .arg("crates/operator/site/tests/schema/validate.py")
         .args(schemas.map(|kind| Schema::of(kind).unwrap().json().to_string()))
         .current_dir(workspace())
         .status()

@@ -194,7 +194,7 @@ impl Host {
         );
         let (root, tree) = (
             root.to_str().unwrap(),
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../images/node/tree"),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../../../images/node/tree"),
         );
         stdout(
             Command::new("sh")

@@ -15,7 +15,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 Json = dict[str, Any]
 GIB = 1 << 30
-GUIDES = Path(__file__).parents[2] / "docs/guide"
+GUIDES = Path(__file__).parents[3] / "docs/guide"
 
 
 @dataclass

@@ -13,7 +13,7 @@ use hive_system::Program;
 use hive_testkit::{Engine, missing, skip, wait};
 
 const ADDRESS: &str = "repository.example:5000";
-const CONFIG: &str = include_str!("../../images/node/tree/etc/hive/registry.yml");
+const CONFIG: &str = include_str!("../../../../images/node/tree/etc/hive/registry.yml");
 
 fn login(password: &str) -> Login {
     Login {

@@ -17,7 +17,7 @@ fn dns_stops_returning_a_host_whose_web_server_is_down() {
         Err(reason) => return hive_testkit::skip(reason),
     };
     let site = Site::new();
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/gslb");
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/gslb");
     stdout(
         Command::new("cp")
             .current_dir(example)

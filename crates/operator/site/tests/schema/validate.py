@@ -9,7 +9,8 @@ import yaml
 from jsonschema import Draft7Validator
 from jsonschema.exceptions import best_match
 
-VALID = ["examples", "site/src/sample", "site/tests/valid", "site/tests/services/valid"]
+SITE = "crates/operator/site"
+VALID = ["examples", f"{SITE}/src/sample", f"{SITE}/tests/valid", f"{SITE}/tests/services/valid"]
 INVALID = [
     "{plugin: hive_inventory, stages: {prod: {}}}",
     "{plugin: hive_inventory, stages: {private: {provider: qmeu}}}",

@@ -1,4 +1,4 @@
-//! Cloud emulators in a network namespace with no route out. Their sources are in `testkit/cloud/`.
+//! Cloud emulators in a network namespace with no route out. Their sources are in `tests/testkit/cloud/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
