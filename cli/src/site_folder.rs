@@ -107,10 +107,15 @@ impl SiteFolder {
 
     /// The private folder of the command's stage, whether it is there or not.
     pub fn context(&self) -> ContextFolder {
-        match self.variables.directory("context_dir") {
+        let context = match self.variables.directory("context_dir") {
             Some(dir) => ContextFolder::at(dir),
             None => ContextFolder::of(&self.root, self.variables.stage()),
-        }
+        };
+        // Roles written for hive-builder pass the CA key to servers that read only RSA.
+        let has_roles = self.root.join("roles").is_dir()
+            || context.path("roles").is_dir()
+            || self.variables.text("roles_path").is_some();
+        context.with_rsa(has_roles)
     }
 
     /// The settings of the site if it is a copy made by `hive test`.

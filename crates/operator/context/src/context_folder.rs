@@ -14,19 +14,31 @@ use crate::error::Result;
 #[derive(Debug, Clone)]
 pub struct ContextFolder {
     dir: PathBuf,
+    needs_rsa: bool,
 }
 
 impl ContextFolder {
     /// The folder of a stage, whether it is there or not.
     pub fn of(root: &Path, stage: StageName) -> Self {
-        Self {
-            dir: root.join(".hive").join(stage.name()),
-        }
+        Self::at(root.join(".hive").join(stage.name()))
     }
 
     /// A folder in another place, whether it is there or not.
     pub fn at(dir: PathBuf) -> Self {
-        Self { dir }
+        Self {
+            dir,
+            needs_rsa: false,
+        }
+    }
+
+    /// Sets whether a CA that is generated here must have an RSA key.
+    pub fn with_rsa(self, needs_rsa: bool) -> Self {
+        Self { needs_rsa, ..self }
+    }
+
+    /// See [`Self::with_rsa`].
+    pub fn needs_rsa(&self) -> bool {
+        self.needs_rsa
     }
 
     /// The same as [`Self::of`], made if need be and closed to others: keys lie in it.

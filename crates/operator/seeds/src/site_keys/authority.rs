@@ -40,6 +40,11 @@ fn certificate_file(context: &ContextFolder) -> PathBuf {
     context.path("ca/cacert.pem")
 }
 
+/// Distinguishes a new RSA key whose certificate is yet to be written from one whose certificate was lost.
+fn incomplete_file(context: &ContextFolder) -> PathBuf {
+    context.path("ca/incomplete")
+}
+
 /// Now, in seconds since 1970.
 pub(super) fn now() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -110,14 +115,18 @@ impl Authority {
                 key_path.display()
             ))
             .hint("copy the private key here; the certificate is enough to bake, but not to write seeds")),
-            (Some(signer), None) if !signer.is_ecdsa() => Err(CommandError::from(anyhow!(
+            (Some(signer), None) if !signer.is_ecdsa() && !incomplete_file(context).exists() => Err(CommandError::from(anyhow!(
                 "the CA certificate {} is missing; only the private key exists",
                 certificate_path.display()
             ))
             .hint("restore it from a backup: existing hosts trust this certificate")),
             (Some(signer), None) => Self::found(context, site, signer),
             (None, None) => {
-                let (signer, text) = Signer::generate()?;
+                let (signer, text) = match context.needs_rsa() {
+                    true => Signer::generate_rsa()?,
+                    false => Signer::generate()?,
+                };
+                write(&incomplete_file(context), 0o600, b"")?;
                 write(&key_path, 0o600, text.as_bytes())?;
                 Self::found(context, site, signer)
             }
@@ -139,6 +148,7 @@ impl Authority {
         }
         .sign(&signer)?;
         write(&certificate_file(context), 0o644, text.as_bytes())?;
+        let _ = fs::remove_file(incomplete_file(context));
         Ok(Self {
             certificate: Certificate::from_pem(&text)?,
             signer,

@@ -38,6 +38,19 @@ impl Signer {
         Ok((Self::from_pem(&text)?, text))
     }
 
+    /// Generates a 4096-bit RSA key with `openssl`, since ring cannot.
+    ///
+    /// # Errors
+    /// `openssl` is missing or fails.
+    pub fn generate_rsa() -> Result<(Self, String)> {
+        let text = hive_system::Program::new("openssl")
+            .package("openssl")
+            .args(["genpkey", "-algorithm", "RSA"])
+            .args(["-pkeyopt", "rsa_keygen_bits:4096"])
+            .text()?;
+        Ok((Self::from_pem(&text)?, format!("{}\n", text.trim_end())))
+    }
+
     /// Reads a PEM file.
     ///
     /// # Errors

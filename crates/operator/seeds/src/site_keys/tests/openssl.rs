@@ -130,3 +130,18 @@ fn openssl_believes_a_new_authority_and_reads_its_name() {
         "{subject}"
     );
 }
+
+#[test]
+fn an_interrupted_rsa_authority_is_completed_but_a_lost_certificate_is_not_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let context = context(dir.path()).with_rsa(true);
+    let open = || SiteKeys::find_or_make(&context, "hive.example").map(drop);
+    open().unwrap();
+    let check = ["rsa", "-in", "cakey.pem", "-noout"];
+    assert!(openssl(&check, &context.path("ca")));
+    fs::remove_file(context.path("ca/cacert.pem")).unwrap();
+    assert!(open().unwrap_err().text().contains("restore it"));
+    fs::write(context.path("ca/incomplete"), "").unwrap();
+    open().unwrap();
+    assert!(!context.path("ca/incomplete").exists());
+}
