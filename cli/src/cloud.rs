@@ -5,7 +5,7 @@ use hive_site::Stage;
 use hive_site::service::model::Port;
 
 use crate::commands::bake::Bake;
-use crate::desired::{self, Purpose};
+use crate::desired;
 use crate::error::{CommandError, Result, Usage};
 use crate::outside;
 use crate::phases::Context;
@@ -47,7 +47,7 @@ pub fn for_infrastructure<T>(
     if !is_building {
         return with(folder, context.stage, &[], &bake, work);
     }
-    let services = desired::of(context, Purpose::WithoutContents)?.services;
+    let services = desired::for_infrastructure(context)?;
     let evaluation = outside::evaluation(&folder.site, &folder.variables)?;
     let spec = Spec::for_services(context.stage, &evaluation, &services)?;
     connect(folder, &spec, &bake, work)

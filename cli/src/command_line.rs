@@ -148,6 +148,9 @@ pub enum Command {
     /// List the volumes of a stage
     #[command(name = "list-volumes")]
     ListVolumes(commands::listing::Listing),
+    /// Install the site's Ansible collections
+    #[command(name = "install-collection")]
+    InstallCollection(commands::install_collection::InstallCollection),
     /// List or prune the build cache
     Cache(commands::cache::Cache),
     /// Print a shell completion script

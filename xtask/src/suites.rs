@@ -66,8 +66,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()]),
     ("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]),
     ("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")]),
-    ("roles", "engines in namespaces: image builds and initialization with two Ansible versions", &[all("cli roles")]),
+    ("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
+    ("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")]),
     ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3", &[all("tests hardware")]),
     ("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),

@@ -15,7 +15,8 @@ use crate::{output, phases};
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Phases: build-infra, setup-hosts, build-images, build-volumes, build-networks, \
-     deploy-services, initialize-services. The run stops at the first failure. Progress is \
+     deploy-services, initialize-services. The run stops at the first failure, but if some \
+     services fail to start, the others are still initialized. Progress is \
      stored in the stage's start_phase variable, which advances only after a complete phase (not \
      with -C, -H, -l or -T)."
 )]

@@ -119,6 +119,7 @@ fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
     if !options.destroy {
         crate::deployment::reachability::check(&wanted.desired.services, context)?;
         desired::limited(context, "service", wanted.services.services.keys())?;
+        crate::roles::preflight::warn_of_docker_api(context)?;
     }
     let _tunnels = crate::roles::proxy::forward(context)?;
     let account = Account::default();
@@ -225,7 +226,8 @@ async fn in_swarm(
     }
     let swarm = &mut connected.swarm;
     let timeout = how.waiting.timeout;
-    report.services = waiting::wait(swarm, &awaited, timeout, account).await?;
+    let new = waiting::new_services(&plan, &actual);
+    report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
     waiting::judge(&report.services)
 }
 

@@ -23,6 +23,7 @@ pub mod flash;
 pub mod images;
 pub mod init;
 pub mod initialize_services;
+pub mod install_collection;
 pub mod inventory;
 pub mod listing;
 pub mod lock;
@@ -91,6 +92,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::DeployServices(services) => services.run(&global),
         Command::Rollback(rollback) => rollback.run(&global),
         Command::InitializeServices(services) => services.run(&global),
+        Command::InstallCollection(install) => install.run(&global),
         Command::Found(found) => found.run(&global),
         Command::Recover(recover) => recover.run(&global),
         Command::Rejoin(rejoin) => rejoin.run(&global),

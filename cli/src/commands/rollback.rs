@@ -90,7 +90,7 @@ impl Rollback {
         let services = [(name.clone(), Goal::Rollback)];
         let seconds = self.waiting.timeout;
         let swarm = &mut connected.swarm;
-        let states = waiting::wait(swarm, &services, seconds, account).await?;
+        let states = waiting::wait(swarm, &services, &Default::default(), seconds, account).await?;
         waiting::judge(&states)
     }
 }

@@ -1,7 +1,7 @@
 //! Waits until services run, with what they are at; one that does not come to run has its task's own
 //! error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -65,6 +65,20 @@ pub fn awaited(plan: &Plan, actual: &Actual) -> Vec<(String, Goal)> {
     names
 }
 
+/// The services that the plan creates, and those that an earlier run created but that do not run yet.
+pub fn new_services(plan: &Plan, actual: &Actual) -> BTreeSet<String> {
+    let is_new = |step: &&Step| match actual.services.get(&step.name) {
+        None => true,
+        Some(found) => {
+            step.action == Action::Unchanged
+                && found.update.is_none()
+                && found.tasks.is_some_and(|(running, _)| running == 0)
+        }
+    };
+    let steps = plan.steps.iter().filter(|step| step.kind == Kind::Service);
+    steps.filter(is_new).map(|step| step.name.clone()).collect()
+}
+
 /// Waits for services, and gives how each ended.
 ///
 /// # Errors
@@ -72,6 +86,7 @@ pub fn awaited(plan: &Plan, actual: &Actual) -> Vec<(String, Goal)> {
 pub async fn wait<M: Managers>(
     swarm: &mut Swarm<M>,
     services: &[(String, Goal)],
+    new: &BTreeSet<String>,
     seconds: u64,
     account: &Account,
 ) -> Result<Vec<ServiceState>> {
@@ -111,7 +126,7 @@ pub async fn wait<M: Managers>(
             told_of.insert(state.name.clone(), words);
         }
     };
-    let states = convergence::wait(swarm, services, &patience, &mut report);
+    let states = convergence::wait_with_new(swarm, services, new, &patience, &mut report);
     let states = states.await.map_err(told);
     reporter.finish(STEP, "");
     states
@@ -134,8 +149,15 @@ fn words(state: &ServiceState) -> String {
         }
         None => String::new(),
     };
+    // The task that is being started does not show why its predecessor ended.
+    let earlier = state
+        .error
+        .as_ref()
+        .filter(|task| !state.waiting.contains(task));
+    let earlier = earlier.and_then(|task| task.error.as_ref());
+    let earlier = earlier.map_or_else(String::new, |error| format!("; last error: {error}"));
     match &state.phase {
-        Phase::Starting => format!("{count} starting{}", waiting()),
+        Phase::Starting => format!("{count} starting{}{earlier}", waiting()),
         Phase::Watching => format!("{count} running, monitoring"),
         Phase::Updating => format!("{count} updating{}", waiting()),
         Phase::RollingBack => format!("{count} rolling back{}", waiting()),
@@ -143,8 +165,17 @@ fn words(state: &ServiceState) -> String {
         Phase::RolledBack(why) => format!("{count} rolled back: {why}"),
         Phase::Paused(why) => format!("{count} paused: {why}"),
         Phase::Failed(why) => format!("{count} failed: {why}"),
-        Phase::Late => format!("{count} timed out{}", waiting()),
+        Phase::Late => format!("{count} timed out{}{earlier}", waiting()),
     }
+}
+
+/// The deployment was applied, but some services do not run as defined.
+#[derive(Debug, thiserror::Error)]
+#[error("{} of {awaited} services failed to start", failed.len())]
+pub struct NotStarted {
+    /// Their names.
+    pub failed: Vec<String>,
+    awaited: usize,
 }
 
 /// What did not come to run is the error of the command.
@@ -160,11 +191,10 @@ pub fn judge(states: &[ServiceState]) -> Result<()> {
         return Ok(());
     };
     let lines: Vec<String> = failed.iter().map(|state| words(state)).collect();
-    let what = format!(
-        "{} of {} services failed to start",
-        failed.len(),
-        states.len()
-    );
+    let what = NotStarted {
+        failed: failed.iter().map(|state| state.name.clone()).collect(),
+        awaited: states.len(),
+    };
     let name = &first.name;
     let error = CommandError::from(anyhow!(lines.join("\n")).context(what));
     Err(error.hint(format!(

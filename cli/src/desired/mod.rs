@@ -85,6 +85,17 @@ pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     })
 }
 
+/// The services, with only the attributes that machines and firewalls depend on.
+///
+/// # Errors
+/// One of these attributes is invalid.
+pub fn for_infrastructure(context: &Context<'_>) -> Result<Services> {
+    let site = &context.folder.site;
+    let evaluation = outside::evaluation(site, &context.variables)?;
+    let hive = hive_wide::of(context, &evaluation)?;
+    Ok(site.services_for_infrastructure(context.stage, &evaluation, &hive)?)
+}
+
 /// Where the stage's mirrored volumes can be used.
 pub fn reach(stage: &Stage) -> Reach {
     match stage.drbd.module {

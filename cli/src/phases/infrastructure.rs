@@ -10,7 +10,7 @@ use hive_site::{Host, Provider};
 use super::{Context, not_here};
 use crate::commands::bake::Bake;
 use crate::commands::run;
-use crate::desired::{self, Purpose};
+use crate::desired;
 use crate::error::{CommandError, Result, Usage};
 use crate::{cloud, confirmation, output, ssh_files};
 
@@ -27,6 +27,9 @@ pub fn build(context: &Context<'_>) -> Result<()> {
 /// # Errors
 /// As [`build`], or deleting was not confirmed.
 pub fn build_confirmed(context: &Context<'_>, yes: bool) -> Result<()> {
+    if goal(context) == Goal::Running {
+        crate::roles::preflight::warn(context)?;
+    }
     match context.stage.provider {
         Provider::Qemu | Provider::Vagrant => qemu(context, yes),
         Provider::Aws | Provider::Gcp | Provider::Azure | Provider::Openstack => {
@@ -75,9 +78,7 @@ fn drive(context: &Context<'_>, provider: &dyn hive_providers::Provider, yes: bo
 
 /// The ports that services publish.
 pub fn published_ports(context: &Context<'_>) -> Result<Vec<Port>> {
-    let services = desired::of(context, Purpose::WithoutContents)?
-        .services
-        .services;
+    let services = desired::for_infrastructure(context)?.services;
     Ok(services
         .into_values()
         .flat_map(|service| service.ports)

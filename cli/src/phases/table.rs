@@ -6,7 +6,8 @@ use crate::commands::build_networks::BuildNetworks;
 use crate::commands::build_volumes::BuildVolumes;
 use crate::commands::deploy_services::DeployServices;
 use crate::commands::setup_hosts::SetupHosts;
-use crate::error::Result;
+use crate::deployment::waiting::NotStarted;
+use crate::error::{Interrupted, Result};
 use crate::site_folder::SiteFolder;
 use crate::{output, roles};
 
@@ -67,10 +68,41 @@ pub fn run_from(global: &Global, folder: &SiteFolder, first: &str) -> Result<()>
             ));
             continue;
         };
-        run_in(folder, global, phase.name, Options::default(), work)
-            .map_err(|error| error.hint(go_on(folder, phase.name)))?;
+        if let Err(error) = run_in(folder, global, phase.name, Options::default(), work) {
+            if let Some(NotStarted { failed, .. }) = error.downcast_ref()
+                && let Err(also) = initialize_except(global, folder, failed)
+            {
+                if also.downcast_ref::<Interrupted>().is_some() {
+                    return Err(also);
+                }
+                output::say(also.text().trim_end());
+            }
+            return Err(error.hint(go_on(folder, phase.name)));
+        }
     }
     Ok(())
+}
+
+/// Initializes the services that run. The run is limited, so the stage still resumes at `deploy-services`.
+fn initialize_except(global: &Global, folder: &SiteFolder, failed: &[String]) -> Result<()> {
+    let context = Context::outside_phase(global, folder)?;
+    let services = roles::initialize::services(&context)?.into_iter();
+    let mut limit: Vec<String> = services.map(|service| service.name).collect();
+    limit.retain(|name| !failed.contains(name));
+    if limit.is_empty() {
+        return Ok(());
+    }
+    let options = Options {
+        limit,
+        ..Options::default()
+    };
+    run_in(
+        folder,
+        global,
+        "initialize-services",
+        options,
+        roles::initialize::phase,
+    )
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ pub fn run(context: &Context<'_>) -> Result<()> {
         ))
         .into());
     }
+    crate::roles::preflight::warn(context)?;
     let private = context.private.clone().made()?;
     let prepared = Prepared::new(&private, stage);
     let candidates = prepared.inspect(&super::infrastructure::limited(context)?)?;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context as _;
-use futures_util::future::join_all;
+use anyhow::{Context as _, anyhow};
+use bollard::models::Task;
 use hive_roles::ansible::{Ansible, Container, Play};
-use hive_roles::image::PARALLEL;
 use hive_site::service::model::Service;
 
 use crate::cluster::tasks::Running;
@@ -14,15 +13,18 @@ use crate::error::{CommandError, Result};
 use crate::output;
 use crate::phases::Context;
 
-/// Applies `initialize_roles` in the first running task of each selected service.
+/// The selected services that have `initialize_roles`, in order of definition.
+pub fn services(context: &Context<'_>) -> Result<Vec<Service>> {
+    let mut services = Vec::from_iter(super::selected(context)?.0.services.into_values());
+    services.retain(|service| !service.initialize_roles.is_empty());
+    services.sort_by(|a, b| a.defined.cmp(&b.defined));
+    Ok(services)
+}
+
+/// Applies `initialize_roles` in the first running task of each selected service. Services take turns,
+/// because a role may use what an earlier one left behind.
 pub fn phase(context: &Context<'_>) -> Result<()> {
-    let (services, _) = super::selected(context)?;
-    let mut services: Vec<&Service> = services
-        .services
-        .values()
-        .filter(|service| !service.initialize_roles.is_empty())
-        .collect();
-    services.sort_by_key(|service| &service.defined);
+    let services = services(context)?;
     if context.folder.root.join("initialize-services.yml").exists() {
         output::warn("initialize-services.yml is not run; move its tasks to `initialize_roles`");
     }
@@ -52,25 +54,39 @@ pub fn phase(context: &Context<'_>) -> Result<()> {
         let cluster = Cluster::connect(&context.private, context.stage)
             .await
             .map_err(needed)?;
-        for batch in services.chunks(PARALLEL) {
-            let results = join_all(
-                batch
-                    .iter()
-                    .map(|service| initialize(&cluster, &ansible, service)),
-            )
-            .await;
-            results.into_iter().collect::<Result<()>>()?;
+        let (mut skipped, mut causes) = (Vec::new(), Vec::new());
+        for service in &services {
+            let running = Running::read(&*cluster.manager().await).await?;
+            match running.running_task(&service.name) {
+                Ok(task) => initialize(&cluster, &ansible, service, &running, task).await?,
+                Err(error) => {
+                    skipped.push(service.name.as_str());
+                    causes.push(error.last_cause());
+                }
+            }
         }
-        Ok(())
+        let Some(first) = skipped.first() else {
+            return Ok(());
+        };
+        let error =
+            anyhow!(causes.join("\n")).context(format!("not initialized: {}", skipped.join(", ")));
+        Err(CommandError::from(error).hint(format!(
+            "`hive ps {first}` shows task states and errors; once they run, use `hive initialize-services -l {}`",
+            skipped.join(",")
+        )))
     };
     session::run_part(work, || {
         "interrupted; some roles may be partly applied".into()
     })
 }
 
-async fn initialize(cluster: &Cluster, ansible: &Ansible, service: &Service) -> Result<()> {
-    let running = Running::read(&*cluster.manager().await).await?;
-    let task = running.running_task(&service.name)?;
+async fn initialize(
+    cluster: &Cluster,
+    ansible: &Ansible,
+    service: &Service,
+    running: &Running,
+    task: &Task,
+) -> Result<()> {
     let link = cluster
         .host(running.host(task).context("the task has no node")?)
         .await?;

@@ -3,6 +3,7 @@
 pub mod build;
 pub mod hosts;
 pub mod initialize;
+pub mod preflight;
 pub mod proxy;
 
 use hive_roles::ansible::{Ansible, SETTINGS};

@@ -67,3 +67,41 @@ fn a_seed_beyond_the_user_data_limit_is_refused() {
         site.fails("build-infra -l p-hive0", "user data is limited to 16384");
     });
 }
+
+#[test]
+fn a_t2_type_is_launched_as_t3() {
+    with(&AWS, |site| {
+        site.edit("t3.medium", "t2.small");
+        assert_contains(
+            &site.ok("build-infra"),
+            "t2.small does not support UEFI, so hive uses t3.small",
+        );
+        assert_eq!(site.cloud.state().instances[0].instance_type, "t3.small");
+        site.changes_nothing("build-infra", "hive uses t3.small");
+        site.changes_nothing("build-infra -C", "No changes.");
+    });
+}
+
+#[test]
+fn only_attributes_that_the_cloud_needs_are_evaluated() {
+    with(&AWS, |site| {
+        let services = "plugin: hive_services
+services:
+  app:
+    image: '{{ zone }}/app'
+    labels: {public_name: 'app.{{ zone }}'}
+    environment: {ZONE: '{{ zone }}'}
+    volumes: [{source: '/var/{{ zone }}', target: /data, type: bind}]
+    ports: ['{{ 8000 + 80 }}:80']
+";
+        site.write("inventory/services.yml", services);
+        site.ok("build-infra");
+        assert_contains(&site.rules().join("\n"), "8080/tcp");
+        site.fails("deploy-services", "`zone` is undefined");
+        site.write(
+            "inventory/services.yml",
+            services.replace("8000 + 80", "port"),
+        );
+        site.fails("build-infra", "`port` is undefined");
+    });
+}

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod sites;
 mod stage;
 
 use stage::{Stage, sh};

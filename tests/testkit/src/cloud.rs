@@ -43,7 +43,7 @@ pub const AWS: Vendor = Vendor {
     region: "us-east-1",
     instance_types: ["t3.medium", "t3.large"],
     unsuitable: &[
-        ("t2.medium", "does not support UEFI"),
+        ("m4.large", "does not support UEFI"),
         ("t4g.medium", "is not x86-64"),
     ],
     mirror_device: "/dev/sdf",

@@ -9,6 +9,8 @@ use hive_testkit::{Namespace, skip, venv, wait};
 use hive_tests::{Site, said};
 
 const ADDON: &str = r#"
+- {name: Drop a key, ansible.builtin.rpm_key: {state: absent, key: DEADB33F}}
+- {name: Guarded, rpm_key: key=DEADB33F, when: ansible_facts.os_family == "RedHat"}
 - shell: echo {{ ansible_facts.hostname }} > /etc/addon.conf; chmod 640 /etc/addon.conf; rm -f /etc/issue.net
 "#;
 const ADDON2: &str = r#"
@@ -92,7 +94,14 @@ fn layers_survive_a_power_cut_and_can_be_removed() {
     wait_for_status(&site, "addon roles are pending");
     assert_eq!(host.sh("touch /etc/by-hand; ss -Hltn sport = 2376"), "");
 
-    site.ok(&["setup-hosts"]);
+    let setup = site.hive(&["setup-hosts"]);
+    let output = said(&setup);
+    assert!(setup.status.success(), "{output}");
+    assert!(
+        output.contains("warning: task `addon : Drop a key`")
+            && !output.contains("warning: task `addon : Guarded`"),
+        "{output}"
+    );
     wait_for_status(&site, "addon layer: /etc/addon.conf, /etc/issue.net\n");
     host.sh("docker volume inspect from-addon");
     let log = fs::read_to_string(site.path("proxy.log")).unwrap();

@@ -257,7 +257,8 @@ impl Deploy {
         }
         let swarm = &mut connected.swarm;
         let timeout = self.waiting.timeout;
-        report.services = waiting::wait(swarm, &awaited, timeout, account).await?;
+        let new = waiting::new_services(&plan, &actual);
+        report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
         waiting::judge(&report.services)
     }
 }

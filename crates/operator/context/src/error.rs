@@ -101,6 +101,11 @@ impl<E: Into<anyhow::Error>> From<E> for CommandError {
 }
 
 impl CommandError {
+    /// The error or one of its contexts, if it has this type.
+    pub fn downcast_ref<E: std::error::Error + Send + Sync + 'static>(&self) -> Option<&E> {
+        self.error.downcast_ref()
+    }
+
     /// Adds a next step.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());

@@ -15,6 +15,8 @@ const MONITOR: Duration = Duration::from_secs(5);
 
 /// The memory of one service's looks.
 pub struct Watch {
+    /// Whether the service has not run before.
+    pub is_new: bool,
     name: String,
     goal: Goal,
     patience: Patience,
@@ -32,6 +34,7 @@ pub struct Watch {
 impl Watch {
     pub fn new(name: &str, goal: Goal, patience: Patience) -> Self {
         Self {
+            is_new: false,
             name: name.to_owned(),
             goal,
             patience,
@@ -40,6 +43,17 @@ impl Watch {
             last: None,
             error: None,
             ended: None,
+        }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.ended.is_some()
+    }
+
+    /// Restarts the time after which a service that makes no progress has failed.
+    pub fn postpone(&mut self, now: Duration) {
+        if let Some((_, since)) = &mut self.last {
+            *since = now;
         }
     }
 
@@ -132,7 +146,11 @@ impl Watch {
         }
         let reason = error.as_ref().map(words);
         if !phase.is_final() && phase != Phase::RollingBack && phase != Phase::Watching {
-            let often = most.unwrap_or_default() >= self.patience.failures;
+            // A rejected task never got a container, so it was not waiting for a dependency.
+            let restarts = self.is_new
+                && !waiting.is_empty()
+                && last_failed.is_some_and(|task| state(task) != State::REJECTED);
+            let often = !restarts && most.unwrap_or_default() >= self.patience.failures;
             // A container may take long to start: it is pulled, or its health is being found out.
             let starts = |task: &Task| matches!(state(task), State::PREPARING | State::STARTING);
             let stuck = self.patience.stuck + restart_delay(service);

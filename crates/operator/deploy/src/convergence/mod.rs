@@ -1,8 +1,9 @@
 //! Waits until services are as they were told to be, or it is clear that they won't.
 
 mod assess;
+mod marks;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use bollard::models::{Service, Task};
@@ -129,10 +130,24 @@ pub async fn wait<M: Managers>(
     patience: &Patience,
     report: &mut dyn FnMut(&[ServiceState]),
 ) -> Result<Vec<ServiceState>, Error> {
+    wait_with_new(swarm, services, &BTreeSet::new(), patience, report).await
+}
+
+/// Like [`wait`]. The services in `new` have not run yet and may exit until their dependencies are up, so
+/// they do not fail while Swarm still restarts them.
+pub async fn wait_with_new<M: Managers>(
+    swarm: &mut Swarm<M>,
+    services: &[(String, Goal)],
+    new: &BTreeSet<String>,
+    patience: &Patience,
+    report: &mut dyn FnMut(&[ServiceState]),
+) -> Result<Vec<ServiceState>, Error> {
     let start = Instant::now();
-    let watches = services
-        .iter()
-        .map(|(name, goal)| (name.clone(), Watch::new(name, *goal, patience.clone())));
+    let watches = services.iter().map(|(name, goal)| {
+        let mut watch = Watch::new(name, *goal, patience.clone());
+        watch.is_new = new.contains(name);
+        (name.clone(), watch)
+    });
     let mut watches: BTreeMap<String, Watch> = watches.collect();
     let mut hosts = BTreeMap::new();
     loop {
@@ -156,6 +171,11 @@ pub async fn wait<M: Managers>(
             hosts = named.collect();
         }
         let now = start.elapsed();
+        let is_starting = |service: &&Service| match watches.get(named(service)) {
+            Some(watch) => !watch.has_ended(),
+            None => marks::has_starting_task(service, &tasks),
+        };
+        let starting: Vec<&Service> = listed.iter().filter(is_starting).collect();
         let mut states = Vec::new();
         for (name, watch) in &mut watches {
             let service = listed.iter().find(|service| named(service) == name);
@@ -164,6 +184,11 @@ pub async fn wait<M: Managers>(
                 .iter()
                 .filter(|task| id.is_some() && task.service_id.as_deref() == id)
                 .collect();
+            if service
+                .is_some_and(|service| starting.iter().any(|owner| marks::follows(service, owner)))
+            {
+                watch.postpone(now);
+            }
             states.push(watch.look(now, service, &own, &hosts));
         }
         report(&states);

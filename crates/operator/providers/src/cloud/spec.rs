@@ -95,11 +95,23 @@ impl<'a> Spec<'a> {
                 "{} shares its `hive_published_ip` with another host; set it per host in host_vars/",
                 host.name
             );
+            let mut instance_type = host.instance_type.as_deref().with_context(|| {
+                format!("{} has no instance type; set `instance_type` and `repository_instance_type` in the stage", host.name)
+            })?;
+            if stage.provider == Provider::Aws
+                && let Some(successor) = t3_for(instance_type)
+            {
+                let warning = format!(
+                    "instance type {instance_type} does not support UEFI, so hive uses {successor}; set that type in the stage"
+                );
+                if !warnings.contains(&warning) {
+                    warnings.push(warning);
+                }
+                instance_type = successor;
+            }
             machines.push(Machine {
                 host,
-                instance_type: host.instance_type.as_deref().with_context(|| {
-                    format!("{} has no instance type; set `instance_type` and `repository_instance_type` in the stage", host.name)
-                })?,
+                instance_type,
                 disk_gib: host.disk_gb.unwrap_or(DEFAULT_DISK_GIB),
                 mirror_gib: host.mirrored_disk_gb.filter(|_| host.mirrors),
                 reserved_ip,
@@ -263,6 +275,22 @@ impl<'a> Spec<'a> {
         }
         all
     }
+}
+
+/// The t3 type with the size of an EC2 t2 type, which hive-builder's project template uses.
+fn t3_for(instance_type: &str) -> Option<&'static str> {
+    let size = instance_type.strip_prefix("t2.")?;
+    [
+        "t3.nano",
+        "t3.micro",
+        "t3.small",
+        "t3.medium",
+        "t3.large",
+        "t3.xlarge",
+        "t3.2xlarge",
+    ]
+    .into_iter()
+    .find(|name| name.strip_prefix("t3.") == Some(size))
 }
 
 impl Machine<'_> {

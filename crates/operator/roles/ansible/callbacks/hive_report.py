@@ -1,4 +1,8 @@
-"""Reports failed tasks, and the site files that a play reads, to hive as JSON lines."""
+"""Reports failed tasks, and the site files that a play reads, to hive as JSON lines.
+
+It also applies the play's leniency (see play.rs). Only a callback sees every task before its worker
+starts, and a module named `ansible.builtin.*` cannot be replaced through a search path.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +10,38 @@ import importlib.util
 import json
 import os
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from ansible.playbook.handler import Handler
 from ansible.plugins.callback import CallbackBase
 
 if TYPE_CHECKING:
     from ansible.executor.stats import AggregateStats
     from ansible.executor.task_result import CallbackTaskResult
+    from ansible.inventory.host import Host
+    from ansible.playbook.task import Task
+
+RPM_KEY = ("rpm_key", "ansible.builtin.rpm_key", "ansible.legacy.rpm_key")
+
+
+def field(result: CallbackTaskResult, name: str) -> Any:
+    # These attributes are public since ansible-core 2.19.
+    return getattr(result, name if hasattr(result, "task") else "_" + name)
+
+
+def describe(result: CallbackTaskResult) -> dict[str, str]:
+    host, task, data = (field(result, name) for name in ("host", "task", "result"))
+    items = [item for item in data.get("results", []) if isinstance(item, dict)]
+    data = next((item for item in items if item.get("failed")), data)
+    parts = (data.get(key) for key in ("msg", "reason", "stderr", "module_stderr"))
+    message = ": ".join(str(part).strip() for part in parts if part)
+    return {
+        "host": host.get_name(),
+        "task": task.get_name(),
+        "location": task.get_path() or "",
+        "action": task.action,
+        "message": message[:2000].encode(errors="replace").decode(),
+    }
 
 
 class CallbackModule(CallbackBase):
@@ -24,6 +53,9 @@ class CallbackModule(CallbackBase):
     def __init__(self) -> None:
         super().__init__()
         self.failures: dict[str, dict[str, str]] = {}
+        self.leniency = os.environ.get("HIVE_ANSIBLE_LENIENCY")
+        # The IDs of the tasks that the leniency changed.
+        self.changed: set[str] = set()
         report = os.environ.get("HIVE_ANSIBLE_REPORT")
         if report is None:
             self.disabled = True
@@ -52,23 +84,25 @@ class CallbackModule(CallbackBase):
                 return
         self.emit("read", path.encode(errors="replace").decode())
 
+    def v2_runner_on_start(self, host: Host, task: Task) -> None:
+        if self.leniency == "handlers" and isinstance(task, Handler) and not task.ignore_errors:
+            task.ignore_errors = True
+            self.changed.add(task._uuid)
+        elif self.leniency == "rpm_key" and task.action in RPM_KEY and not task.delegate_to:
+            # Unlike a false condition, this keeps the task's own `when` in effect.
+            task.action = "ansible.builtin.debug"
+            task.args = {"msg": "skipped: hosts have no RPM database"}
+            self.changed.add(task._uuid)
+
+    def v2_runner_on_ok(self, result: CallbackTaskResult) -> None:
+        if self.leniency == "rpm_key" and field(result, "task")._uuid in self.changed:
+            self.emit("skipped", describe(result))
+
     def v2_runner_on_failed(self, result: CallbackTaskResult, ignore_errors: bool = False) -> None:
-        if ignore_errors:
-            return
-        # These attributes are public since ansible-core 2.19.
-        prefix = "" if hasattr(result, "task") else "_"
-        host, task, data = (getattr(result, prefix + key) for key in ("host", "task", "result"))
-        items = [item for item in data.get("results", []) if isinstance(item, dict)]
-        data = next((item for item in items if item.get("failed")), data)
-        parts = (data.get(key) for key in ("msg", "reason", "stderr", "module_stderr"))
-        message = ": ".join(str(part).strip() for part in parts if part)
-        self.failures[host.get_name()] = {
-            "host": host.get_name(),
-            "task": task.get_name(),
-            "location": task.get_path() or "",
-            "action": task.action,
-            "message": message[:2000].encode(errors="replace").decode(),
-        }
+        if not ignore_errors:
+            self.failures[field(result, "host").get_name()] = describe(result)
+        elif field(result, "task")._uuid in self.changed:
+            self.emit("ignored", describe(result))
 
     def v2_runner_on_unreachable(self, result: CallbackTaskResult) -> None:
         self.v2_runner_on_failed(result)

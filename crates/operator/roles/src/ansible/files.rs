@@ -77,10 +77,7 @@ impl Ansible {
             }
             let mut paths = self.search_path(name);
             if name == "collections_path" {
-                paths.extend([
-                    "~/.ansible/collections".into(),
-                    "/usr/share/ansible/collections".into(),
-                ]);
+                paths.extend(super::collections::DEFAULT_PATH.map(Into::into));
             }
             let value = match paths.is_empty() {
                 true => self

@@ -1,5 +1,6 @@
 //! Ansible on the operator's machine.
 
+mod collections;
 mod files;
 mod play;
 mod run;

@@ -28,6 +28,27 @@ pub struct Container<'a> {
     pub standalone: bool,
 }
 
+/// What a play reports as a warning instead of failing.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Leniency {
+    Strict,
+    /// Failed handlers.
+    Handlers,
+    /// `rpm_key` tasks, which are skipped.
+    RpmKey,
+}
+
+impl Leniency {
+    /// Its name for the `hive_report` callback.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Strict => "",
+            Self::Handlers => "handlers",
+            Self::RpmKey => "rpm_key",
+        }
+    }
+}
+
 /// Roles and their targets.
 #[derive(Debug, Clone)]
 pub struct Play {
@@ -36,6 +57,7 @@ pub struct Play {
     pub(super) playbook: Value,
     /// An additional inventory. Connections are host variables, so delegated tasks keep their own.
     pub(super) inventory: Option<Value>,
+    pub(super) leniency: Leniency,
 }
 
 impl Play {
@@ -60,6 +82,15 @@ impl Play {
                 "ansible_docker_extra_args": format!("-H {engine}"),
                 "ansible_docker_extra_env": container.environment,
             }}}})),
+            leniency: Leniency::Strict,
+        }
+    }
+
+    /// Applies `roles` in a build container. Its server is not running, so a handler that reloads it may fail.
+    pub fn in_build(container: Container<'_>, roles: &[String]) -> Self {
+        Self {
+            leniency: Leniency::Handlers,
+            ..Self::in_container(container, roles)
         }
     }
 
@@ -74,6 +105,7 @@ impl Play {
                 "tasks": include(roles),
             }]),
             inventory: None,
+            leniency: Leniency::RpmKey,
         }
     }
 }

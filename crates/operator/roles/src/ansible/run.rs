@@ -12,6 +12,7 @@ use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
 use super::{Ansible, Play};
+use crate::hosts::unsupported::RPM_GUARD;
 
 /// A task that ended the play for a host.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -60,6 +61,8 @@ impl fmt::Display for PlayFailed {
 enum Event {
     Read(PathBuf),
     Failed(TaskFailure),
+    Ignored(TaskFailure),
+    Skipped(TaskFailure),
 }
 
 impl Ansible {
@@ -94,6 +97,7 @@ impl Ansible {
             .env("ANSIBLE_CONFIG", self.config_file())
             .env("HIVE_ANSIBLE_REPORT", &report)
             .env("HIVE_ANSIBLE_WATCH", serde_json::to_string(&watched)?)
+            .env("HIVE_ANSIBLE_LENIENCY", play.leniency.name())
             .env("PYTHONUNBUFFERED", "1")
             .arg(playbook.path())
             .args(["-e", &format!("@{}", variables.display())])
@@ -107,13 +111,23 @@ impl Ansible {
         }
         let status = execute(&program, &play.label).await?;
         let (mut read, mut tasks) = (BTreeSet::new(), Vec::new());
+        let mut warnings = BTreeSet::new();
         for line in fs::read_to_string(report)?.lines() {
             match serde_json::from_str(line).context("reading Ansible's report")? {
                 Event::Read(path) if path == playbook.path() => {}
                 Event::Read(path) => read.extend([path]),
                 Event::Failed(task) => tasks.push(task),
+                Event::Ignored(t) => warnings.extend([format!(
+                    "handler `{}` ({}) failed on {}, which does not stop the build: {}",
+                    t.task, t.location, t.host, t.message
+                )]),
+                Event::Skipped(t) => warnings.extend([format!(
+                    "task `{}` ({}) was skipped: hosts have no RPM database. {RPM_GUARD}",
+                    t.task, t.location
+                )]),
             }
         }
+        warnings.iter().for_each(|warning| output::warn(warning));
         match status.success() {
             true => Ok(read),
             false => Err(PlayFailed { tasks, status }.into()),

@@ -5,6 +5,7 @@ use hive_layers::Name;
 use hive_ssh::cluster::session;
 
 use super::Remote;
+use super::unsupported::RPM_GUARD;
 use crate::ansible::{Ansible, Play, PlayFailed, TaskFailure};
 
 /// The roles, in the order in which they run.
@@ -58,7 +59,7 @@ pub fn apply(ansible: &Ansible, hosts: &[Remote<'_>], roles: &[String]) -> Resul
 fn explain(error: anyhow::Error) -> CommandError {
     let failed = error.downcast_ref::<PlayFailed>();
     match failed.is_some_and(|failed| failed.tasks.iter().any(modifies_image)) {
-        true => CommandError::from(error).hint(SEALED),
+        true => CommandError::from(error).hint(SEALED).hint(RPM_GUARD),
         false => error.into(),
     }
 }

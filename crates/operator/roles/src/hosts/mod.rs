@@ -1,7 +1,9 @@
 //! Changes to running hosts, recorded as layers of `/etc` (see `hive_layers`).
 
 pub mod addons;
+pub mod docker_api;
 pub mod settings;
+pub mod unsupported;
 
 use std::path::Path;
 

@@ -226,7 +226,7 @@ impl Builder<'_> {
                 environment: &self.environment,
                 standalone: job.build.standalone,
             };
-            let play = Play::in_container(target, &job.build.roles);
+            let play = Play::in_build(target, &job.build.roles);
             files = inputs.relevant(&self.ansible.run(&play).await?);
             container.stop().await?;
         }

@@ -1,4 +1,4 @@
-//! Reads only the attributes that decide which roles run.
+//! Reads only the attributes that an early phase needs, since the others may not be valid yet.
 
 use super::evaluation::Evaluation;
 use crate::service::evaluate::Evaluate;
@@ -8,7 +8,28 @@ use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node, Value};
 use crate::{Diagnostics, Site, Stage};
 
-const ATTRIBUTES: [&str; 4] = ["available_on", "image", "initialize_roles", "standalone"];
+/// Reduces a service's attribute to the part that is needed; `None` drops it.
+type Filter = fn(Entry) -> Option<Entry>;
+
+fn for_roles(entry: Entry) -> Option<Entry> {
+    let name = entry.key.trim_start_matches("hive_");
+    ["available_on", "image", "initialize_roles", "standalone"]
+        .contains(&name)
+        .then_some(entry)
+}
+
+fn for_infrastructure(mut entry: Entry) -> Option<Entry> {
+    match (entry.key.trim_start_matches("hive_"), &mut entry.node.value) {
+        ("image", image) => *image = Value::Text("unused".into()),
+        ("labels", Value::Map(labels)) => labels.retain(|label| label.key.starts_with("HIVE_")),
+        ("volumes", Value::List(volumes)) => {
+            volumes.retain(|volume| volume.as_text().is_some() || volume.get("nfs").is_some());
+        }
+        ("available_on" | "ports" | "labels" | "volumes", _) => {}
+        _ => return None,
+    }
+    Some(entry)
+}
 
 impl Site {
     /// The stage's services with only `image`, `initialize_roles` and `standalone` set. Other
@@ -22,12 +43,37 @@ impl Site {
         evaluation: &Evaluation,
         hive: &HiveWide,
     ) -> Result<Services, Diagnostics> {
+        self.partial_services(stage, evaluation, hive, for_roles)
+    }
+
+    /// The stage's services with only their ports, `nfs` volumes and `HIVE_*` labels.
+    ///
+    /// # Errors
+    /// One of these is invalid.
+    pub fn services_for_infrastructure(
+        &self,
+        stage: &Stage,
+        evaluation: &Evaluation,
+        hive: &HiveWide,
+    ) -> Result<Services, Diagnostics> {
+        self.partial_services(stage, evaluation, hive, for_infrastructure)
+    }
+
+    fn partial_services(
+        &self,
+        stage: &Stage,
+        evaluation: &Evaluation,
+        hive: &HiveWide,
+        filter: Filter,
+    ) -> Result<Services, Diagnostics> {
         let mut trees = evaluation.world().services.clone();
         for tree in &mut trees {
             retain(tree, &["plugin", "available_on", "services"]);
             let sections = tree.entries_mut().iter_mut();
             for service in sections.flat_map(|section| section.node.entries_mut()) {
-                retain(&mut service.node, &ATTRIBUTES);
+                if let Value::Map(attributes) = &mut service.node.value {
+                    *attributes = attributes.drain(..).filter_map(filter).collect();
+                }
             }
         }
         let mut report = Report::new(evaluation.sources());
@@ -38,7 +84,12 @@ impl Site {
             hive,
             kept: evaluation.kept(),
         };
-        let (services, ..) = service::read(&trees, &around, &Restricted(evaluation), &mut report);
+        let (services, ..) = service::read(
+            &trees,
+            &around,
+            &Restricted(evaluation, filter),
+            &mut report,
+        );
         report.finish().map(|_| services)
     }
 }
@@ -50,11 +101,7 @@ fn retain(node: &mut Node, keys: &[&str]) {
 }
 
 /// Hides the other attributes in variable files too.
-struct Restricted<'a>(&'a Evaluation);
-
-fn is_read(entry: &Entry) -> bool {
-    ATTRIBUTES.contains(&entry.key.trim_start_matches("hive_"))
-}
+struct Restricted<'a>(&'a Evaluation, Filter);
 
 impl Evaluate for Restricted<'_> {
     fn node(&self, node: &Node, host: &str, report: &mut Report<'_>) -> Option<Node> {
@@ -62,10 +109,10 @@ impl Evaluate for Restricted<'_> {
     }
 
     fn overriding(&self, host: &str, variable: &str) -> Option<Entry> {
-        self.0.overriding(host, variable).filter(is_read)
+        self.0.overriding(host, variable).and_then(self.1)
     }
 
     fn fallback(&self, host: &str, variable: &str) -> Option<Entry> {
-        self.0.fallback(host, variable).filter(is_read)
+        self.0.fallback(host, variable).and_then(self.1)
     }
 }

@@ -231,3 +231,21 @@ fn an_update_that_docker_never_ends_is_over_when_all_that_can_run_does() {
     assert_eq!(story.at(0, &slow, &tasks).phase, Phase::Updating);
     assert_eq!(story.at(84, &slow, &tasks).phase, Phase::Updating);
 }
+
+#[test]
+fn a_new_service_is_awaited_while_swarm_restarts_it() {
+    let service = service(r#"{"Replicated":{"Replicas":1}}"#, "");
+    let phase = |is_new, ended: &str, has_successor: bool, seconds| {
+        let mut story = Story::new(Goal::Rollout);
+        story.0.is_new = is_new;
+        let mut tasks = Vec::from_iter((1..=4).map(|n| task(1, n, ended, "shutdown", "error")));
+        tasks.extend(has_successor.then(|| task(1, 5, "ready", "ready", "")));
+        story.at(seconds, &service, &tasks).phase
+    };
+    let failed = Phase::Failed("web.1 on h1: error".into());
+    assert_eq!(phase(true, "failed", true, 599), Phase::Starting);
+    assert_eq!(phase(true, "failed", true, 600), Phase::Late);
+    assert_eq!(phase(true, "failed", false, 30), failed);
+    assert_eq!(phase(true, "rejected", true, 30), failed);
+    assert_eq!(phase(false, "failed", true, 30), failed);
+}

@@ -4,7 +4,7 @@
     if command -v rsyslogd; then
       :
     elif command -v apt-get; then
-      apt-get update
+      apt-get update || echo continuing with the package sources that work
       DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends rsyslog
     else
       yum install -y rsyslog

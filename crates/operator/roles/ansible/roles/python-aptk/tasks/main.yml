@@ -14,7 +14,7 @@
     if [ -x /usr/bin/python3 ]; then
       echo python-present
     elif command -v apt-get; then
-      apt-get update
+      apt-get update || echo continuing with the package sources that work
       DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3
     elif command -v apk; then
       apk add --no-cache python3

@@ -1,0 +1,28 @@
+//! `hive install-collection`.
+
+use std::process::ExitCode;
+
+use crate::args::Global;
+use crate::error::Result;
+use crate::roles;
+use crate::site_folder::SiteFolder;
+
+/// Arguments.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Installs the collections of requirements.yml and collections/requirements.yml into .collections. \
+    Also installs ansible.posix, community.crypto, community.docker and community.general if Ansible lacks them."
+)]
+pub struct InstallCollection {}
+
+impl InstallCollection {
+    /// Runs `ansible-galaxy`.
+    ///
+    /// # Errors
+    /// It is missing or fails.
+    pub fn run(self, global: &Global) -> Result<ExitCode> {
+        let folder = SiteFolder::open(global)?;
+        roles::ansible(&folder, &folder.variables).install_collections()?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
