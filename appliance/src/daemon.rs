@@ -82,6 +82,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         tokio::spawn(volumes::run(host));
     }
     questions.insert(handover::PATH, handover::answers(paths.docker.clone()));
+    tokio::spawn(crate::host_ports::run(paths.clone()));
     let member = member::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);
     tokio::select! {

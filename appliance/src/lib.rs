@@ -25,6 +25,7 @@ pub mod esp;
 pub mod follow;
 pub mod follow_status;
 pub mod handover;
+mod host_ports;
 pub mod layers;
 pub mod member;
 pub mod mirrored_disk;

@@ -5,15 +5,25 @@ use ipnet::IpNet;
 
 /// The rules; `None` if the setting changes nothing.
 pub(super) fn rules(firewall: &Firewall) -> Option<String> {
+    let containers = firewall.container_ports.iter().flat_map(|ports| {
+        let ports = port_match("th dport", ports);
+        [
+            format!("insert rule inet hive containers {ports} accept\n"),
+            format!("add rule inet hive peers {ports} accept\n"),
+        ]
+    });
+    let rules: String = containers.chain(outside(firewall)).collect();
+    (!rules.is_empty()).then_some(rules)
+}
+
+/// The rules for sources other than containers.
+fn outside(firewall: &Firewall) -> Vec<String> {
     if firewall.allow.is_empty() && firewall.published_ports == PublishedPorts::Public {
-        return None;
+        return Vec::new();
     }
     // Docker has translated a published port by the time it is forwarded, so match the original one.
     let published = |ports| port_match("ct original proto-dst", ports);
     let mut rules = vec![
-        "forward ct status dnat jump published".to_owned(),
-        "published iifname { \"docker0\", \"docker_gwbridge\" } return".to_owned(),
-        "published iifname \"br-*\" return".to_owned(),
         "published ip saddr @peers4 return".to_owned(),
         "published ip6 saddr @peers6 return".to_owned(),
     ];
@@ -44,11 +54,10 @@ pub(super) fn rules(firewall: &Firewall) -> Option<String> {
         })),
         PublishedPorts::Private => rules.push("published drop".into()),
     }
-    let rules: String = rules
+    rules
         .iter()
         .map(|rule| format!("add rule inet hive {rule}\n"))
-        .collect();
-    Some(format!("add chain inet hive published\n{rules}"))
+        .collect()
 }
 
 fn source_match(network: &IpNet) -> String {

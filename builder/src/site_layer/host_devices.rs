@@ -54,12 +54,12 @@ fn interfaces(host: &str, networks: &HostNetworks) -> Vec<LayerFile> {
 fn rule(networks: &HostNetworks) -> Option<String> {
     let own = networks.internal?;
     let action = match networks.is_dedicated {
-        // The reverse path check limits this to the network's own interface.
-        true => "fib saddr . iif oif exists accept",
+        true => "accept",
         false => "jump peers",
     };
+    // The reverse path check limits this to the network's own interface.
     Some(format!(
-        "add rule inet hive input ip saddr {} ip daddr {} {action}\n",
+        "add rule inet hive input ip saddr {} ip daddr {} fib saddr . iif oif exists {action}\n",
         own.trunc(),
         own.addr()
     ))

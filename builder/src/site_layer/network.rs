@@ -77,7 +77,7 @@ fn peers(settings: &HostSettings) -> String {
 
 /// One rule a source, each with its own limit, so that one address that knocks without end locks nobody else out.
 fn ssh_rules(settings: &HostSettings, port: u16) -> Result<String, SettingError> {
-    let mut text = String::new();
+    let mut text = format!("add rule inet hive containers tcp dport {port} drop\n");
     for source in &settings.ssh_source_ips {
         let source = network(source).ok_or_else(|| {
             SettingError::new(
@@ -132,6 +132,7 @@ fd00::5 p-hive1.example.com
         assert_eq!(
             of("hive/firewall.d/10-ssh.nft"),
             "\
+add rule inet hive containers tcp dport 2222 drop
 add rule inet hive ssh ip saddr 198.51.100.7 tcp dport 2222 limit rate 5/second burst 20 packets accept
 add rule inet hive ssh ip6 saddr 2001:db8::/32 tcp dport 2222 limit rate 5/second burst 20 packets accept
 "

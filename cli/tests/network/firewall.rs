@@ -13,6 +13,45 @@ fn open(client: &Namespace, address: &str) -> String {
 }
 
 #[test]
+fn the_setting_opens_host_ports_to_containers() {
+    if let Some(reason) = missing(&["nft"]) {
+        return skip(reason);
+    }
+    let (network, bridge) = (Switch::new(), Switch::new());
+    let host = machine(&network, "host", "192.0.2.4/24");
+    let peer = machine(&network, "peer", "192.0.2.5/24");
+    let container = machine(&bridge, "container", "172.18.0.2/24");
+    let (host_pid, container_pid) = (host.pid().to_string(), container.pid().to_string());
+    bridge.ip(&[
+        "link",
+        "add",
+        "port",
+        "netns",
+        &host_pid,
+        "type",
+        "veth",
+        "peer",
+        "name",
+        "eth1",
+        "netns",
+        &container_pid,
+    ]);
+    sh(
+        &container,
+        "ip link delete eth0; ip link set eth1 up; ip address add 172.18.0.2/24 dev eth1; ip route add default via 172.18.0.1",
+    );
+    sh(&host, "ip link add docker0 up type bridge; ip link set port master docker0 up; ip address add 172.18.0.1/24 dev docker0
+        echo 1 >/proc/sys/net/ipv4/ip_forward
+        nft 'add table ip nat; add chain ip nat outgoing { type nat hook postrouting priority 100; masquerade; }'");
+    for machine in [&host, &peer] {
+        load_firewall(machine, "{container_ports: [9100, 10050]}");
+    }
+    for address in ["192.0.2.4", "192.0.2.5"] {
+        assert_eq!(open(&container, address), "5000 9100 10050 10514");
+    }
+}
+
+#[test]
 fn the_setting_opens_host_ports_and_restricts_published_ports() {
     if let Some(reason) = missing(&["nft"]) {
         return skip(reason);

@@ -15,6 +15,8 @@ pub struct Firewall {
     pub private: Vec<IpNet>,
     /// Rules for published ports and for ports of the host.
     pub allow: Vec<Rule>,
+    /// Additional ports of the hosts that containers may reach.
+    pub container_ports: Vec<Ports>,
 }
 
 /// Which published ports are reachable from outside the stage.

@@ -10,6 +10,7 @@ use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node, Value};
 
+const PORTS_HELP: &str = "write 443, 53/udp or 8000-8010";
 const POLICIES: &[(&str, PublishedPorts)] = &[
     ("public", PublishedPorts::Public),
     ("below-10000", PublishedPorts::Below10000),
@@ -25,7 +26,7 @@ pub(super) fn overlay(firewall: &mut Firewall, level: &Fields<'_>, report: &mut 
         &entry.node,
         entry.place,
         "`firewall`",
-        &["published_ports", "allow"],
+        &["published_ports", "allow", "container_ports"],
         report,
     ) else {
         return;
@@ -35,6 +36,13 @@ pub(super) fn overlay(firewall: &mut Firewall, level: &Fields<'_>, report: &mut 
     }
     if let Some(nodes) = fields.list("allow", report) {
         firewall.allow = nodes.iter().filter_map(|node| rule(node, report)).collect();
+    }
+    if let Some(entry) = fields.entry("container_ports") {
+        // An empty list lets a stage close what the top level opens.
+        firewall.container_ports = match &entry.node.value {
+            Value::List(nodes) if nodes.is_empty() => Vec::new(),
+            _ => values(entry, str::parse, PORTS_HELP, report),
+        };
     }
 }
 
@@ -50,7 +58,7 @@ fn rule(node: &Node, report: &mut Report<'_>) -> Option<Rule> {
     // A `from` without a value is an error: treating it as absent would open the ports to everyone.
     let from = fields.entries().iter().find(|entry| entry.key == "from");
     Some(Rule {
-        ports: values(ports, str::parse, "write 443, 53/udp or 8000-8010", report),
+        ports: values(ports, str::parse, PORTS_HELP, report),
         from: from.map_or_else(Vec::new, |from| {
             values(
                 from,

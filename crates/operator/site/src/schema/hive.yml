@@ -134,6 +134,7 @@ drbd:
 firewall:
   published_ports: ["'public' or 'private' or 'below-10000'", Which published ports are reachable from outside the stage]
   allow: [list of firewall_rule, Ports to open]
+  container_ports: [string or list of string, Additional ports of the hosts that containers may reach]
 
 firewall_rule:
   ports: [string or list of string, "Ports or ranges, such as 9100, 53/udp or 8000-8010"]

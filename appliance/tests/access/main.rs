@@ -1,0 +1,5 @@
+//! Who can reach a host, and with which keys. Real daemons run in namespaces that have no route out.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod firewall;
