@@ -71,3 +71,48 @@ fn errors_name_the_file_and_the_cause() {
         );
     }
 }
+
+/// Of the two files below: `api_key: *STARRED-SECRET`, and `db_password` given twice.
+const PASSWORD: &str = "diagnostics";
+const BROKEN: &str = include_str!("vault/broken.yml");
+const DUPLICATE: &str = include_str!("vault/duplicate.yml");
+
+#[test]
+fn diagnostics_do_not_quote_decrypted_text() {
+    for (file, place) in [(BROKEN, "hives.yml:1:10"), (DUPLICATE, "hives.yml:2:1")] {
+        let site = Site::sample();
+        fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
+        fs::write(site.path("inventory/group_vars/hives.yml"), file).unwrap();
+        fs::write(site.path("password"), PASSWORD).unwrap();
+        site.hive(&["set", "vault_password_file", "password"]);
+        let text = site.hive(&["list-hosts"]);
+        assert!(text.contains(place) && !text.contains("SECRET"), "{text}");
+    }
+}
+
+#[test]
+fn errors_do_not_quote_a_decrypted_value_or_a_stored_credential() {
+    let site = Site::sample();
+    fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
+    let variables = format!("{VALUE}hive_safe_sshd_port: \"{{{{ inline_secret }}}}\"\n");
+    fs::write(site.path("inventory/group_vars/all.yml"), variables).unwrap();
+    fs::write(site.path("password"), "test password").unwrap();
+    site.hive(&["set", "vault_password_file", "password"]);
+    let text = site.hive(&["bake", "--plan"]);
+    assert!(
+        text.contains("hive_safe_sshd_port") && !text.contains("from-value"),
+        "{text}"
+    );
+
+    for stored in [
+        "azure_secret: SECRET\n",
+        "azure_secret:\n  global: *SECRET\n",
+    ] {
+        fs::write(site.path(".hive/persistents.yml"), stored).unwrap();
+        let text = site.hive(&["list-hosts"]);
+        assert!(
+            text.contains("at line ") && !text.contains("SECRET"),
+            "{text}"
+        );
+    }
+}

@@ -50,10 +50,14 @@ impl Reveal {
         | Action::Recreate { changes }
         | Action::Blocked { changes, .. } = &mut step.action
         {
-            for change in changes.iter_mut().filter(|change| is_private(change)) {
+            for change in changes {
+                let is_private = is_private(change);
                 let values = [&mut change.old, &mut change.new];
                 for value in values.into_iter().flatten() {
-                    HIDDEN.clone_into(value);
+                    *value = match is_private {
+                        true => HIDDEN.to_owned(),
+                        false => hive_site::redact::values(value),
+                    };
                 }
             }
         }

@@ -54,6 +54,7 @@ pub fn of(
     let mut all = BTreeMap::new();
     if let Some(list) = variables.value(LIST)? {
         let list: Vec<Login> = serde_json::from_value(list)
+.map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)))
             .with_context(|| format!("reading the variable {LIST}"))
             .map_err(|error| {
                 CommandError::from(error).hint(

@@ -31,7 +31,8 @@ fn setting<T: DeserializeOwned>(variables: &Variables<'_>, name: &str) -> Result
     let number = value
         .as_str()
         .and_then(|text| text.trim().parse::<u64>().ok());
-    let parsed = serde_json::from_value(number.map_or(value, Into::into));
+    let parsed = serde_json::from_value(number.map_or(value, Into::into))
+        .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)));
     Ok(Some(parsed.with_context(|| {
         format!("the variable `{name}` is invalid")
     })?))
@@ -136,7 +137,8 @@ pub fn deploy(context: &Context<'_>, config: &Config, services: &Services) -> Re
 pub(super) fn resend(context: &Context<'_>, host: &Host) -> Result<()> {
     let path = context.private.path(DEPLOYED);
     if path.exists() {
-        let config = serde_json::from_slice(&fs::read(&path)?);
+        let config = serde_json::from_slice(&fs::read(&path)?)
+            .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)));
         let config = config.with_context(|| {
             format!(
                 "reading {}; `hive deploy-services` rewrites it",

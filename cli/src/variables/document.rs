@@ -13,7 +13,16 @@ pub type Content = BTreeMap<String, Map<String, Value>>;
 /// # Errors
 /// It is not YAML, or of another form; the error shows the place.
 pub fn parse(text: &str) -> anyhow::Result<Content> {
-    let found: Option<BTreeMap<String, Option<Map<String, Value>>>> = serde_saphyr::from_str(text)?;
+    let found: Option<BTreeMap<String, Option<Map<String, Value>>>> = serde_saphyr::from_str(text)
+        // The message and its snippet could show a stored credential.
+        .map_err(|error| match error.location() {
+            Some(at) => anyhow::anyhow!(
+                "invalid syntax or type at line {}, column {}",
+                at.line(),
+                at.column()
+            ),
+            None => anyhow::anyhow!("invalid syntax or type"),
+        })?;
     let entries = found.unwrap_or_default().into_iter();
     Ok(entries
         .map(|(name, scopes)| (name, scopes.unwrap_or_default()))

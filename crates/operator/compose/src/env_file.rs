@@ -23,7 +23,7 @@ pub(crate) fn read(text: &str) -> Result<Variables, (usize, String)> {
             return Err((number + 1, "there is no name before the `=`".into()));
         }
         if name.contains(char::is_whitespace) {
-            return Err((number + 1, format!("the name `{name}` has a space in it")));
+            return Err((number + 1, "the name has a space in it".into()));
         }
         variables.push((name.to_owned(), value));
     }

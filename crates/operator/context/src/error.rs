@@ -133,7 +133,7 @@ impl CommandError {
         for hint in &self.hints {
             let _ = writeln!(out, "  hint: {}", indented(hint, 8));
         }
-        out
+        hive_site::redact::values(&out)
     }
 
     /// Says above the rest what it is about.
@@ -144,7 +144,7 @@ impl CommandError {
 
     /// The innermost cause in one line, for a list.
     pub fn last_cause(&self) -> String {
-        self.error.root_cause().to_string()
+        hive_site::redact::values(&self.error.root_cause().to_string())
     }
 
     /// Prints it and gives the exit code.

@@ -52,7 +52,7 @@ pub fn say(text: &str) {
 
 /// Warns of something that stops nothing.
 pub fn warn(text: &str) {
-    say(&format!("warning: {text}"));
+    say(&format!("warning: {}", hive_site::redact::values(text)));
 }
 
 /// Whether a person looks at what goes to standard error.

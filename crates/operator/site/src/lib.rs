@@ -36,7 +36,7 @@ pub use hive::kickstart::{Kickstart, KickstartNetwork};
 pub use hive::provider::Provider;
 pub use hive::shared_repository::SharedRepository;
 pub use hive::stage::{ImageName, Password, Stage, StageName, Subnet, UnknownStage};
-pub use hive_templates::{InMemory, OnDisk, Surroundings};
+pub use hive_templates::{InMemory, OnDisk, Surroundings, redact};
 pub use variables::evaluation::Evaluation;
 pub use variables::injected::Injected;
 pub use yaml::diagnostic::{Diagnostic, Diagnostics, Excerpt, Severity};

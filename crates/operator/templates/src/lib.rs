@@ -18,6 +18,7 @@ mod limits;
 mod lookups;
 mod predicates;
 mod python;
+pub mod redact;
 mod spelling;
 mod surroundings;
 mod variables;

@@ -54,7 +54,8 @@ pub fn decrypt(what: &str, text: &str, surroundings: &dyn Surroundings) -> Resul
             SET_PASSWORD,
         )
     })?;
-    String::from_utf8(plaintext).map_err(|_| {
+    let plaintext = String::from_utf8(plaintext).inspect(|text| crate::redact::remember(text));
+    plaintext.map_err(|_| {
         error(
             "its content is not UTF-8",
             "encode it as Base64 before encrypting it",

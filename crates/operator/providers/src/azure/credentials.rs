@@ -122,6 +122,8 @@ fn from_cli(subscription: &str, resource: &str) -> Result<String> {
         .args(["--subscription", subscription, "--resource", resource])
         .text()
         .context("neither the variable `azure_secret` nor AZURE_CLIENT_SECRET is set, and the Azure CLI gave no token")?;
-    let response: Response = serde_json::from_str(&output).context("parsing the output of `az`")?;
+    let response: Response = serde_json::from_str(&output)
+        .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)))
+        .context("parsing the output of `az`")?;
     Ok(response.access_token)
 }

@@ -130,9 +130,16 @@ fn locate(site: &Path, variable: &str, stem: &str) -> Option<PathBuf> {
 fn read(path: &Path) -> Result<File> {
     let reading = || format!("reading {} as UTF-8 YAML", path.display());
     let text = fs::read_to_string(path).with_context(reading)?;
-    // The snippet could show a password.
+    // The message and its snippet could show a password.
     let file: Option<File> = serde_saphyr::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| anyhow!("{}", error.without_snippet()))
+        .map_err(|error| match error.location() {
+            Some(at) => anyhow!(
+                "invalid syntax or type at line {}, column {}",
+                at.line(),
+                at.column()
+            ),
+            None => anyhow!("invalid syntax or type"),
+        })
         .with_context(reading)?;
     Ok(file.unwrap_or_default())
 }

@@ -50,7 +50,7 @@ pub struct Excerpt {
     pub column: usize,
     /// How many characters are meant, at least 1.
     pub length: usize,
-    /// The text of the line.
+    /// The text of the line; empty if the file is encrypted.
     pub text: String,
 }
 
@@ -97,9 +97,11 @@ impl fmt::Display for Diagnostic {
             let number = line.to_string();
             margin = number.len() + 1;
             writeln!(f, "{:margin$}--> {path}:{line}:{column}", "")?;
-            writeln!(f, "{:margin$} |", "")?;
-            writeln!(f, " {number} | {}", printable(&excerpt.text))?;
-            writeln!(f, "{:margin$} | {}", "", underline(excerpt))?;
+            if !excerpt.text.is_empty() {
+                writeln!(f, "{:margin$} |", "")?;
+                writeln!(f, " {number} | {}", printable(&excerpt.text))?;
+                writeln!(f, "{:margin$} | {}", "", underline(excerpt))?;
+            }
         }
         for note in &self.notes {
             writeln!(f, "{:margin$} = {}", "", printable(note))?;

@@ -1,5 +1,7 @@
 //! Collects what is found while reading, so that a person sees all of it at once.
 
+use hive_templates::redact;
+
 use super::diagnostic::{Diagnostic, Diagnostics, Excerpt, Severity};
 use crate::{SourceFile, Warning};
 
@@ -95,12 +97,22 @@ impl<'s> Report<'s> {
         notes: Vec<String>,
         help: Option<String>,
     ) {
+        let source = place.map(|place| self.sources[place.file].text.as_str());
+        let decrypted = source.filter(|text| redact::is_decrypted(text));
+        let mask = |text: String| {
+            let is_secret = |part: &str| decrypted.is_some_and(|file| file.contains(part));
+            redact::values(&redact::quoted(&text, is_secret))
+        };
+        let mut excerpt = place.map(|place| self.excerpt(place));
+        if let Some(excerpt) = excerpt.as_mut().filter(|_| decrypted.is_some()) {
+            excerpt.text.clear();
+        }
         let diagnostic = Diagnostic {
             severity,
-            message,
-            excerpt: place.map(|place| self.excerpt(place)),
-            notes,
-            help,
+            message: mask(message),
+            excerpt,
+            notes: notes.into_iter().map(mask).collect(),
+            help: help.map(mask),
         };
         let list = match severity {
             Severity::Error => &mut self.errors,
