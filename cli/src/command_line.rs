@@ -112,6 +112,9 @@ pub enum Command {
     Logs(commands::logs::Logs),
     /// Run, list, fetch and restore backups
     Backup(commands::backup::Backup),
+    /// Test alerts, or print them as Prometheus rules
+    #[command(subcommand)]
+    Alerts(commands::alerts::Alerts),
     /// Run a command in a service's container
     Exec(commands::exec::Exec),
     /// Copy files to or from a service's container

@@ -20,7 +20,7 @@ const GROUPS: [(&str, &str); 8] = [
         "run ssh status upgrade reboot volumes vips ui addons proxy",
     ),
     ("Services", "stack ps logs exec cp rollback rebalance"),
-    ("Recovery", "doctor backup found recover rejoin"),
+    ("Recovery", "doctor alerts backup found recover rejoin"),
     (
         "Inventory",
         "inventory list-hosts list-services list-volumes schema",

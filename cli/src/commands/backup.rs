@@ -1,15 +1,18 @@
 //! `hive backup`: run, list, fetch and restore the backups on the repository host.
 
+use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
-use hive_repository::backup::{self, Listing, RestoreStep, Selection};
+use hive_repository::backup::{self, Listing, RestoreOptions, RestoreStep, Selection};
 use hive_repository::request::Request;
 
 use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::repository::Remote;
+use crate::phases::Context;
+use crate::repository::kit::{self, secret::Secret};
+use crate::repository::{self, Remote, RequestError};
 use crate::site_folder::SiteFolder;
 use crate::{confirmation, names, output};
 
@@ -51,16 +54,113 @@ enum Action {
         output: PathBuf,
     },
     /// Replace the data of services with their latest backups
-    Restore {
+    #[command(
+        after_help = "Services that use a restored directory or volume are stopped and started again. \
+         Repeat the command to resume a restore that was interrupted."
+    )]
+    Restore(Restore),
+    /// Accept a backup that has a warning, or take over the off-site repository
+    Accept {
         #[command(flatten)]
         limit: Limit,
-        /// Restore this file on the repository host instead of the latest ones
-        #[arg(long, value_name = "NAME")]
-        file: Option<String>,
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
+        /// Upload to and prune the off-site repository, even if it is new or has an earlier installation's snapshots
+        #[arg(long, conflicts_with = "targets")]
+        offsite: bool,
     },
+    /// Print the secret with which `hive backup recover` opens the off-site copy
+    Secret,
+    /// Recreate a lost site directory from its off-site copy
+    #[command(
+        after_help = "Reads the recovery secret from HIVE_RECOVERY_SECRET or standard input. Needs restic, \
+         and the storage's credentials in restic's environment variables."
+    )]
+    Recover {
+        /// The address of the restic repository
+        repository: String,
+        /// The directory to create
+        dir: PathBuf,
+        /// Use this snapshot instead of the newest
+        #[arg(long, value_name = "ID")]
+        snapshot: Option<String>,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Restore {
+    #[command(flatten)]
+    limit: Limit,
+    /// Restore this file on the repository host instead of the latest ones
+    #[arg(long, value_name = "NAME", group = "source")]
+    file: Option<String>,
+    /// Restore volumes and services from the off-site copy
+    #[arg(long, group = "source")]
+    offsite: bool,
+    /// Use this off-site snapshot instead of the newest
+    #[arg(long, value_name = "ID", requires = "offsite", conflicts_with_all = ["file", "undo", "abort"])]
+    snapshot: Option<String>,
+    /// Return the volumes named with -l to their state before the last restore
+    #[arg(long, group = "source", requires = "targets")]
+    undo: bool,
+    /// End an unfinished restore, and start its services with the data as it is
+    #[arg(long, group = "source")]
+    abort: bool,
+    /// Overwrite mirrored volumes without taking a snapshot first
+    #[arg(long, conflicts_with_all = ["undo", "abort"])]
+    no_undo: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Restore {
+    fn run(self, remote: &Remote, stage: &str) -> Result<ExitCode> {
+        let is_plain = !(self.offsite || self.undo || self.abort || self.no_undo);
+        let services = match remote.capabilities() {
+            Ok(_) => {
+                "Services that use a directory or volume among them will be stopped meanwhile."
+            }
+            Err(RequestError::Outdated(_)) if is_plain => {
+                "The repository host's image is too old to stop services; restart them afterwards."
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let targets = self.limit.targets;
+        if self.abort {
+            let consequence =
+                format!("Services in stage {stage} may start with partly restored data.");
+            confirmation::ask(&consequence, stage, self.yes)?;
+            return remote.run(&Request::AbortRestore(targets));
+        }
+        let steps: Vec<RestoreStep> = remote.query(&match self.file {
+            _ if self.offsite => Request::PlanOffsite(targets, self.snapshot),
+            _ if self.undo => Request::PlanUndo(targets),
+            file => Request::PlanRestore(Selection { targets, file }),
+        })?;
+        let list: String = steps
+            .iter()
+            .map(|step| format!("\n  {}: {}", step.target, step.file))
+            .collect();
+        let consequence =
+            format!("Data in stage {stage} will be replaced with these backups:{list}\n{services}");
+        confirmation::ask(&consequence, stage, self.yes)?;
+        if is_plain {
+            return remote.run(&Request::Restore(steps));
+        }
+        let mut options = RestoreOptions::default();
+        (options.no_undo, options.make_latest) = (self.no_undo, self.offsite);
+        remote.run(&Request::RestoreWith(steps, options))
+    }
+}
+
+fn read_secret() -> Result<Secret> {
+    let mut text = std::env::var("HIVE_RECOVERY_SECRET").unwrap_or_default();
+    if text.is_empty() {
+        if io::stdin().is_terminal() {
+            eprint!("Recovery secret: ");
+        }
+        io::stdin().read_line(&mut text)?;
+    }
+    Ok(Secret::parse(&text)?)
 }
 
 impl Backup {
@@ -69,11 +169,32 @@ impl Backup {
     /// # Errors
     /// The repository host is unreachable or refuses the request.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        if let Action::Recover {
+            repository,
+            dir,
+            snapshot,
+        } = &self.action
+        {
+            kit::recover(dir, repository, &read_secret()?, snapshot.as_deref())?;
+            return Ok(ExitCode::SUCCESS);
+        }
         let folder = SiteFolder::open(global)?;
-        let stage = folder.stage(global)?;
-        let remote = Remote::repository(&folder.context(), stage)?;
+        let context = Context::outside_phase(global, &folder)?;
+        if matches!(self.action, Action::Secret) {
+            kit::show_secret(&context.private)?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        let remote = Remote::repository(&context.private, context.stage)?;
         match self.action {
-            Action::Run(limit) => remote.run(&Request::Backup(limit.targets)),
+            Action::Run(limit) => {
+                let is_complete = repository::update_kit(&context);
+                let status = remote.run(&Request::Backup(limit.targets))?;
+                Ok(if is_complete {
+                    status
+                } else {
+                    ExitCode::FAILURE
+                })
+            }
             Action::List { limit, json } => {
                 let listings: Vec<Listing> = remote.query(&Request::List(limit.targets))?;
                 match json {
@@ -87,22 +208,15 @@ impl Backup {
                 file,
                 output,
             } => fetch(&remote, limit, file.as_deref(), &output),
-            Action::Restore { limit, file, yes } => {
-                let steps: Vec<RestoreStep> = remote.query(&Request::PlanRestore(Selection {
-                    targets: limit.targets,
-                    file,
-                }))?;
-                let list: String = steps
-                    .iter()
-                    .map(|step| format!("\n  {}: {}", step.target, step.file))
-                    .collect();
-                let consequence = format!(
-                    "Data in stage {} will be replaced with these backups:{list}",
-                    stage.name
-                );
-                confirmation::ask(&consequence, stage.name.name(), yes)?;
-                remote.run(&Request::Restore(steps))
+            Action::Restore(restore) => restore.run(&remote, context.stage.name.name()),
+            Action::Accept { limit, offsite } => {
+                remote.capabilities()?;
+                remote.run(&match offsite {
+                    true => Request::AcceptOffsite,
+                    false => Request::Accept(limit.targets),
+                })
             }
+            Action::Secret | Action::Recover { .. } => Ok(ExitCode::SUCCESS),
         }
     }
 }

@@ -218,7 +218,7 @@ pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Resu
         site: folder.root.clone(),
         name: folder.site.name.clone(),
         stage: stage.name.name().to_owned(),
-        image: stage.image.clone(),
+        image: crate::repository::config::image(folder, stage)?,
         drbd: stage.drbd.clone(),
         settings: stage.settings.clone(),
         keys: None,

@@ -1,6 +1,7 @@
 //! One file per command; [`run`] leads to it.
 
 pub mod addons;
+pub mod alerts;
 pub mod all;
 pub mod backup;
 pub mod bake;
@@ -100,6 +101,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Bundle(bundle) => bundle.run(&global),
         Command::Ps(ps) => ps.run(&global),
         Command::Logs(logs) => logs.run(&global),
+        Command::Alerts(alerts) => alerts.run(&global),
         Command::Backup(backup) => backup.run(&global),
         Command::Exec(exec) => exec.run(&global),
         Command::Cp(cp) => cp.run(&global),

@@ -54,7 +54,7 @@ pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<HiveWide> {
         );
     }
     if variables.truth("hive_tls_logging")? == Some(true) {
-        hive.tls_logging = crate::repository::config::tls_logging(context)?;
+        crate::repository::config::use_tls_logging(context, &mut hive)?;
     }
     if let Some(attachable) = variables.truth("hive_network_attachable")? {
         hive.network_attachable = attachable;

@@ -1,6 +1,8 @@
 //! The CLI's side of backups, logs and monitoring: requests to `hived repository` over ssh.
 
+pub mod alerts;
 pub mod config;
+pub mod kit;
 pub mod zabbix;
 
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
@@ -8,7 +10,9 @@ use std::path::PathBuf;
 use std::process::{ChildStdout, ExitCode, ExitStatus, Stdio};
 
 use anyhow::{Context as _, anyhow};
-use hive_repository::request::{COMMAND, Request, UNSUPPORTED_STATUS};
+use hive_repository::request::{
+    COMMAND, Capabilities, Request, UNKNOWN_REQUEST, UNSUPPORTED_STATUS,
+};
 use hive_site::{Host, Stage};
 use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
@@ -31,10 +35,19 @@ pub enum RequestError {
         "{0} runs an image without backups, log collection and monitoring; run `hive bake` and `hive upgrade`"
     )]
     Unsupported(String),
+    #[error("{0} runs an image that predates this feature; run `hive bake` and `hive upgrade`")]
+    Outdated(String),
     #[error("cannot reach {0}: {1}")]
     Unreachable(String, String),
     #[error("{0}: {1}")]
     Failed(String, String),
+}
+
+impl RequestError {
+    /// Whether the host's image is too old for the request.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Self::Unsupported(_) | Self::Outdated(_))
+    }
 }
 
 /// A host that serves requests.
@@ -44,7 +57,7 @@ pub struct Remote {
 }
 
 impl Remote {
-    fn new(private: &ContextFolder, host: &Host) -> Self {
+    pub fn new(private: &ContextFolder, host: &Host) -> Self {
         Self {
             ssh_config: ssh_files::config_file(private),
             host: host.name.clone(),
@@ -77,11 +90,13 @@ impl Remote {
         match status.code() {
             Some(UNSUPPORTED_STATUS | NOT_FOUND) => RequestError::Unsupported(host),
             Some(SSH_FAILED) => RequestError::Unreachable(host, stderr),
+            _ if stderr.contains(UNKNOWN_REQUEST) => RequestError::Outdated(host),
             _ => RequestError::Failed(host, stderr),
         }
     }
 
-    fn call(&self, request: &Request) -> Result<hive_system::Output, RequestError> {
+    /// Sends a request and returns what the host printed.
+    pub fn call(&self, request: &Request) -> Result<hive_system::Output, RequestError> {
         let failed = |error: &dyn std::error::Error| {
             RequestError::Failed(self.host.clone(), error.to_string())
         };
@@ -93,6 +108,12 @@ impl Remote {
                 Failure::Failed { status, stderr, .. } => self.error(status, stderr),
                 other => failed(&other),
             })
+    }
+
+    /// Fails with [`RequestError::Outdated`] on an image of the first release with backups.
+    pub fn capabilities(&self) -> Result<Capabilities, RequestError> {
+        serde_json::from_slice(&self.call(&Request::Capabilities)?.stdout)
+            .map_err(|error| RequestError::Failed(self.host.clone(), error.to_string()))
     }
 
     /// Sends a request whose response is JSON.
@@ -141,6 +162,27 @@ impl Remote {
     }
 }
 
+/// Sends a request to several hosts at once.
+fn call_each<'a>(
+    private: &ContextFolder,
+    hosts: impl Iterator<Item = &'a Host>,
+    request: &Request,
+) -> Vec<Result<hive_system::Output, RequestError>> {
+    std::thread::scope(|scope| {
+        let spawn = |remote: Remote| scope.spawn(move || remote.call(request));
+        let threads: Vec<_> = hosts
+            .map(|host| Remote::new(private, host))
+            .map(spawn)
+            .collect();
+        let join = |thread: std::thread::ScopedJoinHandle<'_, _>| {
+            thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        };
+        threads.into_iter().map(join).collect()
+    })
+}
+
 fn own_repository(stage: &Stage) -> Option<&Host> {
     stage
         .repository()
@@ -159,13 +201,39 @@ fn is_selected(context: &Context<'_>, host: &Host) -> bool {
 /// The part of `setup-hosts` that a new or reinstalled host needs for backups and monitoring.
 pub fn set_up(context: &Context<'_>) -> Result<()> {
     let options = &context.options;
-    let Some(host) =
-        own_repository(context.stage).filter(|_| !options.check && options.tags.is_empty())
-    else {
+    if options.check || !options.tags.is_empty() {
+        return Ok(());
+    }
+    alerts::deploy(context, alerts::of(context)?.as_ref())?;
+    let Some(host) = own_repository(context.stage) else {
         return Ok(());
     };
     if is_selected(context, host) {
         config::resend(context, host)?;
     }
-    zabbix::set_up(context, host)
+    zabbix::set_up(context, host)?;
+    update_kit(context);
+    Ok(())
+}
+
+/// Brings the off-site copy's site directory up to date, if the stage has one.
+/// Warns of a failure, and returns false unless the cause is an older image.
+pub fn update_kit(context: &Context<'_>) -> bool {
+    let deliver = || match own_repository(context.stage) {
+        Some(host) if config::deployed(context)?.is_some_and(|config| config.restic.is_some()) => {
+            kit::deliver(context, &Remote::new(&context.private, host))
+        }
+        _ => Ok(()),
+    };
+    let Err(error) = deliver() else {
+        return true;
+    };
+    let is_too_old = error
+        .downcast_ref()
+        .is_some_and(RequestError::is_unsupported);
+    let text = error
+        .about("adding the site directory to the off-site copy")
+        .text();
+    output::warn(text.trim_end().trim_start_matches("error: "));
+    is_too_old
 }

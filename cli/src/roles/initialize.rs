@@ -77,7 +77,10 @@ pub fn phase(context: &Context<'_>) -> Result<()> {
     };
     session::run_part(work, || {
         "interrupted; some roles may be partly applied".into()
-    })
+    })?;
+    // Roles may have generated passwords in the site directory.
+    crate::repository::update_kit(context);
+    Ok(())
 }
 
 async fn initialize(

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod total_loss;
+
 use std::fs::{self, File};
 use std::time::{Duration, Instant};
 
@@ -57,12 +59,6 @@ fn the_units_work_before_and_after_a_reboot() {
     let site = Site::alone();
     let host = site.host("p-hive0");
     fs::write(site.path("inventory/services.yml"), SERVICES).unwrap();
-    fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
-    fs::write(
-        site.path("inventory/group_vars/all.yml"),
-        "hive_backup_volumes: [data]\n",
-    )
-    .unwrap();
     host.run();
     let setup = said(&site.hive(&["setup-hosts"]));
     assert!(setup.contains("has 1536 MB of memory"), "{setup}");
@@ -79,7 +75,7 @@ fn the_units_work_before_and_after_a_reboot() {
     site.ok(&["set", "tls_logging", "true"]);
     host.sh(&include_str!("single_replica.sh").replace('\'', r"'\''"));
     site.ok(&["deploy-services"]);
-    host.sh("docker service inspect app | grep tcp+tls");
+    host.sh("docker service inspect app | grep udp://127.0.0.1");
     check_units(&site, &host, 1);
 
     let copy = "echo kept >a && dcp a app:/data && dcp app:/data/a b && dexec app touch /tmp/fail && stat -c %U b";
@@ -97,10 +93,24 @@ fn the_units_work_before_and_after_a_reboot() {
     );
     assert_eq!(site.hive(&["backup", "restore"]).status.code(), Some(2));
     let restore_volume = ["backup", "restore", "-l", "volume:data", "--yes"];
-    assert!(site.refused(&restore_volume).contains("is in use"));
-    host.sh("dexec app mv /data/a /data/moved && docker service scale -d app=0");
-    eventually(&host, r#"hived status --json | grep "users.: 0""#);
+    let files = || host.sh("dexec app ls -A /data");
+    host.sh("dexec app mv /data/a /data/moved");
     site.ok(&restore_volume);
+    assert_eq!(files(), "a");
+    site.ok(&[&restore_volume[..], &["--undo"]].concat());
+    assert_eq!(files(), "moved");
+    // A restore that fails before it releases the volume.
+    host.sh("mount --bind /usr/bin/false /usr/bin/stat");
+    assert!(site.refused(&restore_volume).contains("is unfinished"));
+    host.sh("umount /usr/bin/stat");
+    let mount = host.try_sh("docker run --rm --network none -v data:/data box:1 true");
+    assert!(mount.unwrap_err().contains("is being restored"));
+    assert!(said(&site.hive(&["status"])).contains("restore of volume:data"));
+    site.ok(&restore_volume);
+    assert_eq!(files(), "a");
+    host.sh("dexec app touch /data/.hive-restoring; docker service scale -d app=0");
+    eventually(&host, r#"hived status --json | grep "users.: 0""#);
+    site.ok(&[&restore_volume[..], &["--abort"]].concat());
     println!("restored the volume; rebooting");
 
     host.stop();

@@ -13,6 +13,7 @@ mod hands;
 mod linger;
 mod process;
 mod protocol;
+mod restore;
 mod sweep;
 #[cfg(test)]
 mod tests;

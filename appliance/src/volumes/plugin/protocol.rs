@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use hive_repository::backup::RESTORE_PREFIX;
 use hive_volumes::{Record, VolumeName};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::{Bytes, Incoming};
@@ -34,6 +35,9 @@ struct Asked {
     id: String,
     #[serde(default, rename = "Opts")]
     options: Option<BTreeMap<String, String>>,
+    /// The name had the prefix of a restore.
+    #[serde(skip)]
+    restore: bool,
 }
 
 /// Serves docker at `socket`, in the background.
@@ -69,10 +73,14 @@ async fn answer<H: Hands>(
         // `null` is no question either.
         text => serde_json::from_slice(text).map(Option::unwrap_or_default),
     };
-    let asked = match asked {
+    let mut asked: Asked = match asked {
         Ok(asked) => asked,
         Err(e) => return response(StatusCode::BAD_REQUEST, e.to_string()),
     };
+    let requested = asked.name.clone();
+    if let Some(name) = requested.strip_prefix(RESTORE_PREFIX) {
+        (asked.name, asked.restore) = (name.to_owned(), true);
+    }
     let named = !matches!(
         path.as_str(),
         "/Plugin.Activate" | "/VolumeDriver.Capabilities" | "/VolumeDriver.List"
@@ -86,9 +94,11 @@ async fn answer<H: Hands>(
         "/VolumeDriver.Remove" => remove(&driver.hands, &asked.name),
         "/VolumeDriver.Mount" => mount(driver, asked, daemon).await,
         "/VolumeDriver.Unmount" => unmount(driver, asked).await,
-        "/VolumeDriver.Get" => {
-            found(driver, &asked.name).map(|record| json!({"Volume": told(&driver.hands, &record)}))
-        }
+        "/VolumeDriver.Get" => found(driver, &asked.name).map(|record| {
+            let mut volume = told(&driver.hands, &record);
+            volume["Name"] = requested.into();
+            json!({ "Volume": volume })
+        }),
         "/VolumeDriver.Path" => found(driver, &asked.name)
             .map(|record| json!({"Mountpoint": driver.hands.folder(&record)})),
         "/VolumeDriver.List" => Ok(list(&driver.hands)),
@@ -135,7 +145,7 @@ async fn mount<H: Hands>(
     let mounting = Arc::clone(driver);
     tokio::spawn(async move {
         let (name, id) = (&asked.name, &asked.id);
-        let mounted = mounting.mount(name, id, &daemon).await;
+        let mounted = mounting.mount_for(asked.restore, name, id, &daemon).await;
         let is_mounted = mounted.is_ok();
         if waits.send(mounted).is_err() && is_mounted {
             // The next try finds it mounted; after that nobody uses what nobody waits for.

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::backup::{self, Selection, restore};
+use crate::backup::{self, RestoreOptions, Selection, apply, restore};
 use crate::error::{Context as _, Error, Result, log};
 use crate::host::Host;
 use crate::request::Request;
@@ -59,16 +59,16 @@ fn backup_script(host: &Host, args: &[&str]) -> Result {
     let (restoring, targets) = backup_flags(args).ok_or(Error::Usage(BACKUP_USAGE))?;
     host.require_repository()?;
     match restoring {
-        true => restore::apply(
-            host,
-            &restore::plan(
+        true => {
+            let steps = restore::plan(
                 host,
                 &Selection {
                     targets,
                     file: None,
                 },
-            )?,
-        ),
+            )?;
+            apply::apply(host, &steps, RestoreOptions::default())
+        }
         false => backup::run(host, &targets),
     }
 }

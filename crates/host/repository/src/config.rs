@@ -1,13 +1,17 @@
 //! What the inventory requests from the repository host. A host that has received nothing uses the defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::coverage::Survey;
 use crate::error::{Result, fail};
-use crate::files::is_plain_name;
+use crate::files::{self, is_plain_name};
+use crate::host::{CONFIG, below};
 
 const VERSION: u32 = 1;
+const POLICY: &str = "/var/lib/hive/repository/policy-v1.json";
 /// hive-builder's retention for its built-in backups.
 const DEFAULT_KEEP_DAYS: u32 = 3;
 /// Leaves space in a 255-byte file name for the prefix, the timestamp and temporary suffixes.
@@ -47,6 +51,29 @@ impl Default for Config {
             restic: None,
             logs: Logs::default(),
         }
+    }
+}
+
+/// Backup settings that older images would ignore. They have a request of their own, which those refuse.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Policy {
+    /// Whether all mirrored volumes are backed up; by default, if [`Config::volumes`] names none.
+    pub all_volumes: Option<bool>,
+    /// Volumes that need no backup.
+    pub ignored: BTreeSet<String>,
+    /// The limit for all backup files, in MiB.
+    pub max_megabytes: Option<std::num::NonZeroU32>,
+}
+
+impl Policy {
+    pub(crate) fn load(root: &Path) -> Result<Self> {
+        Ok(files::read_json(&below(root, POLICY))?.unwrap_or_default())
+    }
+
+    pub(crate) fn save(&self, root: &Path) -> Result {
+        files::write(&below(root, POLICY), 0o600, &serde_json::to_vec(self)?)
     }
 }
 
@@ -122,6 +149,18 @@ pub struct Patterns {
 }
 
 impl Config {
+    pub(crate) fn stored(root: &Path) -> Result<Self> {
+        let config: Self = files::read_json(&below(root, CONFIG))?.unwrap_or_default();
+        config.validate()?;
+        Ok(config)
+    }
+
+    pub(crate) fn effective(root: &Path) -> Result<Self> {
+        let mut config = Self::stored(root)?;
+        config.volumes = Survey::load(root).nightly_volumes(&config, &Policy::load(root)?);
+        Ok(config)
+    }
+
     /// Checks the version and everything that becomes part of a file name.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{self, Write as _};
 
 /// The result of an operation of this crate.
-pub type Result<T = ()> = std::result::Result<T, Error>;
+pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 
 /// Why an operation failed. The message includes all causes.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub(crate) trait Context<T> {
     fn context(self, operation: impl Display) -> Result<T>;
 }
 
-impl<T, E: Display> Context<T> for std::result::Result<T, E> {
+impl<T, E: Display> Context<T> for Result<T, E> {
     fn context(self, operation: impl Display) -> Result<T> {
         self.map_err(|error| Error::Failed(format!("{operation}: {error}")))
     }

@@ -113,7 +113,8 @@ pub struct Space {
 pub fn space(path: &Path) -> io::Result<Space> {
     let stat = rustix::fs::statvfs(path)?;
     Ok(Space {
-        total: stat.f_blocks * stat.f_frsize,
+        // Like df(1), without the blocks that are reserved for root.
+        total: (stat.f_blocks - stat.f_bfree + stat.f_bavail) * stat.f_frsize,
         free: stat.f_bavail * stat.f_frsize,
     })
 }

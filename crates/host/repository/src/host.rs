@@ -69,10 +69,14 @@ impl Host {
         Ok(())
     }
 
+    /// The configuration as it was delivered.
+    pub fn stored_config(&self) -> Result<Config> {
+        Config::stored(&self.root)
+    }
+
+    /// The same, with the volumes that are backed up by default.
     pub fn config(&self) -> Result<Config> {
-        let config: Config = files::read_json(&self.path(CONFIG))?.unwrap_or_default();
-        config.validate()?;
-        Ok(config)
+        Config::effective(&self.root)
     }
 
     /// The Docker client, connected to the engine of `peer`.

@@ -5,6 +5,7 @@
 //! Start reading at [`command`].
 
 mod agent;
+pub mod alerts;
 pub mod backup;
 pub mod command;
 pub mod config;
@@ -13,6 +14,7 @@ mod files;
 mod firewall;
 mod host;
 pub mod logs;
+mod machine;
 mod metrics;
 mod report;
 pub mod request;

@@ -1,11 +1,12 @@
 //! The stage's metrics in the Prometheus text format. Zabbix discovers its items from the same text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hive_inventory::follow::AddressState;
 use hive_inventory::volumes::VolumesReport;
 
 use crate::host::{Host, short_name};
+use crate::machine::Machine;
 use crate::report::Stage;
 
 /// A gauge.
@@ -35,32 +36,71 @@ metrics! {
     POOL_DATA "hive_pool_data_used_ratio" ["host"] "Thin pool data usage";
     POOL_METADATA "hive_pool_metadata_used_ratio" ["host"] "Thin pool metadata usage";
     VIP_HOLDERS "hive_virtual_ip_holders" ["address"] "Hosts that hold the virtual IP";
-    BACKUP_AGE "hive_backup_age_seconds" ["backup"] "Time since the last successful backup";
+    BACKUP_AGE "hive_backup_age_seconds" ["backup"] "Time since the last successful backup, or since it was configured";
     BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
+    BACKUP_WARNING "hive_backup_warning" ["backup"] "Whether the last backup shrank, or files changed while it ran";
+    RESTORE_UNFINISHED "hive_restore_unfinished" ["target"] "Whether a restore failed or was interrupted";
+    QUORUM_AT_RISK "hive_swarm_quorum_at_risk" [] "Whether a manager is unreachable and another failure would cost quorum";
+    DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
+    SMART_HEALTHY "hive_smart_healthy" ["host", "device"] "Whether the disk passes its SMART self-assessment";
+    ROLLED_BACK "hive_upgrade_rolled_back" ["host"] "Whether the last upgrade failed and was rolled back";
+    CERTIFICATE_EXPIRY "hive_certificate_expiry_seconds" ["host", "certificate"] "Time until the certificate expires";
     LOG_ERRORS "hive_log_errors" ["service"] "Log lines that matched monitor_error in the last 8 hours";
 }
 
-/// Values by metric and rendered labels.
-#[derive(Default)]
-struct Samples(BTreeMap<Metric, BTreeMap<String, f64>>);
-
-impl Samples {
-    fn at(&mut self, metric: Metric, values: &[&str]) -> &mut f64 {
+impl Metric {
+    /// The name with these values of the labels.
+    pub fn series(&self, values: &[String]) -> String {
         let escape = |value: &str| {
             value
                 .replace('\\', r"\\")
                 .replace('"', "\\\"")
                 .replace('\n', r"\n")
         };
-        let pairs = metric.labels.iter().zip(values);
+        let pairs = self.labels.iter().zip(values);
         let pairs: Vec<_> = pairs
             .map(|(label, value)| format!("{label}=\"{}\"", escape(value)))
             .collect();
-        let labels = match pairs.is_empty() {
-            true => String::new(),
-            false => format!("{{{}}}", pairs.join(",")),
-        };
+        match pairs.is_empty() {
+            true => self.name.to_owned(),
+            false => format!("{}{{{}}}", self.name, pairs.join(",")),
+        }
+    }
+}
+
+/// Values by metric and the values of its labels.
+#[derive(Default)]
+pub struct Samples(BTreeMap<Metric, BTreeMap<Vec<String>, f64>>);
+
+impl Samples {
+    fn at(&mut self, metric: Metric, values: &[&str]) -> &mut f64 {
+        let labels = values.iter().map(|&value| value.to_owned()).collect();
         self.0.entry(metric).or_default().entry(labels).or_default()
+    }
+
+    pub fn of(&self, metric: &Metric) -> impl Iterator<Item = (&Vec<String>, f64)> {
+        let samples = self.0.get(metric).into_iter().flatten();
+        samples.map(|(labels, value)| (labels, *value))
+    }
+
+    /// The names and labels of all samples.
+    pub fn series(&self) -> BTreeSet<String> {
+        let all = self.0.iter();
+        all.flat_map(|(metric, samples)| samples.keys().map(|labels| metric.series(labels)))
+            .collect()
+    }
+
+    fn add_machine(&mut self, host: &str, machine: &Machine, now: jiff::Timestamp) {
+        if let Some(used) = machine.disk_used {
+            *self.at(DISK_USED, &[host]) = used;
+        }
+        *self.at(ROLLED_BACK, &[host]) = machine.rolled_back.into();
+        for (device, passed) in &machine.smart {
+            *self.at(SMART_HEALTHY, &[host, device]) = (*passed).into();
+        }
+        for (name, expiry) in &machine.certificates {
+            *self.at(CERTIFICATE_EXPIRY, &[host, name]) = (expiry - now.as_second()) as f64;
+        }
     }
 
     fn add_volumes(&mut self, host: &str, report: &VolumesReport) {
@@ -95,10 +135,10 @@ impl Samples {
 
     fn render(&self) -> String {
         let mut text = String::new();
-        for (Metric { name, help, .. }, samples) in &self.0 {
+        for (metric @ Metric { name, help, .. }, samples) in &self.0 {
             text += &format!("# HELP {name} {help}.\n# TYPE {name} gauge\n");
             for (labels, value) in samples {
-                text += &format!("{name}{labels} {value}\n");
+                text += &format!("{} {value}\n", metric.series(labels));
             }
         }
         text
@@ -109,12 +149,22 @@ pub fn collect(host: &Host) -> String {
     samples(&Stage::gather(host), jiff::Timestamp::now()).render()
 }
 
-fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
+pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
     let mut samples = Samples::default();
     for (peer, report) in &stage.0 {
         *samples.at(HOST_UP, &[short_name(peer)]) = report.is_ok().into();
     }
     *samples.at(QUORUM, &[]) = stage.services().is_some().into();
+    let swarms = stage
+        .reports()
+        .filter(|(_, report)| report.services.is_some());
+    let counts = swarms.filter_map(|(_, report)| {
+        let swarm = report.status.as_ref()?.swarm.as_ref()?;
+        swarm.managers.zip(swarm.managers_reachable)
+    });
+    if let Some((all, reachable)) = counts.min_by_key(|(_, reachable)| *reachable) {
+        *samples.at(QUORUM_AT_RISK, &[]) = (reachable < all && reachable <= all / 2 + 1).into();
+    }
     for (name, replicas) in stage.services().into_iter().flatten() {
         // The swarm keeps counting the tasks of a failed node as running, so count containers.
         let tasks = stage.reports().flat_map(|(_, report)| &report.tasks);
@@ -130,6 +180,12 @@ fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
             samples.add_volumes(host, volumes);
         }
+        if let Some(machine) = &report.machine {
+            samples.add_machine(host, machine, now);
+        }
+        for target in &report.restores {
+            *samples.at(RESTORE_UNFINISHED, &[target]) = 1.0;
+        }
         let addresses = status
             .iter()
             .flat_map(|status| &status.follow)
@@ -140,7 +196,8 @@ fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         }
         for backup in &report.backups {
             *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
-            if let Some(time) = backup.last_success {
+            *samples.at(BACKUP_WARNING, &[&backup.name]) = backup.warning.is_some().into();
+            if let Some(time) = backup.last_success.or(backup.since) {
                 *samples.at(BACKUP_AGE, &[&backup.name]) =
                     now.duration_since(time).as_secs().max(0) as f64;
             }

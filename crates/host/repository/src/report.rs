@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, fail};
 use crate::host::{DOCKER_SOCKET, Host, is_repository};
+use crate::machine::Machine;
 use crate::{agent, backup, files, logs};
 
 /// A manager without quorum blocks requests for much longer.
@@ -27,6 +28,11 @@ pub struct Report {
     pub services: Option<BTreeMap<String, Replicas>>,
     pub backups: Vec<backup::Health>,
     pub log_errors: BTreeMap<String, u64>,
+    /// `None` from an older image.
+    pub machine: Option<Machine>,
+    /// The targets of unfinished restores.
+    pub restores: Vec<String>,
+    pub log_port: Option<u16>,
 }
 
 /// A running container of a service.
@@ -52,12 +58,16 @@ impl Report {
             status: status(host),
             ..Self::default()
         };
+        report.machine = Some(Machine::local(host, report.status.as_ref()));
         if host.me.member.is_some() {
             report.tasks = tasks(host).unwrap_or_default();
             report.services = services(host).ok();
         }
         if is_repository(&host.me) {
             report.backups = backup::health(&host.root);
+            let restores = backup::journal::unfinished(&host.root).unwrap_or_default();
+            report.restores = restores.into_iter().map(|e| e.step.target).collect();
+            report.log_port = host.stored_config().ok().map(|config| config.logs.port);
             report.log_errors = logs::history::recent_errors(host).unwrap_or_default();
         }
         report
@@ -91,6 +101,18 @@ impl Stage {
         self.0
             .iter()
             .filter_map(|(peer, report)| Some((peer, report.as_ref().ok()?)))
+    }
+
+    /// Whether every host has reported its status.
+    pub fn is_complete(&self) -> bool {
+        let reports = self.reports().filter(|(_, report)| report.status.is_some());
+        reports.count() == self.0.len()
+    }
+
+    /// Whether the host's image can hold a volume for a restore and take a snapshot first.
+    pub fn is_current(&self, peer: &Peer) -> bool {
+        self.reports()
+            .any(|(other, report)| other == peer && report.machine.is_some())
     }
 
     pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {

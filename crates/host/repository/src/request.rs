@@ -2,17 +2,22 @@
 
 use std::io::{self, Write as _};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
-use crate::error::Result;
+use crate::backup::{RestoreOptions, apply, offsite};
+use crate::config::{Config, Policy};
+use crate::error::{Context as _, Result};
 use crate::host::{CONFIG, Host};
-use crate::{backup, files, logs, zabbix};
+use crate::{alerts, backup, files, logs, zabbix};
 
 /// The command that serves a request on a host.
 pub const COMMAND: [&str; 5] = ["sudo", "-n", "hived", "repository", "request"];
 /// The exit status of a `hived` that predates [`COMMAND`].
 pub const UNSUPPORTED_STATUS: i32 = 2;
+/// Part of the message of a `hived` that predates a request.
+pub const UNKNOWN_REQUEST: &str = "reading the request: unknown variant";
 
 /// An operation on a host. Data goes to standard output, progress to standard error.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,24 +48,59 @@ pub enum Request {
     StopZabbix,
     /// Enable or disable the Zabbix agent. Every host accepts this request.
     ZabbixAgent(bool),
+    /// Print the [`Capabilities`]. Every host accepts this request; older images know neither it nor those below.
+    Capabilities,
+    /// Store the backup policy.
+    ConfigurePolicy(Policy),
+    /// Store the encrypted site directory, given in base64, for the off-site copy.
+    StoreKit(backup::Kit, String),
+    /// Like [`Self::Restore`], with options.
+    RestoreWith(Vec<backup::RestoreStep>, RestoreOptions),
+    /// Download an off-site snapshot, by default the newest, and print the steps that restore these targets from it.
+    PlanOffsite(Vec<String>, Option<String>),
+    /// Print the steps that return these volumes to their state before the last restore.
+    PlanUndo(Vec<String>),
+    /// End the unfinished restores of these targets, or all.
+    AbortRestore(Vec<String>),
+    /// Clear the warnings of these targets, or of all.
+    Accept(Vec<String>),
+    /// Let this installation write to the off-site repository.
+    AcceptOffsite,
+    /// Store or remove the alert settings. Every host accepts this request.
+    ConfigureAlerts(Option<Box<alerts::Settings>>),
+    /// Send a test alert. Every host accepts this request.
+    TestAlerts,
+}
+
+/// The response of a host that knows [`Request::Capabilities`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Capabilities {
+    /// The [`backup::Kit::digest`] of the site directory that the repository host has.
+    pub kit: Option<String>,
 }
 
 impl Request {
     pub(crate) fn serve(self, host: &Host) -> Result {
-        if !matches!(self, Self::ZabbixAgent(_)) {
+        if !matches!(
+            self,
+            Self::ZabbixAgent(_) | Self::Capabilities | Self::ConfigureAlerts(_) | Self::TestAlerts
+        ) {
             host.require_repository()?;
         }
         match self {
             Self::Configure(config) => {
                 config.validate()?;
                 logs::validate(&config.logs)?;
+                backup::follow_renames(host, &config)?;
                 files::write(&host.path(CONFIG), 0o600, &serde_json::to_vec(&config)?)
             }
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
             Self::PlanRestore(selection) => print(&backup::restore::plan(host, &selection)?),
-            Self::Restore(steps) => backup::restore::apply(host, &steps),
+            Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
                 logs::history::print(host, &query, &mut io::BufWriter::new(io::stdout().lock()))
             }
@@ -69,6 +109,23 @@ impl Request {
             Self::StartZabbix(password) => zabbix::start(host, &password),
             Self::StopZabbix => zabbix::stop(host),
             Self::ZabbixAgent(enabled) => zabbix::set_agent(host, enabled),
+            Self::Capabilities => print(&Capabilities {
+                kit: offsite::kit_digest(host)?,
+            }),
+            Self::ConfigurePolicy(policy) => policy.save(&host.root),
+            Self::StoreKit(kit, content) => {
+                offsite::store_kit(host, &kit, &STANDARD.decode(content).context("decoding")?)
+            }
+            Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
+            Self::PlanOffsite(targets, id) => {
+                print(&backup::retrieve::plan(host, &targets, id.as_deref())?)
+            }
+            Self::PlanUndo(targets) => print(&backup::restore::plan_undo(host, &targets)?),
+            Self::AbortRestore(targets) => apply::abort(host, &targets),
+            Self::Accept(targets) => backup::accept(host, &targets),
+            Self::AcceptOffsite => offsite::accept(host),
+            Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
+            Self::TestAlerts => alerts::test(host),
         }
     }
 }

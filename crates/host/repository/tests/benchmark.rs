@@ -17,8 +17,8 @@ fn two_gigabytes_beside_docker_exec_tar() {
         return;
     }
     let stage = Stage::start();
-    // One tenth is random and the rest is zeros.
-    stage.worker.sh("mkdir /var/data; for n in $(seq 100); do head -c 2000000 /dev/urandom >/var/data/$n; done; truncate -s 20000000 /var/data/*");
+    // One tenth is random and the rest is zeros. Holes would favor hive, which skips them.
+    stage.worker.sh("mkdir /var/data; for n in $(seq 100); do head -c 2000000 /dev/urandom >/var/data/$n; done; for file in /var/data/*; do head -c 18000000 /dev/zero >>$file; done");
     stage.service("app", "--mount type=bind,src=/usr,dst=/usr,ro --mount type=bind,src=/var/data,dst=/data box sleep 1d");
     stage.worker.sh("cat /var/data/* >/dev/null");
     println!(

@@ -25,7 +25,10 @@ impl Injected {
     pub fn with_test_copy(mut self, overrides: Overrides) -> Self {
         self.test_copy = Some(overrides);
         // Test data must not reach the off-site repository or expire its snapshots.
-        self.with("hive_test", true).with("hive_backup_restic", ())
+        // Nor may its failures reach the operator as alerts.
+        self.with("hive_test", true)
+            .with("hive_backup_restic", ())
+            .with("hive_alerts", ())
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Bench {
     /// How long a check takes.
     pub checking: Mutex<Duration>,
     locks: Locks,
+    /// A real directory to stand for the mounted volumes.
+    pub mounts: std::sync::OnceLock<PathBuf>,
     pub done: Mutex<Vec<Step>>,
 }
 
@@ -197,7 +199,11 @@ impl Hands for Bench {
     }
 
     fn folder(&self, record: &Record) -> PathBuf {
-        Path::new("/mounted").join(record.identity.name.as_str())
+        let mounts = self
+            .mounts
+            .get()
+            .map_or(Path::new("/mounted"), PathBuf::as_path);
+        mounts.join(record.identity.name.as_str())
     }
 
     fn look_again(&self, _: &str) {}

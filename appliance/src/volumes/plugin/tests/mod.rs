@@ -156,3 +156,38 @@ async fn a_lingering_volume_is_released_if_no_container_starts() {
     bench.is_let_go().await;
     assert_eq!(bench.count(), 0);
 }
+
+#[tokio::test]
+async fn a_restore_excludes_other_containers_until_it_removes_its_marker() {
+    let (bench, mounts) = (
+        Bench::with(&[sample::pair("db", 2)]),
+        tempfile::tempdir().unwrap(),
+    );
+    let marker = mounts
+        .path()
+        .join("db")
+        .join(hive_repository::backup::RESTORE_HOLD);
+    std::fs::create_dir(mounts.path().join("db")).unwrap();
+    bench.mounts.set(mounts.path().to_owned()).unwrap();
+    let docker = Docker::with(&bench, WELL);
+    assert_eq!(
+        docker.volume("Get", "restore+db", "").await["Volume"]["Name"],
+        "restore+db"
+    );
+    docker.volume("Mount", "db", "task").await;
+    assert!(error(&docker.volume("Mount", "restore+db", "a").await).contains("is in use"));
+    assert!(!marker.exists() && bench.count() == 1);
+    docker.volume("Unmount", "db", "task").await;
+    for attempt in ["killed", "resumed"] {
+        assert_eq!(
+            error(&docker.volume("Mount", "restore+db", attempt).await),
+            ""
+        );
+        assert!(error(&docker.volume("Mount", "db", "task").await).contains("being restored"));
+        docker.volume("Unmount", "restore+db", attempt).await;
+        assert!(error(&docker.volume("Mount", "db", "task").await).contains("being restored"));
+        bench.is_let_go().await;
+    }
+    std::fs::remove_file(marker).unwrap();
+    assert_eq!(error(&docker.volume("Mount", "db", "task").await), "");
+}

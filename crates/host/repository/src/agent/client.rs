@@ -23,7 +23,7 @@ const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 type Stream = BufReader<StreamOwned<ClientConnection, TcpStream>>;
 
 /// Returns the first line of the response, and the rest as a stream.
-fn call<T: DeserializeOwned>(
+pub(super) fn call<T: DeserializeOwned>(
     host: &Host,
     peer: &Peer,
     call: &Call,

@@ -5,6 +5,7 @@
 
 pub mod client;
 mod exporter;
+pub mod operations;
 mod server;
 mod tls;
 
@@ -24,6 +25,7 @@ enum Call {
     Report,
     /// The response is a line with an error message or `null`, then the archive of this volume and the end marker.
     Snapshot(String),
+    Operation(operations::Operation),
 }
 
 /// Whether a host may use the engines and volumes of other hosts. Managers can already do so through the swarm.

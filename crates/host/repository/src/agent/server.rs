@@ -32,6 +32,7 @@ pub fn serve(host: Host) -> Result {
     let acceptor = TlsAcceptor::from(tls::server(&host)?);
     snapshot::remove_leftover(&host).unwrap_or_else(log);
     let host = Arc::new(host);
+    super::operations::start_background(&host);
     Builder::new_current_thread()
         .enable_all()
         .build()?
@@ -138,6 +139,7 @@ fn respond(host: &Host, call: &Call, out: &mut dyn Write) -> Result {
             "{}",
             serde_json::to_string(&Report::local(host))?
         )?),
+        Call::Operation(operation) => operation.serve(host, out),
         Call::Snapshot(volume) => {
             let snapshot = Snapshot::create(host, volume);
             let error = snapshot.as_ref().err().map(ToString::to_string);

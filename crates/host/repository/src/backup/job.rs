@@ -68,6 +68,10 @@ impl Job {
         }
     }
 
+    pub fn is_restorable(&self) -> bool {
+        self.script.directory.is_some() || self.script.restore_command.is_some()
+    }
+
     /// False for an item that only has a `restore_command`.
     pub fn has_nightly_work(&self) -> bool {
         let script = &self.script;

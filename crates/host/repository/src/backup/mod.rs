@@ -1,20 +1,35 @@
 //! Backups of services, mirrored volumes and the repository host's own data.
 
+pub(crate) mod apply;
+mod budget;
+pub(crate) mod coverage;
 mod create;
 mod job;
+pub(crate) mod journal;
 mod listing;
-mod offsite;
+pub(crate) mod offsite;
+mod place;
 pub(crate) mod restore;
+pub(crate) mod retrieve;
+mod services;
 mod shell;
 pub(crate) mod snapshot;
 mod state;
 mod store;
 mod stream;
-mod volume;
+mod tools;
+pub(crate) mod undo;
+pub(crate) mod volume;
 
-pub(crate) use create::run;
+pub(crate) use create::{accept, follow_renames, run};
 pub use listing::{BackupFile, Listing, receive};
 pub(crate) use listing::{list, send};
-pub use restore::{RestoreStep, Selection};
+pub use offsite::{KIT_FILE, Kit, OffsiteSnapshot, offsite_snapshots};
+pub use restore::{RestoreOptions, RestoreStep, Selection};
 pub(crate) use state::health;
 pub use state::{Health, notices};
+
+/// A restore mounts a mirrored volume under its name with this prefix, which no volume's own name can have.
+pub const RESTORE_PREFIX: &str = "restore+";
+/// While this file exists in a mirrored volume, the driver mounts it only for a restore.
+pub const RESTORE_HOLD: &str = ".hive-restoring";

@@ -1,9 +1,8 @@
-# Writes the content of directory $1 to standard output. Runs with GNU tar and with BusyBox.
-cd "$1" || exit
-tar -czf - .
+# Writes the content of directory $2, below the root directory $1, to standard output.
+directory=$1$(resolve "$1" "$2") || exit
+require_whole "$directory" || exit
+archive --sparse -C "$directory/" -czf - .
 status=$?
-# Only in GNU tar does status 1 mean that a file changed while it was read; the archive is complete.
-case $status:$(tar --version 2>/dev/null) in
-1:*"GNU tar"*) exit 0 ;;
-esac
-exit $status
+# Status 1 covers files that vanished or shrank, so the archive may lack data.
+[ $status = 1 ] || exit $status
+echo "files changed while they were read" >&2

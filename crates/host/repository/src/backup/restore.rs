@@ -1,21 +1,16 @@
-//! Restores: plan, verify every file, then change data.
-
-use std::fs::File;
-use std::process::Stdio;
+//! Choosing what to restore.
 
 use serde::{Deserialize, Serialize};
 
 use super::job::{self, Job, Source};
-use super::shell::Shell;
-use super::state::Lock;
+use super::journal::Journal;
+use super::offsite;
 use super::store::Store;
-use super::volume;
-use crate::error::{Context as _, Result, fail, log};
+use crate::error::{Result, fail, log};
 use crate::host::Host;
-use crate::report::Stage;
 
-/// Writes standard input to `$1` and checks that `$2` bytes arrived.
-const UPLOAD: &str = r#"rm -f -- "$1"; cat >"$1" && [ $(wc -c <"$1") -eq "$2" ]"#;
+/// The `file` of a step that returns a volume to its snapshot.
+pub(super) const SNAPSHOT: &str = "the snapshot taken before its last restore";
 
 /// What to restore.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -37,10 +32,56 @@ pub struct RestoreStep {
     pub file: String,
 }
 
+impl RestoreStep {
+    pub(super) fn new(job: &Job, file: String) -> Self {
+        Self {
+            target: job.target(),
+            name: job.script.name.clone(),
+            file,
+        }
+    }
+}
+
+/// How to restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Overwrite mirrored volumes without a snapshot.
+    pub no_undo: bool,
+    /// Make each restored file the latest backup.
+    pub make_latest: bool,
+}
+
+/// The unfinished restores of these targets, or of all.
+pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreStep>> {
+    let entries = Journal::load(&host.root)?.entries;
+    let steps = entries.into_iter().map(|entry| entry.step);
+    Ok(steps
+        .filter(|step| targets.is_empty() || targets.contains(&step.target))
+        .collect())
+}
+
 pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep>> {
-    let store = Store::open(host)?;
+    let (store, mut config) = (Store::open(host)?, host.config()?);
+    if let Some(file) = &selection.file {
+        config
+            .volumes
+            .extend(Job::volume_of_file(file).map(str::to_owned));
+    } else {
+        let steps = unfinished(host, &selection.targets)?;
+        if !steps.is_empty() {
+            log("resuming an unfinished restore with the same files");
+            return Ok(steps);
+        }
+        if offsite::holds_earlier_installation(host)? {
+            fail!(
+                "the off-site repository has the backups of an earlier installation, and those on this host may be empty; restore the former with `hive backup restore --offsite`, or name a local file with --file"
+            );
+        }
+    }
     let mut steps = Vec::new();
-    for job in job::select(&host.root, &host.config()?, &selection.targets)? {
+    for job in job::select(&host.root, &config, &selection.targets)? {
         let (target, script) = (job.target(), &job.script);
         let skip = |reason| log(format_args!("{target}: skipped {}, {reason}", script.name));
         let file = match &selection.file {
@@ -53,15 +94,17 @@ pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep
             None => store.latest(script),
         };
         match file {
-            _ if script.directory.is_none() && script.restore_command.is_none() => {
-                skip("which has no restore_command")
-            }
+            _ if !job.is_restorable() => skip("which has no restore_command"),
             None => skip("which has no latest backup"),
-            Some(file) => steps.push(RestoreStep {
-                target,
-                name: script.name.clone(),
-                file,
-            }),
+            Some(file) => {
+                let newer = store.newest(script).filter(|newest| *newest > file);
+                if let Some(newer) = newer.filter(|_| selection.file.is_none()) {
+                    log(format_args!(
+                        "{target}: {newer} is newer but has not been accepted; select it with --file"
+                    ));
+                }
+                steps.push(RestoreStep::new(&job, file));
+            }
         }
     }
     if steps.is_empty() {
@@ -73,61 +116,32 @@ pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep
     Ok(steps)
 }
 
-pub(crate) fn apply(host: &Host, steps: &[RestoreStep]) -> Result {
-    let _lock = Lock::acquire(&host.root)?;
-    let (store, config) = (Store::open(host)?, host.config()?);
-    let mut verified = Vec::new();
-    for RestoreStep { target, name, file } in steps {
-        let jobs = job::select(&host.root, &config, std::slice::from_ref(target))?;
-        let Some(job) = jobs.into_iter().find(|job| job.script.name == *name) else {
-            fail!("{target} has no backup named {name}; nothing was restored");
+/// The steps that return volumes to the snapshots from before their last restore.
+pub(crate) fn plan_undo(host: &Host, targets: &[String]) -> Result<Vec<RestoreStep>> {
+    let journal = Journal::load(&host.root)?;
+    let known = Vec::from_iter(journal.undo.keys().map(|name| format!("volume:{name}")));
+    let step = |job: &Job| {
+        let undo = match &job.source {
+            Source::Volume(name) => journal.undo.get(name),
+            _ => None,
         };
-        store.verify(&job.script, file).context(format_args!(
-            "nothing was restored, because {file} is unusable"
-        ))?;
-        verified.push((job, file));
-    }
-    let stage = Stage::gather(host);
-    let shells = verified
-        .iter()
-        .map(|(job, _)| Shell::open(host, &stage, &job.source));
-    let shells = shells
-        .collect::<Result<Vec<_>>>()
-        .context("nothing was restored")?;
-    for ((job, file), shell) in verified.iter().zip(shells) {
-        restore(&shell, job, File::open(store.path(file)?)?)
-            .context(format_args!("restoring {file}"))?;
-        if job.source == Source::Zabbix {
-            crate::zabbix::finish_restore(host)?;
-        }
-        log(format_args!("{}: restored {file}", job.target()));
-    }
-    Ok(())
-}
-
-fn restore(shell: &Shell, job: &Job, backup: File) -> Result {
-    let script = &job.script;
-    match (
-        &script.directory,
-        &script.restore_command,
-        &script.restore_file,
-    ) {
-        (Some(directory), ..) => {
-            let mut args = vec![directory.as_str()];
-            if matches!(job.source, Source::Volume(_)) {
-                args.extend(volume::TAR_OPTIONS);
-            }
-            shell.run(include_str!("unpack.sh"), &args, backup.into())
-        }
-        (None, Some(command), Some(file)) => {
-            let size = backup.metadata()?.len().to_string();
-            shell
-                .as_root()
-                .run(UPLOAD, &[file, &size], backup.into())
-                .context("writing restore_file")?;
-            shell.run(command, &[], Stdio::null())
-        }
-        (None, Some(command), None) => shell.run(command, &[], backup.into()),
-        (None, None, _) => fail!("the backup has no restore_command"),
-    }
+        let Some(undo) = undo else {
+            fail!(
+                "{} has no snapshot from before a restore (snapshots: [{}]); restore another file with --file",
+                job.target(),
+                known.join(", ")
+            );
+        };
+        let volume = job.target().replacen("volume:", "", 1);
+        super::undo::check_exists(host, &journal, &[volume].into())?;
+        log(format_args!(
+            "{}: the snapshot on {} is from {:.0}",
+            job.target(),
+            undo.host,
+            undo.time
+        ));
+        Ok(RestoreStep::new(job, SNAPSHOT.into()))
+    };
+    let jobs = job::select(&host.root, &host.config()?, targets)?;
+    jobs.iter().map(step).collect()
 }

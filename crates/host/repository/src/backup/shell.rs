@@ -8,7 +8,7 @@ use hive_system::Program;
 
 use super::job::Source;
 use super::stream::{END_MARKER, Sink, copy_until};
-use super::volume;
+use super::tools;
 use crate::error::{Result, fail};
 use crate::host::Host;
 use crate::report::Stage;
@@ -36,13 +36,22 @@ impl Shell {
         let (peer, container) = match source {
             Source::Service(name) => stage.task(name, 0)?,
             Source::Zabbix => (&host.me, crate::zabbix::image::NAME),
-            Source::Volume(name) => return volume::restore_shell(host, stage, name),
+            Source::Volume(name) => fail!("volume {name} has no task to run a command in"),
             Source::Registry => return Ok(Self::new(Program::new("env"))),
         };
         Ok(Self {
             prefix: host.docker(peer).args(["exec", "-i"]),
             container: Some(container.to_owned()),
         })
+    }
+
+    /// A shell with GNU tools that sees the source's files, and the directory that is their root.
+    pub fn for_files(host: &Host, stage: &Stage, source: &Source) -> Result<(Self, &'static str)> {
+        let Source::Service(name) = source else {
+            return Ok((Self::open(host, stage, source)?, ""));
+        };
+        let (peer, container) = stage.task(name, 0)?;
+        Ok((tools::beside(host, peer, container)?, tools::TASK_ROOT))
     }
 
     /// The same shell with the file access of `docker cp`.
@@ -63,6 +72,17 @@ impl Shell {
     }
 
     pub fn stream(&self, script: &str, args: &[&str], input: Stdio, sink: Sink<'_>) -> Result {
+        self.messages(script, args, input, sink).map(drop)
+    }
+
+    /// Like [`Self::stream`], and returns the end of the script's standard error.
+    pub fn messages(
+        &self,
+        script: &str,
+        args: &[&str],
+        input: Stdio,
+        sink: Sink<'_>,
+    ) -> Result<String> {
         let prefix = self.prefix.command();
         let program = Program::new("timeout")
             .args(["--foreground", TIME_LIMIT])
@@ -102,7 +122,7 @@ impl Shell {
         let complete = complete?;
         let stderr = stderr.join().unwrap_or_default();
         match status.code() {
-            Some(0) if complete => Ok(()),
+            Some(0) if complete => Ok(stderr),
             Some(0) => fail!("the connection was lost before the command finished"),
             Some(TIMED_OUT) => fail!("the command timed out (the limit is {TIME_LIMIT}) {stderr}"),
             _ => fail!("the command failed ({status}) {stderr}"),

@@ -4,13 +4,12 @@ use std::fs;
 use std::io::Write;
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hive_system::{Program, lvm};
 
 use super::shell::Shell;
 use super::stream::END_MARKER;
-use super::volume::TAR_OPTIONS;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 use crate::{files, report};
@@ -21,30 +20,35 @@ const NAME: &str = "hive+backup";
 const MARKER: &str = "/var/lib/hive/backup-snapshot";
 const MOUNT_POINT: &str = "/run/hive/snapshot";
 /// In hundredths of a percent. Writes consume pool space while a snapshot exists, and a full pool fails all volumes.
-const MAX_POOL_USAGE: u32 = 9000;
+pub const MAX_POOL_USAGE: u32 = 9000;
+/// Beyond this, existing snapshots are given up.
+const CRITICAL_POOL_USAGE: u32 = 9500;
+const POOL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Archives `$5`, the subdirectory that containers see. A volume that was never mounted lacks it and counts as empty.
-const ARCHIVE: &str = r#"set -e
+/// With `$6`, it refuses a volume that is partly restored.
+const ARCHIVE: &str = concat!(
+    include_str!("prelude.sh"),
+    r#"set -e
 mount -t "$1" -o "$2" "$3" "$4"
 entries=$(ls "$4")
 case $entries in "" | lost+found) mount -t tmpfs none "$4"; mkdir "$4/$5" ;; esac
-cd "$4/$5"
-shift 5
-tar --sparse "$@" -czf - ."#;
+[ -z "$6" ] || require_whole "$4/$5"
+archive --sparse -C "$4/$5" -czf - ."#
+);
 
 static IN_USE: Mutex<()> = Mutex::new(());
 
-pub struct Snapshot<'a> {
-    host: &'a Host,
-    device: String,
+/// This host's replica of a mirrored volume.
+pub struct Replica {
+    name: String,
+    pub group: String,
     file_system: String,
-    _exclusive: MutexGuard<'static, ()>,
+    is_mounted: bool,
 }
 
-impl<'a> Snapshot<'a> {
-    pub fn create(host: &'a Host, name: &str) -> Result<Self> {
-        let exclusive = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
-        remove_leftover(host)?;
+impl Replica {
+    pub fn find(host: &Host, name: &str) -> Result<Self> {
         let report = report::status(host).and_then(|status| status.volumes);
         let Some(volume) = report.and_then(|mut report| report.volumes.remove(name)) else {
             fail!("this host has no volume {name:?}");
@@ -59,10 +63,21 @@ impl<'a> Snapshot<'a> {
         else {
             fail!("volume {name} has no logical volume on this host");
         };
+        Ok(Self {
+            name: name.to_owned(),
+            group: group.to_owned(),
+            file_system: volume.file_system,
+            is_mounted: volume.mounted.is_some(),
+        })
+    }
+
+    /// Creates the logical volume `snapshot`.
+    pub fn snapshot(&self, snapshot: &str) -> Result {
+        let Self { name, group, .. } = self;
         let all = logical_volumes(group)?;
         let pool = all
             .iter()
-            .find(|volume| volume.name == name)
+            .find(|volume| volume.name == *name)
             .and_then(|volume| volume.pool.as_ref());
         if all.iter().any(|volume| {
             Some(&volume.name) == pool && volume.used.max(volume.notes_used) > Some(MAX_POOL_USAGE)
@@ -72,7 +87,62 @@ impl<'a> Snapshot<'a> {
                 MAX_POOL_USAGE / 100
             );
         }
-        if volume.mounted.is_some() {
+        Program::new("lvcreate")
+            .args(["--snapshot", "--setactivationskip", "n", "--name", snapshot])
+            .arg(format!("{group}/{name}"))
+            .output()?;
+        Ok(())
+    }
+
+    /// Writes a snapshot's files as tar.gz, then the end marker. The mount ends with its private namespace.
+    pub fn archive(
+        &self,
+        host: &Host,
+        snapshot: &str,
+        is_backup: bool,
+        out: &mut dyn Write,
+    ) -> Result {
+        let directory = host.path(MOUNT_POINT).display().to_string();
+        fs::create_dir_all(&directory)?;
+        let options = if self.file_system == "xfs" {
+            "ro,nouuid"
+        } else {
+            "ro"
+        };
+        let device = format!("/dev/{}/{snapshot}", self.group);
+        let mut args = vec![self.file_system.as_str(), options, &device, &directory];
+        args.extend([
+            hive_volumes::driver::FOLDER,
+            if is_backup { "whole" } else { "" },
+        ]);
+        let shell = Shell::new(Program::new("nice").args(["unshare", "--mount"]));
+        let mut checked = Instant::now();
+        shell.stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
+            if is_backup && checked.elapsed() > POOL_CHECK_INTERVAL {
+                checked = Instant::now();
+                if pool_is_critical(host) {
+                    fail!("the thin pool is nearly full, so the snapshot was given up");
+                }
+            }
+            Ok(out.write_all(bytes)?)
+        })?;
+        Ok(out.write_all(END_MARKER.as_bytes())?)
+    }
+}
+
+/// The snapshot of a backup, removed on drop.
+pub struct Snapshot<'a> {
+    host: &'a Host,
+    replica: Replica,
+    _exclusive: MutexGuard<'static, ()>,
+}
+
+impl<'a> Snapshot<'a> {
+    pub fn create(host: &'a Host, name: &str) -> Result<Self> {
+        let exclusive = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+        remove_leftover(host)?;
+        let replica = Replica::find(host, name)?;
+        if replica.is_mounted {
             // No freeze: a crash before the thaw would block the service indefinitely.
             let mounted = host.path("/var/lib/hive/volumes").join(name);
             Program::new("sync")
@@ -81,43 +151,18 @@ impl<'a> Snapshot<'a> {
                 .within(TIMEOUT)
                 .output()?;
         }
-        files::write(&host.path(MARKER), 0o644, group.as_bytes())?;
+        files::write(&host.path(MARKER), 0o644, replica.group.as_bytes())?;
         let snapshot = Self {
             host,
-            device: format!("/dev/{group}/{NAME}"),
-            file_system: volume.file_system,
+            replica,
             _exclusive: exclusive,
         };
-        Program::new("lvcreate")
-            .args([
-                "--snapshot",
-                "--setactivationskip",
-                "n",
-                "--name",
-                NAME,
-                &format!("{group}/{name}"),
-            ])
-            .output()?;
+        snapshot.replica.snapshot(NAME)?;
         Ok(snapshot)
     }
 
-    /// Writes the files as tar.gz, then the end marker. The mount ends with its private namespace.
     pub fn archive(self, out: &mut dyn Write) -> Result {
-        let directory = self.host.path(MOUNT_POINT).display().to_string();
-        fs::create_dir_all(&directory)?;
-        let options = if self.file_system == "xfs" {
-            "ro,nouuid"
-        } else {
-            "ro"
-        };
-        let mut args = vec![self.file_system.as_str(), options, &self.device, &directory];
-        args.push(hive_volumes::driver::FOLDER);
-        args.extend(TAR_OPTIONS);
-        let shell = Shell::new(Program::new("nice").args(["unshare", "--mount"]));
-        shell.stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
-            Ok(out.write_all(bytes)?)
-        })?;
-        Ok(out.write_all(END_MARKER.as_bytes())?)
+        self.replica.archive(self.host, NAME, true, out)
     }
 }
 
@@ -127,17 +172,29 @@ impl Drop for Snapshot<'_> {
     }
 }
 
+pub fn pool_is_critical(host: &Host) -> bool {
+    let pool = report::status(host).and_then(|status| status.volumes?.pool);
+    pool.is_some_and(|pool| pool.used.max(pool.notes_used) > CRITICAL_POOL_USAGE)
+}
+
 fn logical_volumes(group: &str) -> Result<Vec<lvm::LogicalVolume>> {
     lvm::read_list(&lvm::list(group).within(TIMEOUT).text()?).context(group)
 }
 
-pub fn remove_leftover(host: &Host) -> Result {
-    if let Some(group) = files::read(&host.path(MARKER))?
-        && logical_volumes(&group)?
-            .iter()
-            .any(|volume| volume.name == NAME)
+/// Removes a logical volume that may be absent.
+pub fn remove(group: &str, name: &str) -> Result {
+    if logical_volumes(group)?
+        .iter()
+        .any(|volume| volume.name == name)
     {
-        lvm::remove(&group, NAME).output()?;
+        lvm::remove(group, name).output()?;
+    }
+    Ok(())
+}
+
+pub fn remove_leftover(host: &Host) -> Result {
+    if let Some(group) = files::read(&host.path(MARKER))? {
+        remove(&group, NAME)?;
     }
     files::remove(&host.path(MARKER))
 }

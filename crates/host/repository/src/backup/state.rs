@@ -8,11 +8,12 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{job, offsite};
+use super::coverage::{self, Survey};
+use super::{job, journal, offsite};
 use crate::config::Config;
 use crate::error::{Result, fail, log};
 use crate::files;
-use crate::host::{CONFIG, below};
+use crate::host::below;
 
 /// The copy in memory takes precedence, so that a failure is recorded even if the disk is full.
 const STATE_FILES: [&str; 2] = [
@@ -36,21 +37,31 @@ pub struct Health {
     pub error: Option<String>,
     /// Whether it is in progress.
     pub running: bool,
+    /// Why the last file may be incomplete.
+    pub warning: Option<String>,
+    /// The last file without a warning.
+    pub last_complete: Option<String>,
+    /// When it was configured.
+    pub since: Option<Timestamp>,
 }
 
 impl Health {
-    /// A message for the operator if the backup failed or is overdue.
+    /// A message for the operator if the backup failed, is overdue or has a warning.
     pub fn problem(&self) -> Option<String> {
         let name = &self.name;
         if let Some(error) = &self.error {
             return Some(format!("backup {name} failed: {}", error.trim_end()));
         }
-        let last = self
-            .last_success
-            .filter(|last| Timestamp::now().duration_since(*last) > OVERDUE)?;
-        Some(format!(
-            "backup {name} is overdue: it last succeeded at {last:.0}"
-        ))
+        let is_old = |time: &Timestamp| Timestamp::now().duration_since(*time) > OVERDUE;
+        match (self.last_success, self.since.filter(is_old)) {
+            (Some(last), _) if is_old(&last) => Some(format!(
+                "backup {name} is overdue: it last succeeded at {last:.0}"
+            )),
+            (None, Some(since)) => Some(format!(
+                "backup {name} is overdue: it has not run since it was configured at {since:.0}"
+            )),
+            _ => (self.warning.as_ref()).map(|warning| format!("backup {name}: {warning}")),
+        }
     }
 }
 
@@ -73,8 +84,8 @@ fn load(root: &Path, in_progress: bool) -> State {
 
 /// The state of all nightly backups.
 pub(crate) fn health(root: &Path) -> Vec<Health> {
-    let config: Config = match files::read_json(&below(root, CONFIG)) {
-        Ok(config) => config.unwrap_or_default(),
+    let config = match Config::effective(root) {
+        Ok(config) => config,
         Err(error) => {
             return vec![Health {
                 name: "configuration".into(),
@@ -95,24 +106,42 @@ pub(crate) fn health(root: &Path) -> Vec<Health> {
     let names = jobs
         .map(|job| job.script.name)
         .chain(config.restic.map(|_| offsite::NAME.to_owned()));
+    let mut survey = Survey::load(root);
     names
-        .map(|name| {
-            state.remove(&name).unwrap_or(Health {
-                name,
-                ..Health::default()
-            })
+        .map(|name| Health {
+            since: survey.since.remove(&name),
+            name: name.clone(),
+            ..state.remove(&name).unwrap_or_default()
         })
         .collect()
 }
 
-/// Failed and overdue backups, for the status of the host whose files are below `root`.
+/// The files to fall back on while newer ones have warnings.
+pub(super) fn last_complete_files(root: &Path) -> impl Iterator<Item = String> + use<> {
+    load(root, true)
+        .into_values()
+        .filter_map(|health| health.last_complete)
+}
+
+/// Problems with backups, restores and alerts, for the status of the host whose files are below `root`.
 pub fn notices(root: &Path) -> Vec<String> {
-    let problems = health(root)
-        .into_iter()
-        .filter_map(|health| health.problem());
-    problems
-        .map(|problem| format!("{problem}; retry with `hive backup run`"))
-        .collect()
+    let mut notices = match journal::unfinished(root) {
+        Ok(entries) => entries.iter().map(journal::Entry::message).collect(),
+        Err(error) => vec![error.to_string()],
+    };
+    for problem in health(root).iter().filter_map(Health::problem) {
+        notices.push(match problem.contains("`hive backup ") {
+            true => problem,
+            false => format!("{problem}; retry with `hive backup run`"),
+        });
+    }
+    notices.extend(
+        Config::effective(root)
+            .iter()
+            .flat_map(|config| coverage::notices(root, config)),
+    );
+    notices.extend(crate::alerts::notice(root));
+    notices
 }
 
 /// Exclusive access to the backups.
@@ -142,14 +171,26 @@ impl Lock {
         fail!("another backup or restore is in progress; try again when it has finished");
     }
 
-    /// Runs a backup, records its outcome and returns whether it succeeded.
-    pub fn record(&mut self, name: &str, work: impl FnOnce() -> Result) -> bool {
+    /// Runs a backup, records its outcome and returns whether it succeeded. `work` reports a new file and its warning.
+    pub fn record(
+        &mut self,
+        name: &str,
+        work: impl FnOnce(&mut Option<(String, Option<String>)>) -> Result,
+    ) -> bool {
         let health = self.state.entry(name.to_owned()).or_default();
         health.name = name.to_owned();
         health.running = true;
         self.save();
-        let outcome = work();
+        let mut saved = None;
+        let outcome = work(&mut saved);
         let health = self.state.entry(name.to_owned()).or_default();
+        if let Some((file, warning)) = saved {
+            match &warning {
+                Some(warning) => log(format_args!("warning: backup {name}: {warning}")),
+                None => health.last_complete = Some(file),
+            }
+            health.warning = warning;
+        }
         health.running = false;
         health.error = outcome
             .as_ref()
@@ -161,6 +202,30 @@ impl Lock {
         }
         self.save();
         outcome.is_ok()
+    }
+
+    pub fn has_warning(&self, name: &str) -> bool {
+        self.state
+            .get(name)
+            .is_some_and(|health| health.warning.is_some())
+    }
+
+    pub fn accept(&mut self, name: &str, file: &str) {
+        if let Some(health) = self.state.get_mut(name) {
+            (health.warning, health.last_complete) = (None, Some(file.to_owned()));
+        }
+        self.save();
+    }
+
+    pub fn rename(&mut self, from: &str, to: &str) {
+        if let Some(mut health) = self.state.remove(from) {
+            health.name = to.to_owned();
+            health.last_complete = health
+                .last_complete
+                .map(|file| file.replacen(&format!("backup-{from}"), &format!("backup-{to}"), 1));
+            self.state.insert(to.to_owned(), health);
+        }
+        self.save();
     }
 
     fn save(&self) {

@@ -1,5 +1,6 @@
 //! The backup directory: hive-builder's file names, checksums and retention.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown, symlink};
@@ -9,20 +10,50 @@ use hive_system::Program;
 use jiff::civil::{Date, DateTime};
 use jiff::{ToSpan as _, Zoned};
 
+use super::journal::Journal;
+use super::state;
 use super::stream::{self, Sink};
-use crate::config::Script;
-use crate::error::{Context as _, Result, fail};
+use crate::config::{Policy, Script};
+use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, PARTIAL_SUFFIX, Partial};
 use crate::host::Host;
 
 const STAMP: &str = "%Y%m%d%H%M%S";
 /// Names the administrator, whose home directory holds the backups.
 const ADMIN_SUDOERS: &str = "/etc/sudoers.d/50-hive-admin";
-/// Docker and the swarm share the file system, so backups leave 5% of it free, up to this many bytes.
-const MAX_RESERVE: u64 = 1 << 30;
+/// How often a directory is read before a changing one is stored with a warning.
+const ATTEMPTS: u32 = 3;
+/// An archive without files is smaller than this.
+const EMPTY_ARCHIVE_BYTES: i64 = 4096;
+/// Prints `top`, `member` or `staged` for each run of such members in archive `$0`, and its uncompressed size.
+const SUMMARY: &str = r#"set -o pipefail; LC_ALL=C tar --totals -tzf - <"$0" 2>&1 | sed -E \
+    -e 's|^Total bytes read: ([0-9]+).*|\1|;t' -e 's|^\./$|top|;t' -e 's|^\./\.hive-restore/.*|staged|;t' -e 's|.*|member|' | uniq"#;
 
 pub struct Store {
     pub directory: PathBuf,
+    /// Whether Docker and the swarm use the same file system.
+    pub shares_var: bool,
+    pub max_bytes: Option<u64>,
+    /// Files that are not removed to make space, besides the latest and newest ones.
+    pub keep: BTreeSet<String>,
+}
+
+/// Why a new file cannot replace the earlier ones.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// Files changed while they were read.
+    Changed,
+    /// It is empty or far smaller than this file.
+    Shrunk(String),
+}
+
+pub struct Saved {
+    pub file: String,
+    pub doubt: Option<Doubt>,
+}
+
+pub fn is_file_of(script: &Script, file: &str) -> bool {
+    time_of(script, file).is_some() || stamp(script, file) == Some("latest")
 }
 
 fn file_name(script: &Script, stamp: impl std::fmt::Display) -> String {
@@ -53,18 +84,26 @@ impl Store {
         let Some(admin) = sudoers.split_whitespace().next() else {
             fail!("{ADMIN_SUDOERS} names no administrator, so there is no backup directory");
         };
-        let store = Self {
-            directory: host.path(&format!("/home/{admin}/backup")),
-        };
-        if !store.directory.exists() {
+        let directory = host.path(&format!("/home/{admin}/backup"));
+        if !directory.exists() {
             fs::DirBuilder::new()
                 .recursive(true)
                 .mode(0o700)
-                .create(&store.directory)
-                .context(store.directory.display())?;
-            inherit_owner(&store.directory);
+                .create(&directory)
+                .context(directory.display())?;
+            inherit_owner(&directory);
         }
-        Ok(store)
+        let restores = Journal::load(&host.root)?.entries.into_iter();
+        let megabytes = Policy::load(&host.root)?.max_megabytes;
+        Ok(Self {
+            shares_var: fs::metadata(&directory)?.dev() == fs::metadata(host.path("/var"))?.dev(),
+            max_bytes: megabytes.map(|megabytes| u64::from(megabytes.get()) << 20),
+            keep: restores
+                .map(|entry| entry.step.file)
+                .chain(state::last_complete_files(&host.root))
+                .collect(),
+            directory,
+        })
     }
 
     pub fn path(&self, file: &str) -> Result<PathBuf> {
@@ -106,15 +145,27 @@ impl Store {
         let link = file_name(script, "latest");
         let target = fs::read_link(self.directory.join(&link)).ok();
         let target = target.and_then(|path| Some(path.file_name()?.to_str()?.to_owned()));
-        let newest = files::names(&self.directory)
-            .ok()?
-            .into_iter()
-            .rfind(|name| time_of(script, name).is_some());
         target
             .into_iter()
             .chain([link])
-            .chain(newest)
+            .chain(self.newest(script))
             .find(|name| self.directory.join(name).is_file())
+    }
+
+    pub fn newest(&self, script: &Script) -> Option<String> {
+        let names = files::names(&self.directory).ok()?;
+        names
+            .into_iter()
+            .rfind(|name| time_of(script, name).is_some())
+    }
+
+    pub fn remove(&self, file: &str) -> Result {
+        files::remove(&self.path(file)?)?;
+        files::remove(&self.checksum_path(file))
+    }
+
+    fn size(&self, file: &str) -> Result<i64> {
+        Ok(fs::metadata(self.path(file)?)?.len().cast_signed())
     }
 
     /// Removes what killed backups left. The caller holds the lock.
@@ -137,63 +188,162 @@ impl Store {
         }
     }
 
-    /// Stores a new backup. Only when it is on disk does `latest` move and do old files expire.
-    pub fn add(&self, script: &Script, produce: impl FnOnce(Sink<'_>) -> Result) -> Result<String> {
-        let now = Zoned::now().datetime();
-        let name = self.unused_name(script, now);
-        let mut partial = Partial::create(&self.path(&name)?, 0o600)?;
+    /// Writes what `produce` emits. If that does not fit, it is only measured, and the result is its size.
+    fn write(
+        &self,
+        name: &str,
+        produce: impl FnOnce(Sink<'_>) -> Result,
+    ) -> Result<Result<(Partial, String), i64>> {
+        let room = self.room()?;
+        let (limit, mut size) = (room.limit(), 0);
+        let mut partial = Partial::create(&self.path(name)?, 0o600)?;
         let checksum = stream::hashed(produce, &mut |bytes| {
+            size += bytes.len() as i64;
+            if size > room.free && size <= limit {
+                return Ok(());
+            }
+            // Others write to the file system too.
             let space = files::space(&self.directory)?;
-            if space.free < MAX_RESERVE.min(space.total / 20) + bytes.len() as u64 {
-                fail!(
-                    "no space left in {}; remove old backups or enlarge the disk",
-                    self.directory.display()
-                );
+            if size > limit || space.free < self.reserve(space.total) {
+                return Err(self.no_space());
             }
             partial
                 .file
                 .write_all(bytes)
                 .context(format_args!("writing {name}"))
         })?;
+        Ok(if size > room.free {
+            Err(size)
+        } else {
+            Ok((partial, checksum))
+        })
+    }
+
+    fn write_checksum(&self, name: &str, checksum: &str) -> Result {
+        let line = format!("{checksum}  {name}\n");
+        files::write(&self.checksum_path(name), 0o600, line.as_bytes())?;
+        inherit_owner(&self.checksum_path(name));
+        Ok(())
+    }
+
+    fn commit(&self, name: &str, partial: Partial, checksum: &str) -> Result {
+        self.write_checksum(name, checksum)?;
+        inherit_owner(&partial.path);
+        partial.commit().context(format_args!("writing {name}"))
+    }
+
+    /// Stores a new backup. Only when it is on disk and beyond doubt do old files expire.
+    /// `produce` returns whether its output is consistent, and may be called again.
+    pub fn add(
+        &self,
+        script: &Script,
+        may_shrink: bool,
+        produce: &mut dyn FnMut(Sink<'_>) -> Result<bool>,
+    ) -> Result<Saved> {
+        let now = Zoned::now().datetime();
+        let (name, previous) = (self.unused_name(script, now), self.latest(script));
+        let make_room = |bytes: i64| -> Result<bool> {
+            Ok(self.make_room(bytes + bytes / 10)? || self.make_room(bytes)?)
+        };
+        make_room(previous.as_ref().map_or(Ok(0), |file| self.size(file))?)?;
+        let (mut attempt, mut consistent) = (0, true);
+        let (partial, checksum) = loop {
+            attempt += 1;
+            match self.write(&name, |sink| produce(sink).map(|is| consistent = is))? {
+                Err(bytes) if attempt <= ATTEMPTS && make_room(bytes)? => {}
+                Err(_) => return Err(self.no_space()),
+                Ok(written) if consistent || attempt >= ATTEMPTS => break written,
+                Ok(_) => {}
+            }
+            log(format_args!("{}: trying again", script.name));
+        };
         if is_empty(&partial.path)? {
             fail!("the command produced no data");
         }
-        files::write(
-            &self.checksum_path(&name),
-            0o600,
-            format!("{checksum}  {name}\n").as_bytes(),
-        )?;
-        inherit_owner(&self.checksum_path(&name));
-        inherit_owner(&partial.path);
-        partial.commit().context(format_args!("writing {name}"))?;
-        self.link_latest(script, &name, now)
-            .context("updating the latest link")?;
+        let mut doubt = (!consistent).then_some(Doubt::Changed);
+        if let Some(previous) = previous.filter(|_| !may_shrink)
+            && has_shrunk(script, &self.path(&previous)?, &partial.path)?
+        {
+            // Without a link, the new file would count as the latest.
+            self.link_latest(script, &previous)?;
+            doubt = Some(Doubt::Shrunk(previous));
+        }
+        self.commit(&name, partial, &checksum)?;
+        if !matches!(doubt, Some(Doubt::Shrunk(_))) {
+            self.link_latest(script, &name)
+                .context("updating the latest link")?;
+        }
         for file in self.files(script)? {
-            if is_expired(script, &file, now.date()) {
-                files::remove(&self.path(&file)?)?;
-                files::remove(&self.checksum_path(&file))?;
+            if doubt.is_none() && is_expired(script, &file, now.date()) {
+                self.remove(&file)?;
             }
         }
-        Ok(name)
+        Ok(Saved { file: name, doubt })
     }
 
-    fn link_latest(&self, script: &Script, name: &str, now: DateTime) -> Result {
+    /// Stores a file from elsewhere under its own name, unless it is here already.
+    pub fn import(
+        &self,
+        name: &str,
+        bytes: u64,
+        expected: Option<&str>,
+        produce: impl FnOnce(Sink<'_>) -> Result,
+    ) -> Result {
+        if let Ok(mut file) = File::open(self.path(name)?)
+            && Some(stream::copy_hashed(&mut file, &mut |_| Ok(()))?.as_str()) == expected
+        {
+            return Ok(());
+        }
+        if !self.make_room(bytes.cast_signed())? {
+            return Err(self.no_space());
+        }
+        let (partial, checksum) = self.write(name, produce)?.map_err(|_| self.no_space())?;
+        if expected.is_some_and(|expected| expected != checksum) {
+            fail!("its SHA-256 differs from {name}.sha256");
+        }
+        self.commit(name, partial, &checksum)
+    }
+
+    /// Gives the files of one backup the name of another. It can be repeated after an interruption.
+    pub fn rename(&self, from: &Script, to: &Script) -> Result {
+        let renamed = |file: &str| file_name(to, stamp(from, file).unwrap_or_default());
+        let latest = self.latest(from);
+        let mut old = self.files(from)?;
+        old.sort_by_key(|file| Some(file) == latest.as_ref());
+        for file in old {
+            if let Some(checksum) = self.checksum(&file)? {
+                self.write_checksum(&renamed(&file), &checksum)?;
+            }
+            if Some(&file) == latest.as_ref() {
+                self.link_latest(to, &renamed(&file))?;
+            }
+            fs::rename(self.path(&file)?, self.path(&renamed(&file))?)?;
+            self.remove(&file)?;
+        }
+        self.remove(&file_name(from, "latest"))
+    }
+
+    pub fn link_latest(&self, script: &Script, name: &str) -> Result {
         let link = self.path(&file_name(script, "latest"))?;
+        if link == self.path(name)? {
+            return Ok(());
+        }
         if link.is_file() && !link.is_symlink() {
             // `scp` turns the link into a file, which may be the only copy of a migrated backup.
-            fs::hard_link(
-                &link,
-                self.path(&self.unused_name(script, now - 1.minute()))?,
-            )?;
+            let before = Zoned::now().datetime() - 1.minute();
+            let time = time_of(script, name).map_or(before, |time| before.min(time - 1.minute()));
+            fs::hard_link(&link, self.path(&self.unused_name(script, time))?)?;
         }
         let new = self.directory.join(format!(".backup-link{PARTIAL_SUFFIX}"));
+        files::remove(&new)?;
         symlink(name, &new)?;
         fs::rename(new, link)?;
         Ok(File::open(&self.directory)?.sync_all()?)
     }
 
     /// Checks the checksum if there is one, and the structure of tar and gzip files.
-    pub fn verify(&self, script: &Script, file: &str) -> Result {
+    /// Returns the uncompressed size of a directory's archive.
+    pub fn verify(&self, script: &Script, file: &str) -> Result<u64> {
         let path = self.path(file)?;
         if let Some(expected) = self.checksum(file)?
             && stream::copy_hashed(&mut File::open(&path)?, &mut |_| Ok(()))? != expected
@@ -204,21 +354,50 @@ impl Store {
             fail!("it contains no data");
         }
         if script.directory.is_some() {
-            // tar accepts any input shorter than one block as an archive without members.
-            let list = "set -o pipefail; tar -tzf - <\"$0\" | grep -c ''";
-            Program::new("bash")
-                .args(["-c", list])
-                .arg(&path)
-                .output()
-                .context("it is not a complete tar.gz archive")?;
+            let summary = summary(&path).unwrap_or_default();
+            let has = |kind: &str| summary.iter().any(|line| line == kind);
+            if has("staged") && !has("member") {
+                fail!(
+                    "it was made during an unfinished restore; choose an earlier one with --file"
+                );
+            } else if has("staged") {
+                log(format_args!(
+                    "warning: {file} was made after an unfinished restore and may lack files"
+                ));
+            } else if !has("top") && !has("member") {
+                // tar accepts any input shorter than one block as an archive without members.
+                fail!("it is not a complete tar.gz archive");
+            }
+            return Ok(summary
+                .iter()
+                .find_map(|line| line.parse().ok())
+                .unwrap_or(0));
         } else if is_gzip(&path)? {
             Program::new("sh")
                 .args(["-c", "gzip -t <\"$0\""])
                 .arg(&path)
                 .output()?;
         }
-        Ok(())
+        Ok(0)
     }
+}
+
+fn summary(archive: &Path) -> Result<Vec<String>> {
+    let text = Program::new("bash")
+        .args(["-c", SUMMARY])
+        .arg(archive)
+        .text()?;
+    Ok(text.lines().map(str::to_owned).collect())
+}
+
+fn has_shrunk(script: &Script, previous: &Path, new: &Path) -> Result<bool> {
+    let size = |path| fs::metadata(path).map(|metadata| metadata.len().cast_signed());
+    let has_no_files = |path| {
+        script.directory.is_some()
+            && size(path).is_ok_and(|bytes| bytes < EMPTY_ARCHIVE_BYTES)
+            && summary(path).is_ok_and(|kinds| kinds.iter().all(|kind| kind != "member"))
+    };
+    Ok(size(new)? * 2 < size(previous)? || has_no_files(new) && !has_no_files(previous))
 }
 
 /// Lets the administrator copy the file with `scp`. A mounted share may refuse, which does not harm the backup.
@@ -277,23 +456,107 @@ mod tests {
         }
     }
 
+    fn store(directory: &Path, max_bytes: Option<u64>) -> Store {
+        Store {
+            directory: directory.into(),
+            shares_var: false,
+            max_bytes,
+            keep: BTreeSet::new(),
+        }
+    }
+
+    fn add(store: &Store, script: &Script, content: &str) -> Result<Saved> {
+        store.add(script, false, &mut |sink| {
+            sink(content.as_bytes()).map(|()| true)
+        })
+    }
+
+    fn contents(store: &Store, script: &Script) -> Vec<String> {
+        let read = |file: &String| fs::read_to_string(store.path(file).unwrap()).unwrap();
+        store.files(script).unwrap().iter().map(read).collect()
+    }
+
     #[test]
     fn backups_overwrite_neither_each_other_nor_a_copied_latest_file() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, script) = (
-            Store {
-                directory: directory.path().into(),
-            },
-            script(None),
-        );
+        let (store, script) = (store(directory.path(), None), script(None));
         fs::write(store.path("backup-db-latest.sql").unwrap(), "migrated").unwrap();
-        store.add(&script, |sink| sink(b"first")).unwrap();
-        let second = store.add(&script, |sink| sink(b"second")).unwrap();
-        assert_eq!(store.latest(&script), Some(second));
-        let read = |file: &String| fs::read_to_string(store.path(file).unwrap()).unwrap();
+        add(&store, &script, "first").unwrap();
+        let second = add(&store, &script, "second").unwrap();
+        assert_eq!(store.latest(&script), Some(second.file));
+        assert_eq!(contents(&store, &script), ["migrated", "first", "second"]);
+    }
+
+    #[test]
+    fn a_doubtful_backup_expires_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, script) = (store(directory.path(), None), script(Some(0)));
+        let good = "backup-db-20200101010000.sql";
+        fs::write(store.path(good).unwrap(), "all the rows").unwrap();
+        for _night in 0..2 {
+            let saved = add(&store, &script, "none").unwrap();
+            assert_eq!(saved.doubt, Some(Doubt::Shrunk(good.into())));
+            assert_eq!(store.latest(&script).unwrap(), good);
+        }
+        let mut attempts = 0;
+        let saved = store.add(&script, false, &mut |sink| {
+            attempts += 1;
+            sink(b"changing rows").map(|()| false)
+        });
+        assert_eq!((saved.unwrap().doubt, attempts), (Some(Doubt::Changed), 3));
+        assert_eq!(contents(&store, &script)[0], "all the rows");
+        add(&store, &script, "all new rows").unwrap();
+        assert!(!store.path(good).unwrap().exists());
+    }
+
+    #[test]
+    fn the_oldest_files_make_space_only_for_a_backup_that_fits() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, script) = (store(directory.path(), Some(1000)), script(None));
+        for name in [
+            "renamed-20190101",
+            "renamed-20190102",
+            "db-20200101",
+            "db-20200102",
+            "db-20200103",
+        ] {
+            let path = store.path(&format!("backup-{name}010000.sql")).unwrap();
+            fs::write(path, "x".repeat(100)).unwrap();
+        }
+        let names = || files::names(directory.path()).unwrap();
+        let before = names();
+        let error = add(&store, &script, &"x".repeat(801)).err().unwrap();
+        assert!(error.to_string().contains("no space left"), "{error}");
+        assert_eq!(names(), before);
+        add(&store, &script, &"x".repeat(600)).unwrap();
+        let removed = Vec::from_iter(before.iter().filter(|name| !names().contains(name)));
         assert_eq!(
-            Vec::from_iter(store.files(&script).unwrap().iter().map(read)),
-            ["migrated", "first", "second"]
+            removed,
+            [
+                "backup-db-20200101010000.sql",
+                "backup-renamed-20190101010000.sql"
+            ]
         );
+    }
+
+    #[test]
+    fn renamed_files_keep_their_checksums_and_latest_link() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, from) = (store(directory.path(), None), script(None));
+        let to = Script {
+            name: "db@a".into(),
+            ..from.clone()
+        };
+        add(&store, &from, "the good one").unwrap();
+        add(&store, &from, "tiny").unwrap();
+        for _repeat in 0..2 {
+            store.rename(&from, &to).unwrap();
+            assert_eq!(contents(&store, &to), ["the good one", "tiny"]);
+            assert_eq!(
+                store.latest(&to).as_ref(),
+                store.files(&to).unwrap().first()
+            );
+            assert_eq!(files::names(directory.path()).unwrap().len(), 5);
+        }
     }
 }

@@ -1,10 +1,10 @@
 //! Backup and restore of a mirrored volume, as seen from the repository host.
 
+use std::collections::BTreeSet;
+
 use hive_inventory::seed::Peer;
 use hive_inventory::volumes::VolumeReport;
-use hive_system::Program;
 
-use super::shell::Shell;
 use super::stream::{END_MARKER, Sink, copy_until};
 use crate::agent;
 use crate::error::{Result, fail};
@@ -12,10 +12,6 @@ use crate::host::Host;
 use crate::report::Stage;
 
 pub const MOUNT_POINT: &str = "/volume";
-/// Owners are those of containers, so the host's user names do not apply. ACLs are extended attributes.
-pub const TAR_OPTIONS: [&str; 3] = ["--numeric-owner", "--xattrs", "--xattrs-include=*"];
-/// An image that contains only links into `/usr`, which is mounted from the host.
-const TOOLS_IMAGE: &str = "hive-restore";
 
 fn reports<'a>(
     stage: &'a Stage,
@@ -35,8 +31,25 @@ fn reports<'a>(
     })
 }
 
+/// The mirrored volumes that the responding hosts know.
+pub fn names(stage: &Stage) -> BTreeSet<String> {
+    let reports = stage
+        .reports()
+        .filter_map(|(_, report)| report.status.as_ref()?.volumes.as_ref());
+    let volumes = reports.flat_map(|report| &report.volumes);
+    volumes
+        .filter(|(_, volume)| !volume.removing)
+        .map(|(name, _)| name.clone())
+        .collect()
+}
+
+/// A host on which a container uses the volume.
+pub fn user<'a>(stage: &'a Stage, name: &'a str) -> Option<&'a Peer> {
+    reports(stage, name).find_map(|(peer, volume)| (volume.users > 0).then_some(peer))
+}
+
 /// The host with current data, preferably the primary.
-fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> {
+pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> {
     let resources = || {
         reports(stage, name).filter_map(|(peer, volume)| Some((peer, volume.resource.as_ref()?)))
     };
@@ -71,52 +84,4 @@ pub fn archive(host: &Host, stage: &Stage, name: &str, sink: Sink<'_>) -> Result
         );
     }
     Ok(())
-}
-
-/// A shell in a temporary container, so that the volume driver promotes and mounts the volume as usual.
-pub fn restore_shell(host: &Host, stage: &Stage, name: &str) -> Result<Shell> {
-    if let Some((peer, _)) = reports(stage, name).find(|(_, volume)| volume.users > 0) {
-        fail!(
-            "volume {name} is in use on {}; stop its services first, for example with `hive deploy-services -D -l SERVICE`",
-            peer.host
-        );
-    }
-    let docker = host.docker(current_replica(stage, name)?);
-    if docker
-        .clone()
-        .args(["image", "inspect", TOOLS_IMAGE])
-        .output()
-        .is_err()
-    {
-        let links = Program::new("tar")
-            .args([
-                "-cf",
-                "-",
-                "--no-recursion",
-                "-C",
-                "/",
-                "bin",
-                "lib",
-                "lib64",
-            ])
-            .output()?;
-        docker
-            .clone()
-            .args(["import", "-", TOOLS_IMAGE])
-            .stdin(links.stdout)
-            .output()?;
-    }
-    let mount = format!(
-        "--mount=type=volume,volume-driver=drbd,volume-nocopy,source={name},target={MOUNT_POINT}"
-    );
-    Ok(Shell::new(docker.args([
-        "run",
-        "--rm",
-        "-i",
-        "--network=none",
-        "--log-driver=none",
-        "--volume=/usr:/usr:ro",
-        &mount,
-        TOOLS_IMAGE,
-    ])))
 }

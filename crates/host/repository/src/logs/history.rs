@@ -92,7 +92,9 @@ fn read(
         let mut file = File::open(path).context(path.display())?;
         let metadata = file.metadata()?;
         let modified = metadata.modified()?;
-        if tail == Some(0) || since.is_some_and(|since| modified < since.into()) {
+        if tail == Some(0)
+            || since.is_some_and(|since| modified < std::time::SystemTime::from(since))
+        {
             break;
         }
         let start = tail

@@ -1,6 +1,7 @@
 //! Collects the logs of services with rsyslog.
 
 pub(crate) mod history;
+pub(crate) mod relay;
 mod rotation;
 mod rsyslog;
 
@@ -19,6 +20,8 @@ use crate::{files, firewall};
 
 pub use history::Query;
 
+/// The UDP port on the loopback address from which `hive-agent` forwards logs over TLS.
+pub const RELAY_PORT: u16 = crate::agent::PORT;
 const LOG_DIRECTORY: &str = "/var/log";
 const SERVICES: &str = "services";
 const ERROR_LOG: &str = "service-error.log";

@@ -24,6 +24,10 @@ pub fn directories_and_files_are_restored(stage: &Stage) {
     host.sh("dexec app sh -c 'rm -r /data/*; touch /data/.new'; hive-backup.sh -r -l app");
     assert_eq!(host.sh(CONTENT), before);
     assert_eq!(host.sh("dexec app cat /tmp/restored"), "it's");
+    let stale =
+        json!({"name": "file", "ext": "txt", "backup_command": "true", "backup_file": "/tmp/a b"});
+    stage.configure(json!({"scripts": {"app": [stale]}}));
+    assert_fails(host.output("hive-backup.sh"), "did not write /tmp/a b");
     assert_fails(
         host.output("hive-backup.sh -l typo"),
         "unknown backup target",
@@ -66,7 +70,7 @@ pub fn failures_keep_the_last_good_backup(stage: &Stage) {
         host.sh("hive-backup.sh; cd /home/admin/backup; cat *latest.sql; ls -A | wc -l"),
         "new\n3"
     );
-    assert_eq!(status(), "");
+    assert!(!status().contains("backup db"), "{}", status());
     host.sh("umount /home/admin/backup");
 }
 
@@ -103,6 +107,33 @@ pub fn failed_restores_leave_the_data(stage: &Stage) {
     );
 }
 
+pub fn a_shared_name_keeps_earlier_files(stage: &Stage) {
+    let script = json!([{"name": "shared", "ext": "txt", "backup_command": "echo kept", "restore_command": "cat >/tmp/shared"}]);
+    stage.configure(json!({"scripts": {"app": script}}));
+    stage.repository.sh("hive-backup.sh");
+    for scripts in [
+        json!({"app": script, "other": script}),
+        json!({"app": script}),
+    ] {
+        stage.configure(json!({ "scripts": scripts }));
+        let restore = "hive-backup.sh -r -l app; dexec app sh -c 'cat /tmp/shared; rm /tmp/shared'";
+        assert_eq!(stage.repository.sh(restore), "kept");
+    }
+}
+
+/// Prints the count and a digest of the rows.
+pub const ROWS: &str =
+    r#"dexec db psql -Atc "SELECT count(*), md5(string_agg(t::text, '' ORDER BY n)) FROM t""#;
+
+/// Starts the service `db` with a table, and returns its item of `backup_scripts`.
+pub fn start_postgresql(stage: &Stage) -> serde_json::Value {
+    stage.service("db", "--user nobody --mount type=bind,src=/usr,dst=/usr,ro -e PGHOST=/tmp -e PGDATA=/tmp/db -e PGDATABASE=postgres \
+        -e PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):/usr/bin:/bin box sh -c 'initdb -N -E UTF8 && exec postgres -k /tmp -h \"\"'");
+    stage.repository.wait_until("dexec db pg_isready");
+    stage.repository.sh(r#"dexec db psql -c "CREATE TABLE t AS SELECT n, sha256(n::text::bytea), '日本語' AS text FROM generate_series(1, 50000) n""#);
+    json!({"name": "db", "ext": "dump", "keep_days": 0, "backup_command": "pg_dump -Fc", "restore_command": "pg_restore -1 -c -d postgres"})
+}
+
 #[test]
 #[ignore = "suite repository"]
 fn postgresql_is_restored_equal_from_the_offsite_copy() {
@@ -111,21 +142,15 @@ fn postgresql_is_restored_equal_from_the_offsite_copy() {
     }
     let stage = Stage::start();
     let host = &stage.repository;
-    stage.service("db", "--user nobody --mount type=bind,src=/usr,dst=/usr,ro -e PGHOST=/tmp -e PGDATA=/tmp/db -e PGDATABASE=postgres \
-        -e PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -1):/usr/bin:/bin box sh -c 'initdb -N -E UTF8 && exec postgres -k /tmp -h \"\"'");
-    host.wait_until("dexec db pg_isready");
-    let sql = |query: &str| host.sh(&format!("dexec db psql -Atc \"{query}\""));
-    sql(
-        "CREATE TABLE t AS SELECT n, sha256(n::text::bytea), '日本語' AS text FROM generate_series(1, 50000) n",
-    );
-    let digest = || sql("SELECT count(*), md5(string_agg(t::text, '' ORDER BY n)) FROM t");
+    let dump = start_postgresql(&stage);
+    let digest = || host.sh(ROWS);
     let before = digest();
     stage.configure(json!({
-        "scripts": {"db": [{"name": "db", "ext": "dump", "backup_command": "pg_dump -Fc", "restore_command": "pg_restore -1 -c -d postgres"}]},
+        "scripts": {"db": [dump]},
         "restic": {"repository": "/var/offsite", "password": "secret", "keep_daily": 2},
     }));
     host.sh("hive-backup.sh");
-    sql("TRUNCATE t");
+    host.sh("dexec db psql -c 'TRUNCATE t'");
     assert_eq!(digest(), "0|");
     host.sh("cd /home/admin; rm -r backup; RESTIC_PASSWORD=secret restic --no-cache -r /var/offsite restore latest --target backup");
     host.sh("hive-backup.sh -r -l db");

@@ -63,3 +63,31 @@ pub fn are_sorted_into_files_and_raise_alerts(stage: &Stage) {
         "no log has been collected",
     );
 }
+
+/// The options are those that `tls_logging` gives a service.
+pub fn are_relayed_after_an_outage(stage: &Stage) {
+    stage.configure(json!({"logs": {"port": 10516}}));
+    stage
+        .repository
+        .wait_until("ss -Hltn sport = :10516 | grep .");
+    let emit = |command: &str| {
+        stage.worker.sh(&format!(
+            "timeout 120 docker run --rm --network none --log-driver syslog --log-opt syslog-facility=local0 --log-opt tag=relayed \
+             --log-opt syslog-address=udp://127.0.0.1:{} box {command}",
+            hive_repository::logs::RELAY_PORT
+        ))
+    };
+    let arrives = |text: &str| {
+        stage.repository.wait_until(&format!(
+            "grep -q ' h2.test relayed.*: {text}$' /var/log/services/relayed.log"
+        ))
+    };
+    emit("echo before");
+    arrives("before");
+    stage.switch.ip(&["link", "set", "h3", "down"]);
+    emit("echo during");
+    // More than all buffers hold.
+    emit("sh -c 'yes $(printf %08000d 0) | head -n 4000'");
+    stage.switch.ip(&["link", "set", "h3", "up"]);
+    arrives("during");
+}

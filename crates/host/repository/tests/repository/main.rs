@@ -2,11 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod alerts;
 mod backups;
 mod cli;
 mod gslb;
 mod logs;
 mod metrics;
+mod offsite;
+mod restores;
 mod site;
 mod stage;
 mod task_tools;
@@ -24,5 +27,7 @@ fn a_separate_repository_host_serves_its_stage() {
     backups::directories_and_files_are_restored(&stage);
     backups::failures_keep_the_last_good_backup(&stage);
     backups::failed_restores_leave_the_data(&stage);
+    backups::a_shared_name_keeps_earlier_files(&stage);
     logs::are_sorted_into_files_and_raise_alerts(&stage);
+    logs::are_relayed_after_an_outage(&stage);
 }

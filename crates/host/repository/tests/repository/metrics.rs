@@ -34,7 +34,18 @@ fn metrics_pass_promtool_and_show_a_lost_manager() {
     stage.service("app", "box sleep 1d");
     stage.configure(json!({"scripts": {"app": [{"name": "a\"b", "ext": "txt", "backup_command": "date"}]}, "logs": {"alerts": {"app": {"monitor": ["x"]}}}}));
     host.sh("hive-backup.sh");
+    crate::stage::stdout(stage.request(json!({"configure_policy": {"all_volumes": false}})));
     report_degraded_volume(&stage.manager);
+    let boot = json!({"version": 2, "disk": "", "slot": "", "first_boot": false, "notices": [],
+        "image": {"version": 1, "site": "", "stage": "", "image_version": "old", "kernel": "", "root_hash": "", "drbd": ""}});
+    stage.manager.sh(&format!(
+        "sed -i 's/^{{/{{\"boot\":{boot},/' /run/hive/status.json"
+    ));
+    let trial = json!({"image": {"version": "new", "timeout": 9, "is_rollback": false}, "boot_id": "earlier", "must_rejoin": true});
+    write(
+        &stage.manager.path("/var/lib/hive/upgrade/trial.json"),
+        &trial.to_string(),
+    );
     let expect = |lines: &[&str]| {
         for line in lines {
             host.wait_until(&format!(
@@ -45,12 +56,16 @@ fn metrics_pass_promtool_and_show_a_lost_manager() {
     };
     expect(&[
         "hive_swarm_quorum 1",
+        "hive_swarm_quorum_at_risk 0",
+        r#"hive_smart_healthy{host="h3",device="/dev/sdz"} 0"#,
+        r#"hive_upgrade_rolled_back{host="h1"} 1"#,
         r#"hive_service_running_replicas{service="app"} 1"#,
         r#"hive_drbd_healthy{volume="data",host="h1"} 0"#,
         r#"hive_pool_data_used_ratio{host="h1"} 0.95"#,
         r#"hive_virtual_ip_holders{address="192.0.2.9"} 1"#,
         r#"hive_backup_failed{backup="a\"b"} 0"#,
     ]);
+    host.sh("grep -c ^hive_certificate_expiry_seconds /run/metrics | grep -x 8");
     stage.switch.ip(&["link", "set", "h1", "down"]);
     expect(&["hive_swarm_quorum 0", r#"hive_host_up{host="h1"} 0"#]);
     host.sh("hive-backup.sh");

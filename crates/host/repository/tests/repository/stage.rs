@@ -133,9 +133,7 @@ impl Stage {
     }
 
     pub fn request(&self, request: Value) -> Output {
-        write(&self.repository.path("/run/request"), &request.to_string());
-        self.repository
-            .output("hived repository request </run/request")
+        self.repository.request(request)
     }
 
     pub fn configure(&self, config: Value) {
@@ -181,6 +179,8 @@ impl Host {
             "admin ALL=(ALL:ALL) NOPASSWD: ALL\n",
         );
         put("usr/bin/hived", include_str!("hived.sh"));
+        put("usr/sbin/smartctl", include_str!("smartctl.sh"));
+        put("etc/environment", "");
         put("usr/bin/systemctl", include_str!("systemctl.sh"));
         put(
             "usr/bin/sudo",
@@ -222,6 +222,11 @@ impl Host {
             Path::new(root).join("dockerd.log").exists().then_some(())
         });
         Self { namespace, seed }
+    }
+
+    pub fn request(&self, request: Value) -> Output {
+        write(&self.path("/run/request"), &request.to_string());
+        self.output("hived repository request </run/request")
     }
 
     pub fn address(&self) -> String {

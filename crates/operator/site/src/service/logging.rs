@@ -55,6 +55,9 @@ pub(crate) fn read(
             ("syslog-tls-ca-cert".to_owned(), tls.ca_cert.clone()),
             ("syslog-tls-cert".to_owned(), tls.cert.clone()),
             ("syslog-tls-key".to_owned(), tls.key.clone()),
+            // By default, a receiver that does not respond blocks the container's writes.
+            ("mode".to_owned(), "non-blocking".to_owned()),
+            ("max-buffer-size".to_owned(), "4m".to_owned()),
         ]);
     }
     Logging {

@@ -349,6 +349,7 @@ services:
         "tcp+tls://p-hive3.example.com:6514"
     );
     assert_eq!(options["syslog-tls-key"], "/c/key.pem");
+    assert_eq!(options["mode"], "non-blocking");
     assert!(!reading.services.networks["hive_default_network"].attachable);
 }
 

@@ -1,0 +1,98 @@
+//! Calls for restores and alerts, and the agent's background work.
+
+use std::io::{Read, Write};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use hive_inventory::seed::Peer;
+use serde::{Deserialize, Serialize};
+
+use super::{Call, client, may_control};
+use crate::backup::undo::{self, Action};
+use crate::backup::{coverage, volume};
+use crate::error::{Context as _, Result, fail, log};
+use crate::host::{Host, is_repository};
+use crate::report::Stage;
+use crate::{alerts, logs, machine};
+
+const ALERTS_TIMEOUT: Duration = Duration::from_secs(10);
+const UNDO_TIMEOUT: Duration = Duration::from_secs(600);
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
+const SMART_INTERVAL: Duration = Duration::from_secs(1800);
+const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
+/// Querying all services is costly, so unless their names change it is done once in this many intervals.
+const SURVEY_ROUNDS: u32 = 15;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    /// See [`undo::serve`].
+    Undo(String, Action),
+    /// The response is an [`alerts::Shared`].
+    Alerts,
+}
+
+impl Operation {
+    pub fn serve(&self, host: &Host, out: &mut dyn Write) -> Result {
+        match self {
+            Self::Undo(volume, action) => undo::serve(host, volume, *action, out),
+            Self::Alerts => {
+                let shared = serde_json::to_string(&alerts::Shared::load(&host.root))?;
+                Ok(writeln!(out, "{shared}")?)
+            }
+        }
+    }
+}
+
+pub fn undo(host: &Host, peer: &Peer, volume: &str, action: Action) -> Result<impl Read + use<>> {
+    let call = Call::Operation(Operation::Undo(volume.to_owned(), action));
+    let response = client::call::<Option<String>>(host, peer, &call, UNDO_TIMEOUT);
+    match response.context(format_args!("querying hive-agent on {}", peer.host))? {
+        (None, stream) => Ok(stream),
+        (Some(error), _) => fail!("the snapshot of volume {volume} on {}: {error}", peer.host),
+    }
+}
+
+pub fn alerts(host: &Host, peer: &Peer) -> Result<alerts::Shared> {
+    let call = Call::Operation(Operation::Alerts);
+    Ok(client::call(host, peer, &call, ALERTS_TIMEOUT)?.0)
+}
+
+/// Starts the threads that run as long as the agent does.
+pub fn start_background(host: &Arc<Host>) {
+    let repeat = |interval, mut work: Box<dyn FnMut(&Host) -> Result + Send>| {
+        let host = host.clone();
+        thread::spawn(move || {
+            loop {
+                work(&host).unwrap_or_else(log);
+                thread::sleep(interval);
+            }
+        });
+    };
+    repeat(SNAPSHOT_INTERVAL, Box::new(undo::expire));
+    repeat(SMART_INTERVAL, Box::new(machine::check_disks));
+    if host.me.member.is_some() {
+        repeat(SURVEY_INTERVAL, Box::new(logs::relay::serve));
+    }
+    if may_control(&host.me) {
+        repeat(SURVEY_INTERVAL, Box::new(alerts::watch));
+    }
+    if is_repository(&host.me) {
+        let (mut round, mut known) = (0, None);
+        let survey = move |host: &Host| {
+            let stage = Stage::gather(host);
+            let services = stage
+                .services()
+                .map(|all| Vec::from_iter(all.keys().cloned()));
+            let seen = Some((services, volume::names(&stage), host.stored_config()?));
+            round = (round + 1) % SURVEY_ROUNDS;
+            if round == 0 || seen != known {
+                known = seen;
+                coverage::refresh(host, &stage)?;
+            }
+            Ok(())
+        };
+        repeat(SURVEY_INTERVAL, Box::new(survey));
+    }
+}

@@ -1,0 +1,109 @@
+//! What has been sent, so that each problem causes one alert and one resolution whichever host sends them. No I/O.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::Problem;
+
+/// A resolved entry is kept this long, to override the copy of a host that was down.
+const RETENTION_SECONDS: i64 = 30 * 24 * 3600;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub problem: Problem,
+    pub firing: bool,
+    /// Unix time, but always later than the entry that it replaces.
+    pub version: i64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ledger {
+    /// The sender is the first responding host from this position on. A host that cannot deliver advances it.
+    pub first: usize,
+    /// By channel and problem.
+    pub sent: BTreeMap<String, BTreeMap<String, Entry>>,
+}
+
+impl Ledger {
+    pub fn merge(&mut self, other: Self, now: i64) {
+        self.first = self.first.max(other.first);
+        for (channel, entries) in other.sent {
+            let ours = self.sent.entry(channel).or_default();
+            for (key, entry) in entries {
+                let rank = |entry: &Entry| (entry.version, entry.firing);
+                if ours.get(&key).is_none_or(|own| rank(own) < rank(&entry)) {
+                    ours.insert(key, entry);
+                }
+            }
+        }
+        for entries in self.sent.values_mut() {
+            entries.retain(|_, entry| entry.firing || now - entry.version < RETENTION_SECONDS);
+        }
+    }
+
+    pub fn firing(&self, channel: &str) -> impl Iterator<Item = (&String, &Problem)> {
+        let entries = self.sent.get(channel).into_iter().flatten();
+        entries.filter_map(|(key, entry)| entry.firing.then_some((key, &entry.problem)))
+    }
+
+    /// The messages that would bring a channel up to date, each with its key and whether it fires.
+    /// A problem whose samples are missing, as when their host is down, is resolved only if `is_visible`.
+    pub fn changes(
+        &self,
+        channel: &str,
+        problems: &BTreeMap<String, Problem>,
+        is_visible: impl Fn(&Problem) -> bool,
+    ) -> Vec<(String, Problem, bool)> {
+        let sent: BTreeMap<_, _> = self.firing(channel).collect();
+        let new = problems.iter().filter(|(key, _)| !sent.contains_key(key));
+        let gone = sent
+            .iter()
+            .filter(|(key, problem)| !problems.contains_key(**key) && is_visible(problem));
+        new.map(|(key, problem)| (key.clone(), problem.clone(), true))
+            .chain(gone.map(|(key, problem)| ((*key).clone(), (*problem).clone(), false)))
+            .collect()
+    }
+
+    pub fn record(&mut self, channel: &str, key: String, problem: Problem, firing: bool, now: i64) {
+        let entries = self.sent.entry(channel.to_owned()).or_default();
+        let version = entries.get(&key).map_or(now, |e| now.max(e.version + 1));
+        entries.insert(
+            key,
+            Entry {
+                problem,
+                firing,
+                version,
+            },
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_sender_neither_repeats_nor_forgets_a_problem() {
+        let problems = BTreeMap::from([("down".to_owned(), Problem::default())]);
+        let send = |ledger: &mut Ledger, problems: &_, visible, now| {
+            let changes = ledger.changes("webhook", problems, |_| visible);
+            let sent = Vec::from_iter(changes.iter().map(|(_, _, firing)| *firing));
+            for (key, problem, firing) in changes {
+                ledger.record("webhook", key, problem, firing, now);
+            }
+            sent
+        };
+        let (mut first, mut second) = (Ledger::default(), Ledger::default());
+        assert_eq!(send(&mut first, &problems, true, 1000), [true]);
+        second.merge(first.clone(), 900);
+        assert!(send(&mut second, &problems, true, 900).is_empty());
+        assert!(send(&mut second, &BTreeMap::new(), false, 900).is_empty());
+        // The second host's clock is behind.
+        assert_eq!(send(&mut second, &BTreeMap::new(), true, 900), [false]);
+        first.merge(second, 1000);
+        assert!(send(&mut first, &BTreeMap::new(), true, 1000).is_empty());
+        assert_eq!(first.changes("mail", &problems, |_| true).len(), 1);
+    }
+}

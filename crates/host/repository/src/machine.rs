@@ -1,0 +1,110 @@
+//! A host's disks, certificates and last upgrade, for metrics and alerts.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use hive_inventory::node::NodeStatus;
+use hive_system::{Failure, Program};
+use serde::{Deserialize, Serialize};
+use x509_parser::pem::Pem;
+
+use crate::error::Result;
+use crate::files;
+use crate::host::{Host, TLS_AUTHORITY, TLS_CERTIFICATE};
+
+const SMART: &str = "/run/hive/smart.json";
+const SMART_TIMEOUT: Duration = Duration::from_secs(120);
+/// The upgrade agent's record. Its fields are only ever added to.
+const TRIAL: &str = "/var/lib/hive/upgrade/trial.json";
+const CERTIFICATES: [(&str, &str); 3] = [
+    ("host", TLS_CERTIFICATE),
+    ("authority", TLS_AUTHORITY),
+    ("swarm", "/var/lib/docker/swarm/certificates/swarm-node.crt"),
+];
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Machine {
+    /// The used share of `/var`, from 0 to 1.
+    pub disk_used: Option<f64>,
+    /// Whether each disk passes its SMART self-assessment.
+    pub smart: BTreeMap<String, bool>,
+    /// When each certificate expires, in Unix time.
+    pub certificates: BTreeMap<String, i64>,
+    pub rolled_back: bool,
+}
+
+impl Machine {
+    pub fn local(host: &Host, status: Option<&NodeStatus>) -> Self {
+        let space = files::space(&host.path("/var")).ok();
+        let expiry = |(name, path): (&str, &str)| {
+            let text = fs::read(host.path(path)).ok()?;
+            let times = Pem::iter_from_buffer(&text)
+                .map_while(Result::ok)
+                .filter_map(|pem| Some(pem.parse_x509().ok()?.validity().not_after.timestamp()));
+            Some((name.to_owned(), times.min()?))
+        };
+        let smart = files::read_json(&host.path(SMART));
+        Self {
+            disk_used: space.map(|space| 1.0 - space.free as f64 / space.total.max(1) as f64),
+            smart: smart.ok().flatten().unwrap_or_default(),
+            certificates: CERTIFICATES.into_iter().filter_map(expiry).collect(),
+            rolled_back: was_rolled_back(host, status).unwrap_or(false),
+        }
+    }
+}
+
+fn was_rolled_back(host: &Host, status: Option<&NodeStatus>) -> Option<bool> {
+    #[derive(Deserialize)]
+    struct Trial {
+        image: Image,
+        boot_id: String,
+    }
+    #[derive(Deserialize)]
+    struct Image {
+        version: String,
+    }
+    let trial: Trial = files::read_json(&host.path(TRIAL)).ok()??;
+    let boot_id = fs::read_to_string(host.path("/proc/sys/kernel/random/boot_id")).ok()?;
+    let running = &status?.boot.as_ref()?.image.image_version;
+    Some(trial.boot_id != boot_id.trim() && trial.image.version != *running)
+}
+
+/// Records the SMART status of all disks that have one. Images for virtual machines have no smartctl.
+pub fn check_disks(host: &Host) -> Result {
+    #[derive(Deserialize)]
+    struct Scan {
+        #[serde(default)]
+        devices: Vec<Device>,
+    }
+    #[derive(Deserialize)]
+    struct Device {
+        name: String,
+        info_name: String,
+        r#type: String,
+    }
+    #[derive(Deserialize)]
+    struct Health {
+        smart_status: Status,
+    }
+    #[derive(Deserialize)]
+    struct Status {
+        passed: bool,
+    }
+    let scan = Program::new("smartctl").args(["--json", "--scan-open"]);
+    let scan: Scan = match scan.within(SMART_TIMEOUT).text() {
+        Err(Failure::Missing { .. }) => return Ok(()),
+        text => serde_json::from_str(&text?)?,
+    };
+    let check = |device: Device| {
+        // The exit status is a bit mask that is nonzero for a failing disk.
+        let script = r#"smartctl --json --health --device "$0" "$1" || true"#;
+        let health = Program::new("sh").args(["-c", script, &device.r#type, &device.name]);
+        let text = health.within(SMART_TIMEOUT).text().ok()?;
+        let health: Health = serde_json::from_str(&text).ok()?;
+        Some((device.info_name, health.smart_status.passed))
+    };
+    let results: BTreeMap<_, _> = scan.devices.into_iter().filter_map(check).collect();
+    files::write(&host.path(SMART), 0o644, &serde_json::to_vec(&results)?)
+}

@@ -1,0 +1,104 @@
+# Unit tests of `hive alerts rules`. Two hosts export each series, which is bad from minute 5 to minute 9.
+# There must be no alert while it is good or only briefly bad, and then a single one.
+rule_files: [hive.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'hive_host_up{job="j", instance="1", host="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_host_up{job="j", instance="2", host="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_host_ready{job="j", instance="1"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_host_ready{job="j", instance="2"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_swarm_quorum{job="j", instance="1"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_swarm_quorum{job="j", instance="2"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_swarm_quorum_at_risk{job="j", instance="1"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_swarm_quorum_at_risk{job="j", instance="2"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_service_missing_replicas{job="j", instance="1", service="a"}', values: 0+0x4 2+0x4 0+0x4}
+      - {series: 'hive_service_missing_replicas{job="j", instance="2", service="a"}', values: 0+0x4 2+0x4 0+0x4}
+      - {series: 'hive_virtual_ip_holders{job="j", instance="1", address="a"}', values: 1+0x4 2+0x4 1+0x4}
+      - {series: 'hive_virtual_ip_holders{job="j", instance="2", address="a"}', values: 1+0x4 2+0x4 1+0x4}
+      - {series: 'hive_log_errors{job="j", instance="1", service="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_log_errors{job="j", instance="2", service="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_drbd_healthy{job="j", instance="1", volume="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_drbd_healthy{job="j", instance="2", volume="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_volume_used_ratio{job="j", instance="1", volume="a"}', values: 0.9+0x4 0.91+0x4 0.9+0x4}
+      - {series: 'hive_volume_used_ratio{job="j", instance="2", volume="a"}', values: 0.9+0x4 0.91+0x4 0.9+0x4}
+      - {series: 'hive_disk_used_ratio{job="j", instance="1", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_disk_used_ratio{job="j", instance="2", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_pool_data_used_ratio{job="j", instance="1", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_pool_data_used_ratio{job="j", instance="2", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_pool_metadata_used_ratio{job="j", instance="1", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_pool_metadata_used_ratio{job="j", instance="2", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
+      - {series: 'hive_smart_healthy{job="j", instance="1", host="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_smart_healthy{job="j", instance="2", host="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_backup_failed{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_failed{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_age_seconds{job="j", instance="1", backup="a"}', values: 129600+0x4 129601+0x4 129600+0x4}
+      - {series: 'hive_backup_age_seconds{job="j", instance="2", backup="a"}', values: 129600+0x4 129601+0x4 129600+0x4}
+      - {series: 'hive_backup_warning{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_warning{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_restore_unfinished{job="j", instance="1", target="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_restore_unfinished{job="j", instance="2", target="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_upgrade_rolled_back{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_upgrade_rolled_back{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_certificate_expiry_seconds{job="j", instance="1", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
+      - {series: 'hive_certificate_expiry_seconds{job="j", instance="2", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
+    alert_rule_test:
+      - {alertname: HiveHostDown, eval_time: 6m}
+      - {alertname: HiveHostDown, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'host a is down'}}]}
+      - {alertname: HiveHostDown, eval_time: 13m}
+      - {alertname: HiveHostNotReady, eval_time: 6m}
+      - {alertname: HiveHostNotReady, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'a host is not ready'}}]}
+      - {alertname: HiveHostNotReady, eval_time: 13m}
+      - {alertname: HiveQuorumLost, eval_time: 6m}
+      - {alertname: HiveQuorumLost, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'the swarm has no quorum'}}]}
+      - {alertname: HiveQuorumLost, eval_time: 13m}
+      - {alertname: HiveQuorumAtRisk, eval_time: 6m}
+      - {alertname: HiveQuorumAtRisk, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'the swarm loses quorum if another manager fails'}}]}
+      - {alertname: HiveQuorumAtRisk, eval_time: 13m}
+      - {alertname: HiveServiceShort, eval_time: 6m}
+      - {alertname: HiveServiceShort, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'service a is short of replicas'}}]}
+      - {alertname: HiveServiceShort, eval_time: 13m}
+      - {alertname: HiveVirtualIpMisplaced, eval_time: 6m}
+      - {alertname: HiveVirtualIpMisplaced, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, address: a}, exp_annotations: {summary: 'virtual IP a is not on exactly one host'}}]}
+      - {alertname: HiveVirtualIpMisplaced, eval_time: 13m}
+      - {alertname: HiveLogErrors, eval_time: 6m}
+      - {alertname: HiveLogErrors, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'service a logged errors in the last 8 hours'}}]}
+      - {alertname: HiveLogErrors, eval_time: 13m}
+      - {alertname: HiveVolumeDegraded, eval_time: 6m}
+      - {alertname: HiveVolumeDegraded, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'volume a is degraded'}}]}
+      - {alertname: HiveVolumeDegraded, eval_time: 13m}
+      - {alertname: HiveVolumeFilling, eval_time: 6m}
+      - {alertname: HiveVolumeFilling, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'volume a is more than 90% full'}}]}
+      - {alertname: HiveVolumeFilling, eval_time: 13m}
+      - {alertname: HiveDiskFilling, eval_time: 6m}
+      - {alertname: HiveDiskFilling, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: '/var on a is more than 85% full'}}]}
+      - {alertname: HiveDiskFilling, eval_time: 13m}
+      - {alertname: HivePoolFilling, eval_time: 6m}
+      - {alertname: HivePoolFilling, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'the thin pool on a is more than 85% full'}}]}
+      - {alertname: HivePoolFilling, eval_time: 13m}
+      - {alertname: HivePoolMetadataFilling, eval_time: 6m}
+      - {alertname: HivePoolMetadataFilling, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'the thin pool metadata on a is more than 85% full'}}]}
+      - {alertname: HivePoolMetadataFilling, eval_time: 13m}
+      - {alertname: HiveSmartFailure, eval_time: 6m}
+      - {alertname: HiveSmartFailure, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'a disk of a fails its SMART check'}}]}
+      - {alertname: HiveSmartFailure, eval_time: 13m}
+      - {alertname: HiveBackupFailed, eval_time: 6m}
+      - {alertname: HiveBackupFailed, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a failed'}}]}
+      - {alertname: HiveBackupFailed, eval_time: 13m}
+      - {alertname: HiveBackupStale, eval_time: 6m}
+      - {alertname: HiveBackupStale, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a has not succeeded for 36 hours'}}]}
+      - {alertname: HiveBackupStale, eval_time: 13m}
+      - {alertname: HiveBackupDoubtful, eval_time: 6m}
+      - {alertname: HiveBackupDoubtful, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a shrank, or files changed while it ran'}}]}
+      - {alertname: HiveBackupDoubtful, eval_time: 13m}
+      - {alertname: HiveRestoreUnfinished, eval_time: 6m}
+      - {alertname: HiveRestoreUnfinished, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, target: a}, exp_annotations: {summary: 'the restore of a is unfinished'}}]}
+      - {alertname: HiveRestoreUnfinished, eval_time: 13m}
+      - {alertname: HiveUpgradeRolledBack, eval_time: 6m}
+      - {alertname: HiveUpgradeRolledBack, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'the upgrade of a was rolled back'}}]}
+      - {alertname: HiveUpgradeRolledBack, eval_time: 13m}
+      - {alertname: HiveCertificateExpiring, eval_time: 6m}
+      - {alertname: HiveCertificateExpiring, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, certificate: host}, exp_annotations: {summary: 'a host certificate expires within 30 days'}}]}
+      - {alertname: HiveCertificateExpiring, eval_time: 13m}
+      - {alertname: HiveMetricsAbsent, eval_time: 13m}
+      - {alertname: HiveMetricsAbsent, eval_time: 25m, exp_alerts: [{exp_annotations: {summary: no host serves metrics}}]}

@@ -1,0 +1,159 @@
+//! A site is lost with its directory, and rebuilt by the commands in the guide.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use hive_tests::{Site, has, hive_program, said, skipped};
+
+use crate::eventually;
+
+const GUIDE: &str = include_str!("../../../docs/guide/recovery.md");
+const SERVICES: &str = "plugin: hive_services
+secrets:
+  password: {generate: {length: 24}}
+services:
+  db:
+    image: {build: postgres}
+    secrets: [password]
+    volumes: [{source: db_data, target: /data, type: volume, drbd: {fstype: ext4, size: 300M}}]
+    backup_scripts: [{name: db, directory: /data}]
+";
+/// Writes a small image of this machine's PostgreSQL, since a test can pull none.
+const IMAGE: &str = r#"mkdir -p postgres/root/bin postgres/root/etc; cd postgres
+lib=$(ls -d /usr/lib/postgresql/* | tail -1)
+files="$lib/bin/postgres $lib/bin/initdb $lib/bin/psql $lib/lib/plpgsql.so $lib/lib/dict_snowball.so"
+cp -rL --parents $files $(ldd $files | grep -o '[[:space:]]/[^ ]*' | sort -u) /usr/share/postgresql/${lib##*/} root
+rm -rf root/usr/share/postgresql/*/man
+cp /bin/busybox root/bin; for name in sh cat; do ln -s busybox root/bin/$name; done
+echo postgres:x:70:70::/tmp:/bin/sh >root/etc/passwd
+mkdir -m 1777 root/tmp root/data; tar -C root -c . | gzip -1 >root.tar.gz; rm -r root
+cat >Dockerfile <<END
+FROM scratch
+ADD root.tar.gz /
+ENV PATH=$lib/bin:/bin PGDATA=/data/db PGHOST=/tmp
+USER postgres
+CMD ["sh", "-c", "test -d /data/db || initdb -N -A scram-sha-256 --pwfile /run/secrets/password; exec postgres -k /tmp"]
+END"#;
+
+struct Server(Child);
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
+
+/// Runs a script on a terminal, and confirms one prompt.
+fn type_in(directory: &Path, script: &str, environment: &[(&str, &str)]) {
+    println!("{script}");
+    let programs = hive_program().with_file_name("");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+    let status = Command::new("sh")
+        .args([
+            "-c",
+            r#"echo private | script -qec "set -e; $0" /dev/null"#,
+            script,
+        ])
+        .current_dir(directory)
+        .env("PATH", path)
+        .env("SHELL", "/bin/sh")
+        .envs(environment.iter().copied())
+        .status();
+    assert!(status.unwrap().success(), "{script}");
+}
+
+#[test]
+fn the_guide_rebuilds_a_lost_site() {
+    if let Some(program) = ["restic", "rclone", "pg_ctlcluster"]
+        .iter()
+        .find(|p| !has(p))
+    {
+        return skipped(&format!("{program} is not installed"));
+    }
+    let elsewhere = tempfile::tempdir().unwrap();
+    let port = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
+    let rclone = Command::new("rclone")
+        .args([
+            "--config=",
+            "serve",
+            "restic",
+            &format!("--addr=127.0.0.1:{port}"),
+        ])
+        .arg(elsewhere.path().join("storage"))
+        .stdin(Stdio::null())
+        .spawn();
+    let _storage = Server(rclone.unwrap());
+
+    let site = Site::new();
+    let host = site.host("p-hive0");
+    site.edit("number_of_hosts: 3", "number_of_hosts: 1");
+    fs::write(site.path("inventory/services.yml"), SERVICES).unwrap();
+    fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
+    // A VM reaches this machine's loopback address as 10.0.2.2.
+    let settings = format!(
+        "hive_backup_restic: {{repository: 'rest:http://10.0.2.2:{port}/', password: first, keep_daily: 1}}\n"
+    );
+    fs::write(site.path("inventory/group_vars/all.yml"), settings).unwrap();
+    let image = Command::new("sh")
+        .args(["-ec", IMAGE])
+        .current_dir(site.path(""))
+        .output()
+        .unwrap();
+    assert!(image.status.success(), "{}", said(&image));
+    type_in(&site.path(""), "hive bake; hive all", &[]);
+    let password = host.sh("dexec db cat /run/secrets/password");
+    let psql = |query: &str| {
+        format!("docker exec -e PGPASSWORD={password} $(docker ps -q) psql -Atc \"{query}\"")
+    };
+    eventually(
+        &host,
+        &psql("CREATE TABLE t AS SELECT n, random() FROM generate_series(1, 1000) n; CHECKPOINT"),
+    );
+    let query = psql("SELECT count(*), md5(array_agg(t ORDER BY n)::text) FROM t");
+    let rows = host.sh(&query);
+    type_in(&site.path(""), "hive backup run", &[]);
+    let secret = site.ok(&["backup", "secret"]);
+
+    host.power_cut();
+    site.ok(&["run", "--stop"]);
+    fs::remove_dir_all(site.path("")).unwrap();
+    let (_, steps) = GUIDE.split_once("## Rebuild a lost site").unwrap();
+    let steps = steps.split("```").nth(1).unwrap().trim_start_matches("sh");
+    let (rebuild, restore) = steps.split_at(steps.find("hive backup restore").unwrap());
+    let new = elsewhere.path().join("mysite");
+    // So that the new VM is stopped if this fails.
+    fs::create_dir_all(site.path(".hive/private")).unwrap();
+    symlink(
+        new.join(".hive/private/run"),
+        site.path(".hive/private/run"),
+    )
+    .unwrap();
+    let repository = format!("rest:http://127.0.0.1:{port}/");
+    let environment = [
+        ("REPOSITORY", repository.as_str()),
+        ("HIVE_RECOVERY_SECRET", &secret),
+    ];
+    type_in(elsewhere.path(), rebuild, &environment);
+    fs::remove_dir_all(site.path("")).unwrap();
+    symlink(&new, site.path("").components().as_path()).unwrap();
+
+    eventually(&host, &psql("SELECT 1"));
+    // Skip the unit's wait for services after a boot.
+    host.sh(r#"printf "[Service]\nExecStartPre=\n" | systemctl edit --stdin hive-backup; ! systemctl start hive-backup"#);
+    eventually(&host, r#"hived status | grep "earlier installation""#);
+    assert!(host.try_sh(&query).unwrap_err().contains("does not exist"));
+    type_in(&new, restore, &[]);
+    eventually(&host, &psql("SELECT 1"));
+    assert_eq!(host.sh(&query), rows);
+    println!("the rows are back: {rows}");
+    host.power_cut();
+    site.ok(&["run", "--stop"]);
+}
