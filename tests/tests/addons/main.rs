@@ -6,7 +6,7 @@ use std::fs;
 use std::net::TcpListener;
 
 use hive_testkit::{Namespace, skip, venv, wait};
-use hive_tests::{Site, said};
+use hive_tests::{Site, cloud_guest, said};
 
 const ADDON: &str = r#"
 - {name: Drop a key, ansible.builtin.rpm_key: {state: absent, key: DEADB33F}}
@@ -24,13 +24,13 @@ const CLIENT: &str = "ip netns add client; ip link add client type veth peer nam
 const PING: &str = "ip netns exec client curl -sS --connect-timeout 15 --noproxy '*' --cacert /etc/hive/tls/authority.pem https://192.168.77.4:2376/_ping";
 const IDENTITY: &str = "--cert /etc/hive/tls/certificate.pem --key /etc/hive/tls/key.pem";
 
+/// A baked site whose host is not started yet.
 fn site() -> Option<Site> {
     let ansible = hive_testkit::missing(&["tinyproxy", "docker"])
         .map_or_else(|| venv(&["ansible==12.0.0"]), Err);
     let playbook = ansible.map_err(skip).ok()?.join("bin/ansible-playbook");
     let site = Site::alone();
     site.ok(&["set", "ansible_playbook", playbook.to_str().unwrap()]);
-    site.host("p-hive0").run();
     Some(site)
 }
 
@@ -77,7 +77,9 @@ fn start_proxy(site: &Site) -> Namespace {
 #[test]
 fn layers_survive_a_power_cut_and_can_be_removed() {
     let Some(site) = site() else { return };
+    cloud_guest::isolate();
     let host = site.host("p-hive0");
+    host.run();
     let _proxy = start_proxy(&site);
     let fetch = "- raw: docker pull engine.invalid/image; curl http://task.invalid; true\n";
     write(
@@ -168,6 +170,7 @@ fn layers_survive_a_power_cut_and_can_be_removed() {
 #[test]
 fn a_standalone_image_is_built_from_packages_under_systemd() {
     let Some(site) = site() else { return };
+    site.host("p-hive0").run();
     let services = "plugin: hive_services\nservices:\n  machine:\n    standalone: true\n    image:\n      \
         packages: [mount, python3, rsyslog, systemd-sysv]\n      roles: [python-aptk, hive-syslog, check]\n";
     write(&site, "inventory/services.yml", services);
