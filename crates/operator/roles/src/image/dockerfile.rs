@@ -1,23 +1,27 @@
 //! Builds from a Dockerfile through the engine's API.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{BufWriter, ErrorKind, Seek, Write};
+use std::io::{BufWriter, ErrorKind, Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bollard::query_parameters::BuildImageOptions;
 use futures_util::StreamExt;
-use globset::{GlobBuilder, GlobMatcher};
 use hive_context::output;
 use walkdir::WalkDir;
 
 use super::engine::{message, upload};
+use super::ignore::Rules;
 use super::{Builder, inputs};
+
+const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// A directory with a Dockerfile, packed into a temporary archive.
 pub struct BuildContext {
     archive: File,
+    dockerfile: &'static str,
     pub(super) digest: String,
     /// The images that `FROM` lines name literally.
     pub(super) bases: Vec<String>,
@@ -30,11 +34,13 @@ impl BuildContext {
     /// # Errors
     /// There is no Dockerfile, a pattern is invalid, or a file cannot be read.
     pub fn pack(directory: &Path, context: &Path) -> Result<Self> {
-        let dockerfile = directory.join("Dockerfile");
-        let text =
-            fs::read(&dockerfile).with_context(|| format!("reading {}", dockerfile.display()))?;
-        let rules = ignore_rules(&directory.join(".dockerignore"))?;
-        let has_exceptions = rules.iter().any(|rule| !rule.excludes);
+        let dockerfile = ["Dockerfile", "dockerfile"]
+            .into_iter()
+            .find(|name| directory.join(name).exists())
+            .with_context(|| format!("{} has no Dockerfile", directory.display()))?;
+        let text = read(&directory.join(dockerfile))?.unwrap_or_default();
+        let rules = ignore_rules(directory, dockerfile)?;
+        let has_exceptions = rules.has_exceptions();
         let (directory, context) = (directory.canonicalize()?, context.canonicalize()?);
         let mut archive = tempfile::tempfile_in(&context)?;
         let mut tar = tar::Builder::new(BufWriter::new(&archive));
@@ -45,8 +51,17 @@ impl BuildContext {
         while let Some(entry) = entries.next().transpose()? {
             let name = entry.path().strip_prefix(&directory)?;
             let private = entry.file_name() == ".hive" || entry.path() == context;
-            if !private && !is_ignored(&rules, name) {
-                append(&mut tar, entry.path(), name)
+            let is_dockerfile = name == Path::new(dockerfile);
+            if is_dockerfile
+                || name == Path::new(".dockerignore")
+                || !(private || rules.exclude(name))
+            {
+                // The target of a linked Dockerfile may be ignored or outside the directory.
+                let path = match is_dockerfile {
+                    true => entry.path().canonicalize()?,
+                    false => entry.path().to_owned(),
+                };
+                append(&mut tar, &path, name)
                     .with_context(|| format!("reading {}", entry.path().display()))?;
             } else if entry.file_type().is_dir() && (private || !has_exceptions) {
                 entries.skip_current_dir();
@@ -57,6 +72,7 @@ impl BuildContext {
         Ok(Self {
             digest: inputs::digest(&archive)?,
             archive,
+            dockerfile,
             bases: bases(&String::from_utf8_lossy(&text)),
         })
     }
@@ -65,7 +81,7 @@ impl BuildContext {
     pub(super) async fn build(&self, builder: &Builder<'_>, name: &str) -> Result<String> {
         let tag = format!("hive-base/{name}:latest");
         let options = BuildImageOptions {
-            dockerfile: "Dockerfile".to_owned(),
+            dockerfile: self.dockerfile.to_owned(),
             t: Some(tag.clone()),
             nocache: builder.force,
             rm: true,
@@ -112,56 +128,34 @@ fn append(tar: &mut tar::Builder<impl Write>, path: &Path, name: &Path) -> Resul
     Ok(())
 }
 
-struct Rule {
-    pattern: GlobMatcher,
-    excludes: bool,
-}
-
-fn ignore_rules(path: &Path) -> Result<Vec<Rule>> {
-    let text = match fs::read_to_string(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+/// Reads a Dockerfile or an ignore file; `None` if it does not exist.
+fn read(path: &Path) -> Result<Option<Vec<u8>>> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other.with_context(|| format!("reading {}", path.display()))?,
     };
-    let mut rules = Vec::new();
-    for (line, number) in text
-        .trim_start_matches('\u{feff}')
-        .lines()
-        .map(str::trim)
-        .zip(1..)
-    {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let parts = line.trim_start_matches('!').trim().split('/');
-        let parts: Vec<&str> = parts.filter(|part| !matches!(*part, "" | ".")).collect();
-        // Docker reads `**.key` as `**/*.key`.
-        let pattern = parts.join("/").replace("**.", "**/*.");
-        let glob = GlobBuilder::new(&pattern).literal_separator(true).build();
-        rules.push(Rule {
-            pattern: glob
-                .with_context(|| format!("{}:{number}", path.display()))?
-                .compile_matcher(),
-            excludes: !line.starts_with('!'),
-        });
-    }
-    Ok(rules)
+    ensure!(
+        bytes.len() as u64 <= MAX_FILE_BYTES,
+        "{} exceeds the limit of 1 MiB",
+        path.display()
+    );
+    Ok(Some(bytes))
 }
 
-/// The last rule that matches the path or one of its parents decides.
-fn is_ignored(rules: &[Rule], name: &Path) -> bool {
-    let matches = |rule: &&Rule| {
-        name.ancestors()
-            .any(|path| !path.as_os_str().is_empty() && rule.pattern.is_match(path))
-    };
-    !matches!(name.to_str(), Some("Dockerfile" | ".dockerignore"))
-        && rules
-            .iter()
-            .rfind(matches)
-            .is_some_and(|rule| rule.excludes)
+/// As in BuildKit, the Dockerfile's own ignore file replaces that of the directory.
+fn ignore_rules(directory: &Path, dockerfile: &str) -> Result<Rules> {
+    for name in [&format!("{dockerfile}.dockerignore"), ".dockerignore"] {
+        let path = directory.join(name);
+        if let Some(bytes) = read(&path)? {
+            return Rules::parse(&String::from_utf8_lossy(&bytes), &path);
+        }
+    }
+    Ok(Rules::default())
 }
 
 fn bases(dockerfile: &str) -> Vec<String> {
-    let mut stages = vec!["scratch".to_owned()];
+    let mut stages = BTreeSet::from(["scratch".to_owned()]);
     let mut bases = Vec::new();
     let lines = dockerfile
         .trim_start_matches('\u{feff}')
@@ -187,6 +181,9 @@ fn bases(dockerfile: &str) -> Vec<String> {
     }
     bases
 }
+
+#[cfg(test)]
+mod docker_tests;
 
 #[cfg(test)]
 mod tests {

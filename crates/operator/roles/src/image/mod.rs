@@ -3,6 +3,7 @@
 mod container;
 mod dockerfile;
 mod engine;
+mod ignore;
 mod inputs;
 mod order;
 
