@@ -11,6 +11,12 @@ use crate::recipe::TreeFile;
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+/// Old Docker versions wrote the last.
+const CONFIG_TYPES: [&str; 3] = [
+    CONFIG,
+    "application/vnd.docker.container.image.v1+json",
+    "application/octet-stream",
+];
 const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 /// The media types that [`Manifest`] parses.
 pub const MANIFEST_TYPES: [&str; 4] = [
@@ -48,8 +54,20 @@ impl Descriptor {
         }
     }
 
-    pub(super) fn runs_on_hosts(&self) -> bool {
-        self.platform.as_ref().is_none_or(Platform::is_supported)
+    /// How well an index entry suits the hosts; lower is better. As in containerd, the baseline comes before
+    /// an entry without a platform. Variants that need a newer CPU are the last resort.
+    pub(super) fn rank(&self) -> Option<u8> {
+        let Some(platform) = &self.platform else {
+            return Some(1);
+        };
+        platform
+            .is_supported()
+            .then_some(match platform.variant.as_deref() {
+                None | Some("" | "v1") => 0,
+                Some("v2") => 2,
+                Some("v3") => 3,
+                Some(_) => 4,
+            })
     }
 }
 
@@ -57,12 +75,36 @@ impl Descriptor {
 struct Platform {
     os: String,
     architecture: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    variant: Option<String>,
 }
 
 impl Platform {
     fn is_supported(&self) -> bool {
-        self.os == "linux" && self.architecture == "amd64"
+        self.os.eq_ignore_ascii_case("linux")
+            && ["amd64", "x86_64", "x86-64"].contains(&self.architecture.to_lowercase().as_str())
     }
+}
+
+/// Why hosts cannot run an image that is not damaged.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Unusable {
+    #[error(
+        "the image is for {0}, but hosts run linux/amd64; build or pull it with `--platform linux/amd64`"
+    )]
+    Platform(String),
+    #[error("the manifest lists no image for linux/amd64")]
+    NoPlatform,
+    #[error("it is an artifact, such as an SBOM or a signature, not a container image")]
+    Artifact,
+    #[error(
+        "the image has a foreign (non-distributable) layer, which the site registry cannot store"
+    )]
+    ForeignLayer,
+    #[error(
+        "the archive lacks blob {0} of the image; pull it with `--platform linux/amd64` and save it again"
+    )]
+    Incomplete(Digest),
 }
 
 /// An image manifest or an index of manifests.
@@ -155,8 +197,21 @@ impl Image {
         for _ in 0..MAX_INDEX_DEPTH {
             let parsed = Manifest::parse(&manifest)?;
             if let Some(config) = &parsed.config {
+                ensure!(
+                    CONFIG_TYPES.contains(&config.media_type.as_str()),
+                    Unusable::Artifact
+                );
                 let config = fetch(config)?;
                 check_platform(&config)?;
+                let is_foreign = |layer: &Descriptor| {
+                    [".foreign.", ".nondistributable."]
+                        .iter()
+                        .any(|part| layer.media_type.contains(part))
+                };
+                ensure!(
+                    !parsed.layers.iter().any(is_foreign),
+                    Unusable::ForeignLayer
+                );
                 return Ok(Self {
                     manifest,
                     config,
@@ -164,8 +219,15 @@ impl Image {
                     media_type: parsed.media_type.unwrap_or_else(|| MANIFEST.into()),
                 });
             }
-            let entry = parsed.manifests.iter().find(|entry| entry.runs_on_hosts());
-            manifest = fetch(entry.context("the manifest lists no image for linux/amd64")?)?;
+            let suitable = parsed
+                .manifests
+                .iter()
+                .filter(|entry| entry.rank().is_some());
+            manifest = fetch(
+                suitable
+                    .min_by_key(|entry| entry.rank())
+                    .ok_or(Unusable::NoPlatform)?,
+            )?;
         }
         bail!("image indexes are nested more than {MAX_INDEX_DEPTH} levels deep")
     }
@@ -207,14 +269,14 @@ impl Image {
     }
 }
 
-fn check_platform(config: &Blob) -> Result<()> {
+pub(super) fn check_platform(config: &Blob) -> Result<()> {
     let platform: Platform =
         serde_json::from_slice(&config.bytes()?).context("parsing the image configuration")?;
+    // BuildKit's attestations.
+    ensure!(platform.os != "unknown", Unusable::Artifact);
     ensure!(
         platform.is_supported(),
-        "the image is for {}/{}, but hosts run linux/amd64; build or pull it with `--platform linux/amd64`",
-        platform.os,
-        platform.architecture
+        Unusable::Platform(format!("{}/{}", platform.os, platform.architecture))
     );
     Ok(())
 }

@@ -7,6 +7,10 @@ mod config;
 mod from_lock;
 mod image;
 pub(crate) mod layer;
+mod members;
+mod reader;
+#[cfg(test)]
+mod reader_tests;
 #[cfg(test)]
 mod tests;
 

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use hive_builder::cache::{Cache, Scratch};
-use hive_builder::oci::archive;
-use hive_registry::{Name, preload};
+use hive_builder::oci::archive::{Contents, Entry};
+use hive_registry::{Name, archives, preload};
 
 use crate::args::Global;
 use crate::cluster::{Cluster, json, session};
@@ -87,45 +87,42 @@ fn list(context: &Context<'_>, json: bool) -> Result<()> {
 }
 
 fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
-    let prefix = format!("{}/", registry::address(context)?);
-    let name = name.map(|name| format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name)));
-    if let Some(name) = &name {
-        Name::parse(name).map_err(|error| Usage(error.to_string()))?;
-    }
+    let site = registry::address(context)?;
+    let prefix = format!("{site}/");
+    let name = name.map(|name| name.strip_prefix(&prefix).unwrap_or(name));
+    let destination = name
+        .map(|name| Name::parse(&format!("{prefix}{name}")))
+        .transpose();
+    let destination = destination.map_err(|error| Usage(error.to_string()))?;
     let scratch = Cache::open(context.global.cache.as_deref())?.scratch("images")?;
     // A mistyped file name must not be looked up in a public registry.
     let is_path = Path::new(source).exists()
         || source.starts_with(['.', '/'])
-        || [".tar", ".tgz", ".gz", ".xz", ".zst"]
+        || [".tar", ".tgz", ".gz", ".xz", ".zst", ".bz2"]
             .iter()
             .any(|end| source.ends_with(end));
-    let mut images = match is_path {
-        true => archive::read(Path::new(source), scratch.path())?,
-        false => vec![(
-            vec![source.into()],
-            Sources::default()
-                .pull(context, source, scratch.path())?
-                .image,
-        )],
+    let contents = match is_path {
+        true => Contents::read(Path::new(source), scratch.path())?,
+        false => Contents {
+            images: vec![Entry {
+                names: vec![source.into()],
+                tags: Vec::new(),
+                image: Sources::default()
+                    .pull(context, source, scratch.path())?
+                    .image,
+            }],
+            skipped: Vec::new(),
+        },
     };
-    match (name, &mut images[..]) {
-        (Some(name), [(names, _)]) => *names = vec![name],
-        (Some(_), _) => {
-            return Err(Usage(format!(
-                "{source} has several images; omit NAME to push each under its own"
-            ))
-            .into());
+    let targets = match name.zip(destination) {
+        Some((name, destination)) => {
+            archives::select(&contents, name).map(|image| [(destination.short(), image)].into())
         }
-        (None, _) => {}
-    }
-    let mut targets = Vec::new();
-    for (names, image) in &images {
-        if names.is_empty() {
-            return Err(Usage(format!("an image in {source} has no name; add NAME[:TAG]")).into());
-        }
-        for name in names {
-            targets.push((Name::parse(name)?.short(), image));
-        }
+        None => archives::destinations(&contents.images, &site),
+    };
+    let targets = targets.map_err(|error| Usage(format!("{source}: {error:#}")))?;
+    for line in contents.skipped_lines() {
+        output::warn(&format!("skipping {line}"));
     }
     let registry = registry::connect(context)?;
     for (name, image) in targets {

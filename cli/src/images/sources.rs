@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, anyhow};
-use hive_builder::oci::{Image, ImageSpec, archive};
+use anyhow::Context as _;
+use hive_builder::oci::archive::Contents;
+use hive_builder::oci::{Image, ImageSpec};
 use hive_builder::progress::Progress;
-use hive_registry::{Login, Name, Pulled, Registry};
+use hive_registry::{Login, Name, Pulled, Registry, archives};
 use hive_site::StageName;
 use hive_site::service::model::Services;
 
@@ -159,20 +160,9 @@ impl Sources {
 
 /// The only image in a file, or the one named `reference`.
 fn from_file(reference: &str, path: &Path, scratch: &Path) -> Result<Image> {
-    let mut images = archive::read(path, scratch)?;
-    if images.len() > 1 {
-        let wanted = Name::parse(reference)?;
-        images.retain(|(names, _)| {
-            names
-                .iter()
-                .any(|name| Name::parse(name).is_ok_and(|name| name == wanted))
-        });
-    }
-    let none = || {
-        anyhow!(
-            "{} has several images, and none is named {reference}",
-            path.display()
-        )
-    };
-    Ok(images.pop().with_context(none)?.1)
+    let contents = Contents::read(path, scratch)?;
+    let image = archives::select(&contents, reference);
+    Ok(image
+        .with_context(|| format!("selecting an image from {}", path.display()))?
+        .clone())
 }

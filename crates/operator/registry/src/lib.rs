@@ -1,6 +1,7 @@
 //! Moves container images between the operator's machine, registries and install media, without a
 //! local Docker engine. Start at [`Registry`].
 
+pub mod archives;
 mod client;
 mod login;
 mod name;
