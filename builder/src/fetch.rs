@@ -1,10 +1,11 @@
 //! Bringing locked packages into the cache.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -14,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 use crate::cache::{Cache, hex};
 use crate::lock::archive::{Archive, SECURITY};
-use crate::lock::{LOCAL, LockedPackage};
+use crate::lock::{LOCAL, LockedPackage, apt};
 use crate::progress::Progress;
 
 /// Packages that are fetched at the same time.
@@ -59,6 +60,7 @@ pub fn fetch(
     let archives = archives()?;
     progress.begin(STEP, &what);
     let client = client()?;
+    let needs_apt = Mutex::default();
     let done = AtomicU64::new(0);
     let queue = Mutex::new(missing.iter());
     let next = || {
@@ -72,7 +74,7 @@ pub fn fetch(
             .map(|_| {
                 scope.spawn(|| -> Result<()> {
                     while let Some(package) = next() {
-                        one(cache, site, &client, &archives, package)?;
+                        one(cache, site, &client, &needs_apt, &archives, package)?;
                         let done = done.fetch_add(package.size, Ordering::Relaxed) + package.size;
                         progress.advance(STEP, done, total);
                     }
@@ -137,10 +139,12 @@ fn proxies_of_apt() -> Vec<reqwest::Proxy> {
         .collect()
 }
 
+/// `needs_apt` holds the archives that only apt could reach.
 fn one(
     cache: &Cache,
     site: &Path,
     client: &reqwest::blocking::Client,
+    needs_apt: &Mutex<BTreeSet<String>>,
     archives: &[Archive],
     package: &LockedPackage,
 ) -> Result<()> {
@@ -159,6 +163,19 @@ fn one(
         let file = File::open(&path).with_context(|| format!("reading {}", path.display()))?;
         return keep(cache, package, file);
     }
+    // The lock was resolved with all of apt's settings, of which hive's own client knows only the global proxies.
+    let needs_apt = || needs_apt.lock().unwrap_or_else(PoisonError::into_inner);
+    let through_apt = || {
+        let scratch = cache.scratch("deb").ok()?;
+        let file = scratch.path().join("download");
+        apt::download(&url, &file).ok()?;
+        needs_apt().insert(archive.name.clone());
+        Some(keep(cache, package, File::open(file).ok()?))
+    };
+    let prefers_apt = needs_apt().contains(&archive.name);
+    if prefers_apt && let Some(kept) = through_apt() {
+        return kept;
+    }
     let mut tries = 0;
     loop {
         tries += 1;
@@ -166,6 +183,15 @@ fn one(
             .get(&url)
             .send()
             .and_then(reqwest::blocking::Response::error_for_status);
+        if tries == 1
+            && !prefers_apt
+            && answer
+                .as_ref()
+                .is_err_and(|error| !error.status().is_some_and(is_gone))
+            && let Some(kept) = through_apt()
+        {
+            return kept;
+        }
         let error = match answer {
             Ok(body) => match keep(cache, package, body) {
                 Ok(()) => return Ok(()),

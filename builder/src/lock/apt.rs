@@ -1,6 +1,7 @@
 //! apt in a private root: it knows alternatives, provides, pins and multi-arch, and checks the signatures of
 //! Release files; nothing of the builder's own package state is read or changed.
 
+use std::env;
 use std::fs::File;
 use std::path::Path;
 
@@ -20,9 +21,57 @@ pub(super) fn cache(root: &Path, verb: &str) -> Program {
     in_root("apt-cache", root, verb)
 }
 
+/// One of apt's programs. apt reads only the lowercase proxy variables, but hive's own downloads read all.
+fn program(name: &str) -> Program {
+    let mut program = Program::new(name).package("apt").env("LC_ALL", "C.UTF-8");
+    for names in [
+        &["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"][..],
+        &["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"],
+        &["no_proxy", "NO_PROXY"],
+    ] {
+        let mut values = names.iter().filter_map(|name| env::var(name).ok());
+        // apt fails on other kinds of proxy.
+        let is_usable = |value: &String| {
+            names[0] == "no_proxy"
+                || ["http://", "https://", "socks5h://"]
+                    .iter()
+                    .any(|scheme| value.starts_with(scheme))
+        };
+        if env::var_os(names[0]).is_none()
+            && let Some(value) = values.find(is_usable)
+        {
+            program = program.env(names[0], value);
+        }
+    }
+    program
+}
+
+/// Downloads a file with this machine's apt settings: `auth.conf`, proxy rules, client certificates and transports.
+pub(crate) fn download(url: &str, target: &Path) -> Result<(), Failure> {
+    program("/usr/lib/apt/apt-helper")
+        .args(["-o", "APT::Sandbox::User=root", "-o", "Acquire::Retries=0"])
+        .args(["-o", "Acquire::http::Timeout=20", "download-file", url])
+        .arg(target)
+        .output()
+        .map(drop)
+}
+
+/// Removes `USER:PASSWORD@` from the URLs in a text.
+pub(super) fn without_logins(text: &str) -> String {
+    let mut parts = text.split("://");
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let authority = part.split(|c: char| c == '/' || c.is_whitespace()).next();
+        let start = authority.and_then(|authority| authority.rfind('@'));
+        result += "://";
+        result += &part[start.map_or(0, |at| at + 1)..];
+    }
+    result
+}
+
 fn in_root(name: &str, root: &Path, verb: &str) -> Program {
     let root = root.display();
-    let mut program = Program::new(name).package("apt").env("LC_ALL", "C.UTF-8");
+    let mut program = program(name);
     for option in [
         format!("Dir::State={root}"),
         format!("Dir::State::lists={root}/lists"),
@@ -88,6 +137,13 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
     let said = failure.to_string();
     let next = if matches!(failure, Failure::Missing { .. }) {
         "packages are resolved by apt: lock on a Debian or Ubuntu machine; a bake from a finished hive.lock needs no apt"
+    } else if said.contains("  401 ") {
+        // apt goes on to call an index that it could not download unsigned.
+        "an archive refused the login (HTTP 401); give it in /etc/apt/auth.conf.d or in the archive's URL"
+    } else if said.contains("  403 ") || said.contains("  407 ") {
+        "an archive or a proxy refused the request (HTTP 403 or 407); check the login, `http_proxy` and apt's proxy settings"
+    } else if said.contains("Certificate verification failed") {
+        "an archive's TLS certificate is not trusted; add its CA to this machine's trust store"
     } else if said.contains("is expired") {
         "a Release file has expired: check this machine's clock; for a snapshot, write `mirror: {url: URL, check_valid_until: false}`, and the same for `security_mirror`"
     } else if said.contains("-updates Release' does not have")
@@ -119,7 +175,7 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
     } else {
         "see apt's output for the cause"
     };
-    anyhow::Error::new(failure).context(format!(
+    anyhow::anyhow!(without_logins(&said)).context(format!(
         "fetching package indexes ({}); {next}",
         names(archives)
     ))

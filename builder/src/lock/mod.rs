@@ -4,7 +4,7 @@
 //! their addresses, so a site can move to another mirror without a change of the lock. Start at
 //! [`Lock`]; [`resolve`] makes one with apt's own resolver (`apt`), [`archive`] knows where archives are.
 
-mod apt;
+pub(crate) mod apt;
 pub mod archive;
 #[cfg(test)]
 mod mirror_tests;

@@ -48,20 +48,25 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())
 }
 
-/// apt splits `signed-by` at spaces and commas even if they are escaped, so such a path gets a link in `root`.
-fn link_keyring(archive: &Archive, root: &Path) -> Result<Archive> {
+/// Copies a key into `root` if apt would misread it: apt takes the format from the extension, rejects CRLF, and
+/// splits `signed-by` at spaces and commas even if they are escaped.
+fn with_readable_key(archive: &Archive, root: &Path) -> Result<Archive> {
     let mut archive = archive.clone();
-    if let Some(keyring) = &mut archive.keyring
-        && keyring.to_string_lossy().contains([' ', '\t', '\n', ','])
+    let Some(path) = &mut archive.keyring else {
+        return Ok(archive);
+    };
+    let key = fs::read(&*path).with_context(|| format!("reading {}", path.display()))?;
+    let text = String::from_utf8_lossy(&key).replace('\r', "");
+    let armored = text
+        .find("-----BEGIN PGP PUBLIC KEY BLOCK-----")
+        .map(|start| &text.as_bytes()[start..]);
+    let (content, extension) = armored.map_or((&key[..], "gpg"), |armored| (armored, "asc"));
+    if content != key
+        || path.extension().is_some_and(|given| given == "asc") != armored.is_some()
+        || path.to_string_lossy().contains([' ', '\t', '\n', ','])
     {
-        let name = sha256_hex(keyring.as_os_str().as_encoded_bytes());
-        let link = root
-            .join(name)
-            .with_extension(keyring.extension().unwrap_or_default());
-        if !link.is_symlink() {
-            symlink(&*keyring, &link).with_context(|| format!("linking {}", link.display()))?;
-        }
-        *keyring = link;
+        *path = root.join(sha256_hex(content)).with_extension(extension);
+        fs::write(&*path, content).with_context(|| format!("writing {}", path.display()))?;
     }
     Ok(archive)
 }
@@ -127,7 +132,7 @@ impl Resolver {
         let local_line = resolver.index_local(site, debs)?;
         let linked = archives
             .iter()
-            .map(|archive| Ok(lines(&link_keyring(archive, &root)?)));
+            .map(|archive| Ok(lines(&with_readable_key(archive, &root)?)));
         let sources = linked.collect::<Result<String>>()?;
         // A mirror may ask for a login, which stands there.
         let list = root.join("sources.list");
@@ -273,24 +278,26 @@ impl Resolver {
         let (uri, name, version, size, sha256) = read().with_context(|| {
             format!("apt named a package in a way that is not understood: {line}")
         })?;
-        let (archive, path) = if let Some(link) =
-            self.locals.keys().find(|l| uri.ends_with(l.as_str()))
-        {
-            (LOCAL.to_owned(), self.locals[link].clone())
-        } else {
-            let archive = self
-                .archives
-                .iter()
-                .filter(|a| uri.starts_with(&a.url))
-                .max_by_key(|a| a.url.len())
-                .with_context(|| {
-                    format!("apt takes {name} from an archive that the site does not name: {uri}")
-                })?;
-            (
-                archive.name.clone(),
-                percent_decoded(&uri[archive.url.len()..]),
-            )
-        };
+        let (archive, path) =
+            if let Some(link) = self.locals.keys().find(|l| uri.ends_with(l.as_str())) {
+                (LOCAL.to_owned(), self.locals[link].clone())
+            } else {
+                let archive = self
+                    .archives
+                    .iter()
+                    .filter(|a| uri.starts_with(&a.url))
+                    .max_by_key(|a| a.url.len())
+                    .with_context(|| {
+                        format!(
+                            "apt takes {name} from an archive that the site does not name: {}",
+                            apt::without_logins(uri)
+                        )
+                    })?;
+                (
+                    archive.name.clone(),
+                    percent_decoded(&uri[archive.url.len()..]),
+                )
+            };
         Ok(LockedPackage {
             name: name.to_owned(),
             version,
@@ -321,19 +328,26 @@ impl Resolver {
                     Some((login, rest)) if !login.contains('/') => rest,
                     _ => place,
                 };
-                let name = format!(
-                    "{}_dists_{}_InRelease",
-                    list_name(place.trim_end_matches('/')),
-                    list_name(suite)
-                );
-                let path = lists.join(&name);
-                let text = fs::read_to_string(&path).with_context(|| {
-                    format!(
-                        "reading the signed Release of {} {suite} ({})",
-                        archive.name,
-                        path.display()
-                    )
-                })?;
+                let directory = match suite.as_str() {
+                    "/" => String::new(),
+                    flat if flat.ends_with('/') => flat.to_owned(),
+                    suite => format!("dists/{suite}/"),
+                };
+                let prefix = list_name(&format!("{}/{directory}", place.trim_end_matches('/')));
+                let read = |name: &str| {
+                    let path = lists.join(format!("{prefix}{name}"));
+                    fs::read_to_string(&path).with_context(|| {
+                        format!(
+                            "reading the signed Release of {} {suite} ({})",
+                            archive.name,
+                            path.display()
+                        )
+                    })
+                };
+                let (text, signed) = match (read("InRelease"), read("Release.gpg")) {
+                    (Err(_), Ok(detached)) => (read("Release")?, Some(detached)),
+                    (inline, _) => (inline?, None),
+                };
                 let date = text
                     .lines()
                     .find_map(|l| l.strip_prefix("Date: "))
@@ -343,7 +357,7 @@ impl Resolver {
                     suite: suite.clone(),
                     date: date.to_owned(),
                     release_sha256: sha256_hex(text.as_bytes()),
-                    signed_by: signature::issuers(&text),
+                    signed_by: signature::issuers(signed.as_ref().unwrap_or(&text)),
                 });
             }
         }

@@ -127,8 +127,24 @@ fn archive(node: &Node, report: &mut Report<'_>) -> Option<ArchiveSettings> {
     let given = fields.required("url", "https://archive.example.com/debian", report);
     let url = given.and_then(|_| url(&fields, "url", report));
     let suite = required_text(&fields, "suite", "trixie", report);
-    let given = fields.required("components", "[stable]", report);
-    let components = given.and_then(|_| fields.texts("components", report));
+    let is_flat = suite.as_ref().is_some_and(|suite| suite.ends_with('/'));
+    let components = match is_flat {
+        true => Some(fields.texts("components", report).unwrap_or_default()),
+        false => fields
+            .required("components", "[stable]", report)
+            .and_then(|_| fields.texts("components", report)),
+    };
+    if suite.is_some()
+        && components
+            .as_ref()
+            .is_some_and(|components| components.is_empty() != is_flat)
+    {
+        report.error(
+            node.place,
+            "an archive has components unless its suite ends in `/`",
+            "for a flat archive, write `suite: ./` and no `components`",
+        );
+    }
     let key = required_text(&fields, "key", "keys/docker.asc", report);
     // These become words of a line in sources.list.
     for word in suite.iter().chain(components.iter().flatten()) {

@@ -120,8 +120,8 @@ security_mirror:
 archive:
   name: [string, Required. Name in hive.lock]
   url: [string, Required. Base URL]
-  suite: [string, Required. Suite name]
-  components: [list of string, Required. Archive components]
+  suite: [string, "Required. Suite name, or the directory of a flat archive, such as ./"]
+  components: [list of string, Archive components; required unless the archive is flat]
   key: [string, "Required. Signing key file, relative to the site"]
 
 drbd:
