@@ -105,3 +105,33 @@ services:
         site.fails("build-infra", "`port` is undefined");
     });
 }
+
+#[test]
+fn profile_files_are_read_as_botocore_reads_them() {
+    with(&AWS, |site| {
+        let run = || {
+            let mut command = site.command("publish -C");
+            command
+                .env_remove("AWS_ACCESS_KEY_ID")
+                .env("HOME", site.path(""));
+            site.run(command.env("AWS_DEFAULT_PROFILE", "named"))
+        };
+        site.write(
+            ".aws/config",
+            "[profile other]\n  region = us-east-1\n  s3 =\n    use_dualstack_endpoint = true\n",
+        );
+        site.write(
+            ".aws/credentials",
+            "\u{feff}[default]\r\naws_access_key_id=a\r\naws_secret_access_key=b\r\n\
+             [named]\r\n  aws_access_key_id: test-key-id\r\n  AWS_SECRET_ACCESS_KEY = test-secret\r\n",
+        );
+        run().unwrap();
+        site.write(".aws/config", "[profile other]\n\nhunter2\n");
+        let error = run().unwrap_err();
+        assert!(
+            error.contains(".aws/config:3: expected") && !error.contains("hunter2"),
+            "{error}"
+        );
+        site.ok("publish -C");
+    });
+}

@@ -14,8 +14,10 @@ use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
 use aws_smithy_http_client::{Builder, Connector};
 
 use super::Aws;
+use super::profiles::Profiles;
 use crate::cloud::retry::{ApiError, CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, retry};
 use crate::cloud::spec::Spec;
+use crate::cloud::tls::{Bundle, is_rejection};
 use crate::error::CommandError;
 
 /// Retries for a request that is safe to repeat.
@@ -61,9 +63,11 @@ impl<'a> Aws<'a> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build()?;
+        let profiles = Profiles::read();
+        let ca_bundle = profiles.ca_bundle()?;
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
             .region(Region::new(spec.region.to_owned()))
-            .http_client(http_client())
+            .http_client(http_client(ca_bundle.as_ref())?)
             // The SDK would also repeat requests that are not idempotent.
             .retry_config(RetryConfig::disabled())
             // Parallel uploads on a slow link look stalled.
@@ -74,6 +78,7 @@ impl<'a> Aws<'a> {
                     .operation_attempt_timeout(REQUEST_TIMEOUT)
                     .build(),
             );
+        loader = profiles.configure(loader);
         match (
             variable("aws_access_key_id"),
             variable("aws_secret_access_key"),
@@ -100,6 +105,9 @@ impl<'a> Aws<'a> {
             .credentials_provider()
             .context("cannot load AWS credentials")?;
         runtime.block_on(provider.provide_credentials()).map_err(|error| {
+            if let Some(invalid) = profiles.error {
+                return CommandError::from(invalid).about("cannot load AWS credentials");
+            }
             CommandError::from(error).about("cannot load AWS credentials").hint(
                 "set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the variables `aws_access_key_id` and `aws_secret_access_key`",
             )
@@ -109,6 +117,7 @@ impl<'a> Aws<'a> {
             ec2: aws_sdk_ec2::Client::new(&config),
             ebs: aws_sdk_ebs::Client::new(&config),
             config,
+            ca_bundle,
             runtime,
         })
     }
@@ -132,15 +141,24 @@ impl<'a> Aws<'a> {
 }
 
 /// `build_https` would ignore `HTTPS_PROXY`.
-fn http_client() -> SharedHttpClient {
-    Builder::new().build_with_connector_fn(|settings, components| {
-        let mut connector = Connector::builder().proxy_config(ProxyConfig::from_env());
-        connector.set_connector_settings(settings.cloned());
-        connector.set_sleep_impl(components.and_then(|components| components.sleep_impl()));
-        connector
-            .tls_provider(tls::Provider::Rustls(CryptoMode::Ring))
-            .build()
-    })
+fn http_client(ca_bundle: Option<&Bundle>) -> Result<SharedHttpClient> {
+    let trusted = ca_bundle.map_or_else(tls::TrustStore::default, |bundle| {
+        tls::TrustStore::empty().with_pem_certificate(bundle.pem())
+    });
+    let context = tls::TlsContext::builder()
+        .with_trust_store(trusted)
+        .build()?;
+    Ok(
+        Builder::new().build_with_connector_fn(move |settings, components| {
+            let mut connector = Connector::builder().proxy_config(ProxyConfig::from_env());
+            connector.set_connector_settings(settings.cloned());
+            connector.set_sleep_impl(components.and_then(|components| components.sleep_impl()));
+            connector
+                .tls_provider(tls::Provider::Rustls(CryptoMode::Ring))
+                .tls_context(context.clone())
+                .build()
+        }),
+    )
 }
 
 fn api_error<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> ApiError {
@@ -160,6 +178,7 @@ fn api_error<E: Error + ProvideErrorMetadata + 'static>(error: SdkError<E>) -> A
     };
     let class = match error {
         SdkError::ConstructionFailure(_) => Class::Invalid,
+        _ if is_rejection(&message) => Class::Untrusted,
         _ => classify(error.code().unwrap_or_default(), status),
     };
     ApiError {

@@ -66,7 +66,11 @@ fn request(aws: &Aws<'_>, method: &Method, path: &str, body: Option<&Value>) -> 
         .config
         .credentials_provider()
         .context("cannot load AWS credentials")?;
-    let client = http::client().build()?;
+    let client = match &aws.ca_bundle {
+        Some(bundle) => http::client().tls_backend_preconfigured(bundle.clone().config()?),
+        None => http::client(),
+    };
+    let client = client.build()?;
     retry(IDEMPOTENT, || {
         let identity = aws.runtime.block_on(provider.provide_credentials())?.into();
         let parameters = SigningParams::builder()

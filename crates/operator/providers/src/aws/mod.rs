@@ -5,6 +5,7 @@ mod efs;
 mod image;
 mod instance;
 mod network;
+mod profiles;
 mod tags;
 
 use anyhow::Result;
@@ -21,6 +22,7 @@ pub struct Aws<'a> {
     ec2: aws_sdk_ec2::Client,
     ebs: aws_sdk_ebs::Client,
     config: aws_config::SdkConfig,
+    ca_bundle: Option<crate::cloud::tls::Bundle>,
     runtime: tokio::runtime::Runtime,
 }
 

@@ -140,6 +140,9 @@ pub fn explain(error: anyhow::Error) -> CommandError {
         Some(Class::Denied) => {
             "check the credentials and the permissions listed in hive's guide for this cloud"
         }
+        Some(Class::Untrusted) => {
+            "name the server's CA in AWS_CA_BUNDLE, in `cacert` of clouds.yaml or in SSL_CERT_FILE"
+        }
         Some(Class::Uncertain) => "check the network connection and the stage's `region`",
         Some(_) => "fix the cause",
         None => return error.into(),

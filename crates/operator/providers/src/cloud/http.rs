@@ -2,6 +2,7 @@
 
 use std::env;
 use std::fmt::Display;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
@@ -10,12 +11,21 @@ use reqwest::header::HeaderMap;
 use serde::de::DeserializeOwned;
 
 use super::retry::{ApiError, CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, class, retry};
+use super::tls;
 
 /// The first of these environment variables that is set and not empty.
 pub fn environment(names: &[&str]) -> Option<String> {
     names
         .iter()
         .find_map(|name| env::var(name).ok().filter(|value| !value.is_empty()))
+}
+
+/// Expands a leading `~/`.
+pub fn expand_home(path: &str) -> PathBuf {
+    match (path.strip_prefix("~/"), env::home_dir()) {
+        (Some(rest), Some(home)) => home.join(rest),
+        _ => path.into(),
+    }
 }
 
 pub fn client() -> ClientBuilder {
@@ -98,10 +108,15 @@ pub fn exchange(request: RequestBuilder, diagnose: fn(&Reply) -> ApiError) -> Re
         if let Some(url) = error.url_mut() {
             url.set_query(None);
         }
+        let message = format!("{:#}", anyhow::Error::new(error));
         ApiError {
             operation,
-            class: Class::Uncertain,
-            message: format!("{:#}", anyhow::Error::new(error)),
+            class: if tls::is_rejection(&message) {
+                Class::Untrusted
+            } else {
+                Class::Uncertain
+            },
+            message,
         }
     })?;
     match reply.status {

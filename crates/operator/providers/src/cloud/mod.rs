@@ -14,6 +14,7 @@ pub(crate) mod resource;
 pub(crate) mod retry;
 pub(crate) mod spec;
 pub(crate) mod tags;
+pub(crate) mod tls;
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -21,6 +21,8 @@ pub enum Class {
     Uncertain,
     /// The credentials need a refresh.
     Expired,
+    /// The server's certificate was rejected.
+    Untrusted,
     Denied,
     Quota,
     NotFound,

@@ -1,14 +1,13 @@
 //! Authorized requests, paging and errors.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use reqwest::Method;
 use reqwest::blocking::{Client, RequestBuilder};
 use reqwest::header::ACCEPT;
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Method};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,6 +19,7 @@ use crate::cloud::execute::explain;
 use crate::cloud::http::{self, Reply, Token, class_of_status};
 use crate::cloud::retry::{ApiError, Class};
 use crate::cloud::spec::Spec;
+use crate::cloud::tls::Bundle;
 use crate::error::CommandError;
 
 /// The Stein release, the first with a volume type in a block device mapping.
@@ -40,12 +40,11 @@ struct Link {
 
 impl<'a> Openstack<'a> {
     pub fn connect(spec: &'a Spec<'a>, site: &Path) -> Result<Self, CommandError> {
-        let mut config = Config::find(site, spec.options.openstack_cloud.as_deref()).map_err(|error| {
+        let config = Config::find(site, spec.options.openstack_cloud.as_deref(), spec.stage.region.as_deref()).map_err(|error| {
             CommandError::from(error).about("cannot load OpenStack credentials").hint(
                 "hive reads clouds.yaml in the site directory or ~/.config/openstack, or the OS_* variables of an openrc file",
             )
         })?;
-        config.region_name = spec.stage.region.clone().or(config.region_name);
         let http = client(&config)?;
         let (token, session) = log_in(&http, &config)
             .context("cannot log in to OpenStack")
@@ -155,15 +154,13 @@ fn client(config: &Config) -> Result<Client> {
     let mut builder = http::client()
         .redirect(Policy::none())
         .tls_danger_accept_invalid_certs(config.verify == Some(false));
-    if let Some(path) = &config.cacert {
-        let reading = || format!("reading the `cacert` {path}");
-        let certificates = Certificate::from_pem_bundle(&fs::read(path).with_context(reading)?)
-            .with_context(reading)?;
-        ensure!(
-            !certificates.is_empty(),
-            "the `cacert` {path} has no PEM certificate"
-        );
-        builder = builder.tls_certs_only(certificates);
+    if let Some(path) = config
+        .cacert
+        .as_ref()
+        .filter(|_| config.verify != Some(false))
+    {
+        let bundle = Bundle::read("`cacert`", &http::expand_home(path))?;
+        builder = builder.tls_backend_preconfigured(bundle.config()?);
     }
     builder.build().context("creating the HTTP client")
 }

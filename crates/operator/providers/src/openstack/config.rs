@@ -1,18 +1,34 @@
 //! `clouds.yaml`, `secure.yaml` and the `OS_*` environment variables.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail, ensure};
+use hive_site::SourceFile;
+use hive_site::yaml::report::Report;
+use hive_site::yaml::tree::{self, Node};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::cloud::http::environment;
 
+/// Keys beside `auth` that would change the account or the server. The others concern other services.
+const UNSUPPORTED: [&str; 12] = [
+    "profile",
+    "cloud",
+    "cert",
+    "key",
+    "system_scope",
+    "trust_id",
+    "passcode",
+    "endpoint_override",
+    "identity_endpoint_override",
+    "compute_endpoint_override",
+    "image_endpoint_override",
+    "network_endpoint_override",
+];
+
 /// One entry of `clouds`. The environment has the same names, in capitals after `OS_`.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Config {
     pub auth: Auth,
     pub auth_type: Option<String>,
@@ -42,45 +58,60 @@ pub struct Auth {
     pub project_domain_name: Option<String>,
     pub domain_id: Option<String>,
     pub domain_name: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct File {
-    clouds: BTreeMap<String, Config>,
+    pub default_domain: Option<String>,
+    pub default_domain_id: Option<String>,
+    pub default_domain_name: Option<String>,
 }
 
 impl Config {
-    /// The cloud that is `named` or in `OS_CLOUD`; else the environment; else the only cloud in the file.
-    pub fn find(site: &Path, named: Option<&str>) -> Result<Self> {
+    /// The cloud that is `named` or in `OS_CLOUD`; else the environment; else the only cloud in the files.
+    pub fn find(site: &Path, named: Option<&str>, region: Option<&str>) -> Result<Self> {
         let named = named
             .map(str::to_owned)
             .or_else(|| environment(&["OS_CLOUD"]));
         if named.is_none() && environment(&["OS_AUTH_URL"]).is_some() {
-            return Self::from_environment();
+            let variables = env::vars_os().filter_map(|(name, value)| {
+                let name = name.to_str()?.strip_prefix("OS_")?.to_lowercase();
+                Some((
+                    name,
+                    Value::from(value.to_str().filter(|value| !value.is_empty())?),
+                ))
+            });
+            return Self::new(Map::from_iter(variables).into(), region)
+                .context("reading the OS_* variables");
         }
-        let path =
-            locate(site, "OS_CLIENT_CONFIG_FILE", "clouds").context("there is no clouds.yaml")?;
-        let clouds = read(&path)?.clouds;
-        let names = Vec::from_iter(clouds.keys().map(String::as_str));
+        let files = [
+            ("OS_CLIENT_CONFIG_FILE", "clouds"),
+            ("OS_CLIENT_SECURE_FILE", "secure"),
+        ];
+        let paths = Vec::from_iter(
+            files
+                .iter()
+                .filter_map(|(variable, stem)| locate(site, variable, stem)),
+        );
+        let path = paths.first().context("there is no clouds.yaml")?.display();
+        let mut clouds = Value::Null;
+        for path in &paths {
+            merge(&mut clouds, read(path)?);
+        }
+        let names = Vec::from_iter(
+            clouds
+                .as_object()
+                .into_iter()
+                .flat_map(Map::keys)
+                .map(String::as_str),
+        );
         let name = match (named.as_deref(), &names[..]) {
             (Some(name), _) if names.contains(&name) => name,
             (None, [only]) => only,
-            (_, []) => bail!("{} has no entry under `clouds`", path.display()),
+            (_, []) => bail!("{path} has no entry under `clouds`"),
             _ => bail!(
-                "set OS_CLOUD or `hive_openstack_cloud` to a cloud in {}: {}",
-                path.display(),
+                "set OS_CLOUD or `hive_openstack_cloud` to a cloud in {path}: {}",
                 names.join(", ")
             ),
         };
-        let mut merged = serde_json::to_value(&clouds[name])?;
-        if let Some(secure) = locate(site, "OS_CLIENT_SECURE_FILE", "secure") {
-            merge(
-                &mut merged,
-                serde_json::to_value(read(&secure)?.clouds.get(name))?,
-            );
-        }
-        let mut config: Self = serde_json::from_value(merged)?;
+        let mut config = Self::new(clouds[name].clone(), region)
+            .with_context(|| format!("reading cloud {name} of {path}"))?;
         // The file that the dashboard offers has no password.
         config.auth.password = config
             .auth
@@ -89,22 +120,54 @@ impl Config {
         Ok(config)
     }
 
-    fn from_environment() -> Result<Self> {
-        let variables = env::vars_os().filter_map(|(name, value)| {
-            let name = name.to_str()?.strip_prefix("OS_")?.to_lowercase();
-            Some((
-                name,
-                Value::from(value.to_str().filter(|value| !value.is_empty())?),
-            ))
-        });
+    /// Interprets an entry as openstacksdk does. All its scalars are strings.
+    fn new(mut entry: Value, region: Option<&str>) -> Result<Self> {
+        let regions = entry["regions"].as_array().cloned().unwrap_or_default();
+        let name_of = |region: &Value| {
+            region
+                .as_str()
+                .or(region["name"].as_str())
+                .map(str::to_owned)
+        };
+        let region_name = region.or(entry["region_name"].as_str()).map(str::to_owned);
+        let region_name = region_name.or_else(|| name_of(regions.first()?));
+        if let Some(region) = regions.iter().find(|region| name_of(region) == region_name) {
+            merge(&mut entry, region["values"].clone());
+        }
+        if let Some(key) = UNSUPPORTED.iter().find(|key| !entry[key].is_null()) {
+            bail!("hive does not support `{key}`; remove it, or use an entry without it");
+        }
+        // Login keys may also stand beside `auth`.
+        let mut auth = serde_json::to_value(Auth::default())?;
+        for (key, value) in auth.as_object_mut().into_iter().flatten() {
+            *value = entry[key].as_str().into();
+        }
+        for (key, value) in entry["auth"].as_object().into_iter().flatten() {
+            ensure!(
+                auth.get(key).is_some(),
+                "hive does not support `auth.{key}`; remove it, or use an entry without it"
+            );
+            ensure!(value.is_string(), "`auth.{key}` must be a string");
+            auth[key] = value.clone();
+        }
+        let text = |key: &str| entry[key].as_str().map(str::to_owned);
+        let flag = |key: &str| match text(key)?.to_lowercase().as_str() {
+            "true" | "yes" | "on" | "1" => Some(true),
+            "false" | "no" | "off" | "0" => Some(false),
+            _ => None,
+        };
         Ok(Self {
-            auth: serde_json::from_value(Map::from_iter(variables).into())?,
-            auth_type: environment(&["OS_AUTH_TYPE"]),
-            region_name: environment(&["OS_REGION_NAME"]),
-            interface: environment(&["OS_INTERFACE", "OS_ENDPOINT_TYPE"]),
-            cacert: environment(&["OS_CACERT"]),
-            verify: environment(&["OS_INSECURE"])
-                .map(|value| value != "1" && !value.eq_ignore_ascii_case("true")),
+            auth: serde_json::from_value(auth)?,
+            auth_type: text("auth_type"),
+            region_name,
+            interface: text("interface").or(text("endpoint_type")),
+            // `verify` may be the path of a CA file.
+            cacert: text("cacert").or(text("verify").filter(|_| flag("verify").is_none())),
+            verify: if flag("insecure") == Some(true) {
+                Some(false)
+            } else {
+                flag("verify")
+            },
         })
     }
 }
@@ -127,29 +190,111 @@ fn locate(site: &Path, variable: &str, stem: &str) -> Option<PathBuf> {
         .or_else(|| paths.find(|path| path.exists()))
 }
 
-fn read(path: &Path) -> Result<File> {
+/// The `clouds` of a file.
+fn read(path: &Path) -> Result<Value> {
     let reading = || format!("reading {} as UTF-8 YAML", path.display());
-    let text = fs::read_to_string(path).with_context(reading)?;
-    // The message and its snippet could show a password.
-    let file: Option<File> = serde_saphyr::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| match error.location() {
-            Some(at) => anyhow!(
-                "invalid syntax or type at line {}, column {}",
-                at.line(),
-                at.column()
-            ),
-            None => anyhow!("invalid syntax or type"),
-        })
-        .with_context(reading)?;
-    Ok(file.unwrap_or_default())
+    parse(&fs::read_to_string(path).with_context(reading)?).with_context(reading)
+}
+
+fn parse(text: &str) -> Result<Value> {
+    let sources = [SourceFile {
+        path: String::new(),
+        text: text.trim_start_matches('\u{feff}').to_owned(),
+    }];
+    let mut report = Report::new(&sources);
+    let root = tree::read(&sources, 0, true, &mut report);
+    if let Err(errors) = report.finish() {
+        // The diagnostic could quote a password.
+        let line = errors
+            .iter()
+            .find_map(|error| Some(error.excerpt.as_ref()?.line));
+        bail!("invalid syntax in line {}", line.unwrap_or(1));
+    }
+    let clouds = root.as_ref().and_then(|root| root.get("clouds"));
+    let entries = clouds.iter().flat_map(|clouds| clouds.node.entries());
+    Ok(entries
+        .map(|entry| (&entry.key, json(&entry.node)))
+        .collect())
+}
+
+/// Keeps scalars as written, so that a password may be `0123`, and drops empty values.
+fn json(node: &Node) -> Value {
+    match &node.value {
+        tree::Value::List(items) => items.iter().map(json).collect(),
+        tree::Value::Map(entries) => {
+            let members = entries
+                .iter()
+                .map(|entry| (entry.key.replace('-', "_"), json(&entry.node)));
+            members.filter(|(_, value)| !value.is_null()).collect()
+        }
+        _ => node.as_text().filter(|text| !text.is_empty()).into(),
+    }
 }
 
 fn merge(base: &mut Value, overlay: Value) {
     match overlay {
         Value::Null => {}
-        Value::Object(members) => members
-            .into_iter()
-            .for_each(|(key, value)| merge(&mut base[key], value)),
+        Value::Object(members) if base.is_object() => {
+            members
+                .into_iter()
+                .for_each(|(key, value)| merge(&mut base[key], value));
+        }
         value => *base = value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::identity::request;
+    use super::*;
+
+    const CLOUDS: &str = "
+login: &login {auth_url: u, username: alice, password: 0123, project_name: shop}
+clouds:
+  per-region:
+    auth: {<<: *login, domain_name: corp}
+    regions: [RegionTwo, {name: RegionOne, values: {auth: {project_name: shop-east}}}]
+  beside-auth: {auth: *login, user_domain_name: corp, project-domain-name: corp}
+  default-domain: {auth: {<<: *login, default_domain_name: corp}, verify: ca.pem}
+  empty-id: {auth: {<<: *login, domain_name: other, domain_name: corp, project_id: ''}}
+  trust: {auth: {<<: *login, trust_id: a}}
+  vendor: {auth: *login, profile: a}
+";
+
+    fn config(name: &str) -> Result<Config> {
+        Config::new(parse(CLOUDS)?[name].take(), Some("RegionOne"))
+    }
+
+    /// The expected values are those that openstacksdk sends.
+    #[test]
+    fn the_login_has_the_same_domain_and_project_as_with_openstacksdk() {
+        for (name, project) in [
+            ("per-region", "shop-east"),
+            ("beside-auth", "shop"),
+            ("default-domain", "shop"),
+            ("empty-id", "shop"),
+        ] {
+            let request = request(&config(name).unwrap()).unwrap();
+            let domain = json!({"name": "corp"});
+            assert_eq!(
+                request["identity"]["password"]["user"],
+                json!({"name": "alice", "password": "0123", "domain": domain})
+            );
+            assert_eq!(
+                request["scope"],
+                json!({"project": {"name": project, "domain": domain}}),
+                "{name}"
+            );
+        }
+        assert_eq!(config("default-domain").unwrap().cacert.unwrap(), "ca.pem");
+    }
+
+    #[test]
+    fn unsupported_keys_are_refused_by_name() {
+        for (name, key) in [("trust", "`auth.trust_id`"), ("vendor", "`profile`")] {
+            assert!(config(name).err().unwrap().to_string().contains(key));
+        }
     }
 }

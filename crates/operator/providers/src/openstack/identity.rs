@@ -105,7 +105,7 @@ fn required<'v>(value: &'v Option<String>, name: &str) -> Result<&'v str> {
     })
 }
 
-fn request(config: &Config) -> Result<Value> {
+pub(super) fn request(config: &Config) -> Result<Value> {
     let auth = &config.auth;
     let method = match &config.auth_type {
         Some(name) => name.trim_start_matches("v3"),
@@ -168,6 +168,9 @@ fn domain(auth: &Auth, id: &Option<String>, name: &Option<String>) -> Value {
         ("name", name),
         ("id", &auth.domain_id),
         ("name", &auth.domain_name),
+        ("id", &auth.default_domain_id),
+        ("id", &auth.default_domain),
+        ("name", &auth.default_domain_name),
     ]
     .into_iter()
     .find_map(|(key, value)| Some(json!({key: value.as_ref()?})))
