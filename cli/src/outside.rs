@@ -26,12 +26,18 @@ pub fn of(variables: &Variables) -> Result<Outside> {
         stage: Some(variables.stage()),
         surroundings: Arc::new(
             OnDisk::new(variables.root())
-                .with_vault_password_file(variables.text("vault_password_file")),
+                .with_vault_password_file(vault_password_file(variables).as_deref()),
         ),
         injected: injected
             .with_kept(kept)
             .with_first_hive(first_hive(variables)),
     })
+}
+
+/// The variable `vault_password_file`, or else that setting of the `ansible.cfg` that Ansible would use.
+pub fn vault_password_file(variables: &Variables) -> Option<String> {
+    let own = variables.text("vault_password_file").map(str::to_owned);
+    own.or_else(|| hive_roles::ansible::configured_vault_password_file(variables.root()))
 }
 
 /// The variables of a site while the command works on its stage.

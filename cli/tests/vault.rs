@@ -116,3 +116,85 @@ fn errors_do_not_quote_a_decrypted_value_or_a_stored_credential() {
         );
     }
 }
+
+/// A site with two stages and these files. A file that starts with `#!` or is named `executable` may be run.
+fn site_with(files: &[(&str, &str)]) -> Site {
+    let site = Site::empty();
+    let inventory = "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: prepared, cidr: 192.0.2.0/24}\n  \
+        production: {provider: prepared, cidr: 198.51.100.0/24}";
+    for (name, text) in [("inventory/hive.yml", inventory)].iter().chain(files) {
+        fs::create_dir_all(site.path(name).parent().unwrap()).unwrap();
+        fs::write(site.path(name), text).unwrap();
+        if text.starts_with("#!") || *name == "executable" {
+            fs::set_permissions(site.path(name), Permissions::from_mode(0o700)).unwrap();
+        }
+    }
+    site
+}
+
+#[test]
+fn the_password_of_another_stage_is_not_needed() {
+    for name in [
+        "group_vars/production.yml",
+        "host_vars/hive0.example/vault.yml",
+    ] {
+        let site = site_with(&[(&format!("inventory/{name}"), FILE)]);
+        let output = site.hive(&["-s", "private", "list-hosts"]);
+        assert!(
+            output.starts_with("exit 0") && output.contains("p-hive0"),
+            "{output}"
+        );
+        let output = site.hive(&["-s", "production", "list-hosts"]);
+        assert!(
+            output.starts_with("exit 1") && output.contains(name),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn password_sources_work_as_in_ansible() {
+    let site = site_with(&[
+        ("inventory/group_vars/all.yml", FILE),
+        (
+            "inventory/group_vars/servers.yml",
+            "read: \"{{ lookup('unvault', 'inventory/group_vars/all.yml') }}\"",
+        ),
+        ("password", "test password"),
+        ("executable", "test password"),
+        ("ask", "#!/bin/sh\nread -r answer; echo \"$answer\""),
+        (
+            "etc/ansible.cfg",
+            "[defaults]\nvault_password_file = ../password ; comment",
+        ),
+    ]);
+    let decrypted = r#""file_secret: from-file\n""#;
+    for (prefix, expected) in [
+        (
+            "ANSIBLE_VAULT_IDENTITY_LIST=a@absent,b@password",
+            &["warning: the password file absent", decrypted][..],
+        ),
+        (
+            "echo test password | ANSIBLE_VAULT_PASSWORD_FILE=ask",
+            &[decrypted],
+        ),
+        ("ANSIBLE_CONFIG=etc/ansible.cfg", &[decrypted]),
+        ("ANSIBLE_VAULT_PASSWORD_FILE=executable", &["chmod -x"]),
+        (
+            "chmod -x executable; ANSIBLE_VAULT_PASSWORD_FILE=executable",
+            &[decrypted],
+        ),
+    ] {
+        let script = format!("{prefix} \"$0\" inventory --evaluated --host p-hive0.example 2>&1");
+        let output = std::process::Command::new("sh")
+            .args(["-c", &script, env!("CARGO_BIN_EXE_hive")])
+            .current_dir(site.path(""))
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(
+            expected.iter().all(|part| text.contains(part)),
+            "{prefix}: {text}"
+        );
+    }
+}

@@ -25,9 +25,12 @@ pub fn ansible(folder: &SiteFolder, variables: &Variables) -> Ansible {
         _ => root.join(text),
     };
     let setting = |name: &str| {
+        if name == "vault_password_file" {
+            let file = path(&outside::vault_password_file(variables)?);
+            return Some((name.to_owned(), file.display().to_string()));
+        }
         let value = &variables.get(name)?.value;
         let text = match value.as_str() {
-            Some(file) if name == "vault_password_file" => path(file).display().to_string(),
             Some(text) => text.to_owned(),
             None => value.to_string(),
         };

@@ -225,7 +225,18 @@ pub fn parse(files: &[SourceFile]) -> Result<Parsed, Diagnostics> {
 pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Diagnostics> {
     let mut order: Vec<SourceFile> = files.to_vec();
     order.sort_by(|a, b| a.path.cmp(&b.path));
-    vault::decrypt(&mut order, outside.surroundings.as_ref())?;
+    let locked = vault::decrypt(&mut order, outside);
+    let parsed = parse_decrypted(order, outside);
+    // A locked file explains the errors that its absence causes.
+    vault::check(
+        locked,
+        parsed.as_ref().ok().map(|parsed| &parsed.site),
+        outside.stage,
+    )?;
+    parsed
+}
+
+fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Parsed, Diagnostics> {
     let own = order.len();
     order.push(world::defaults_file());
     let mut report = Report::new(&order);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use crate::vault_passwords;
@@ -61,7 +61,6 @@ pub trait Surroundings: Send + Sync {
 pub struct OnDisk {
     folder: PathBuf,
     vault_password_file: Option<String>,
-    vault_passwords: OnceLock<Result<Vec<Vec<u8>>, String>>,
 }
 
 impl std::fmt::Debug for OnDisk {
@@ -78,7 +77,6 @@ impl OnDisk {
         OnDisk {
             folder: folder.into(),
             vault_password_file: None,
-            vault_passwords: OnceLock::new(),
         }
     }
 
@@ -102,18 +100,10 @@ impl OnDisk {
 
 impl Surroundings for OnDisk {
     fn vault_passwords(&self) -> io::Result<Vec<Vec<u8>>> {
-        let read = |(label, path): &(String, String)| {
-            vault_passwords::read(label, &self.path(path))
-                .map_err(|error| format!("the password file {path} cannot be read: {error}"))
-        };
-        let configured = self.vault_password_file.as_deref();
-        let passwords = self.vault_passwords.get_or_init(|| {
-            vault_passwords::sources(configured)
-                .iter()
-                .map(read)
-                .collect()
-        });
-        passwords.clone().map_err(io::Error::other)
+        let sources = vault_passwords::sources(self.vault_password_file.as_deref());
+        let resolve = |(label, name): (String, String)| (label, name.clone(), self.path(&name));
+        vault_passwords::read_all(sources.into_iter().map(resolve).collect())
+            .map_err(io::Error::other)
     }
 
     fn read_file(&self, path: &str) -> io::Result<Vec<u8>> {

@@ -1,8 +1,10 @@
 //! Reads vault passwords from files and scripts.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 use std::{env, fs, io};
 
 /// The labels and paths of all password sources. As in Ansible, the environment overrides `configured`.
@@ -23,8 +25,38 @@ pub(crate) fn sources(configured: Option<&str>) -> Vec<(String, String)> {
         .collect()
 }
 
+/// The label, the path as written and the resolved path of a source.
+type Source = (String, String, PathBuf);
+type Passwords = Result<Vec<Vec<u8>>, String>;
+
+/// The passwords of the sources that work. As in Ansible, the others are warnings unless none works.
+/// Each source is read once per process, since a script may prompt.
+pub(crate) fn read_all(sources: Vec<Source>) -> Passwords {
+    static READ: Mutex<BTreeMap<Vec<Source>, Passwords>> = Mutex::new(BTreeMap::new());
+    let mut cache = READ.lock().unwrap_or_else(PoisonError::into_inner);
+    let passwords = cache.entry(sources).or_insert_with_key(|sources| {
+        let (mut passwords, mut errors) = (Vec::new(), Vec::new());
+        for (label, name, path) in sources {
+            match read(label, path) {
+                Ok(password) => passwords.push(password),
+                Err(error) => {
+                    errors.push(format!("the password file {name} cannot be read: {error}"))
+                }
+            }
+        }
+        if passwords.is_empty() && !errors.is_empty() {
+            return Err(errors.join("; "));
+        }
+        errors
+            .iter()
+            .for_each(|error| eprintln!("warning: {error}"));
+        Ok(passwords)
+    });
+    passwords.clone()
+}
+
 /// The content of a file or, if it is executable, its output.
-pub(crate) fn read(label: &str, path: &Path) -> io::Result<Vec<u8>> {
+fn read(label: &str, path: &Path) -> io::Result<Vec<u8>> {
     if path.metadata()?.permissions().mode() & 0o111 == 0 {
         return Ok(fs::read(path)?.trim_ascii().to_vec());
     }
@@ -35,7 +67,13 @@ pub(crate) fn read(label: &str, path: &Path) -> io::Result<Vec<u8>> {
     {
         script.args(["--vault-id", label]);
     }
-    let mut output = script.stderr(Stdio::inherit()).output()?;
+    let output = script
+        .stdin(Stdio::inherit())
+        .stderr(Stdio::inherit())
+        .output();
+    let mut output = output.map_err(|error| {
+        io::Error::other(format!("it is executable but does not run ({error}); if it holds the password itself, use `chmod -x`"))
+    })?;
     if !output.status.success() {
         return Err(io::Error::other(format!(
             "the script failed ({})",

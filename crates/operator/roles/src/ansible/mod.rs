@@ -2,6 +2,7 @@
 
 mod collections;
 mod files;
+mod operator_config;
 mod play;
 mod run;
 
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 
 pub use files::SETTINGS;
+pub use operator_config::configured_vault_password_file;
 pub use play::{Container, Play};
 pub use run::{PlayFailed, TaskFailure};
 

@@ -64,6 +64,18 @@ pub(super) fn file(
         .collect()
 }
 
+/// `lookup('unvault', path, …)`: like `file`, but the content is not stripped.
+pub(super) fn unvault(
+    evaluator: &mut Evaluator<'_>,
+    arguments: &Arguments,
+) -> Result<Vec<Value>, Error> {
+    let paths = terms(arguments)?;
+    paths
+        .iter()
+        .map(|path| read(evaluator, path, "files").map(Value::from))
+        .collect()
+}
+
 /// `lookup('template', path, …)`.
 pub(super) fn template(
     evaluator: &mut Evaluator<'_>,

@@ -18,6 +18,7 @@ type Lookup = fn(&mut Evaluator<'_>, &Arguments) -> Result<Vec<Value>, Error>;
 
 const LOOKUPS: &[(&str, Lookup)] = &[
     ("file", files::file),
+    ("unvault", files::unvault),
     ("template", files::template),
     ("first_found", files::first_found),
     ("fileglob", files::fileglob),
