@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::anyhow;
-use hive_roles::proxy::Proxy;
+use hive_roles::proxy::{Proxy, Standing};
 use hive_roles::tunnel::Tunnels;
 use hive_site::Evaluation;
+use serde_json::Value;
 
 use crate::desired::hive_wide::Variables;
 use crate::error::Result;
@@ -15,10 +16,16 @@ use crate::{outside, service_names, ssh_files};
 /// The stage's proxy, if it has one.
 pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<Option<Proxy>> {
     let variables = Variables::new(context, evaluation);
-    // serde's message would repeat a URL, which may contain a password.
-    let standing = variables.value("hive_proxy")?.map(serde_json::from_value).transpose().map_err(|_| {
-        anyhow!("the variable `hive_proxy` must map HTTP_PROXY, HTTPS_PROXY and NO_PROXY, each optional, to strings")
-    })?;
+    let standing = match variables.value("hive_proxy")? {
+        None => None,
+        Some(Value::Object(entries)) => Some(Standing::try_from(BTreeMap::from_iter(entries))?),
+        Some(_) => {
+            let error = anyhow!(
+                "the variable `hive_proxy` must map HTTP_PROXY, HTTPS_PROXY and NO_PROXY, each optional, to strings"
+            );
+            return Err(error.into());
+        }
+    };
     let forwarded = variables.text("hive_http_proxy")?;
     let port = variables.port("hive_http_proxy_port")?.unwrap_or(3128);
     Ok(Proxy::new(

@@ -3,21 +3,56 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use hive_site::Stage;
 use reqwest::Url;
 use serde::Deserialize;
+use serde_json::Value;
 
 /// The inventory variable `hive_proxy`: a proxy that the hosts reach directly.
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "SCREAMING_SNAKE_CASE")]
+#[serde(try_from = "BTreeMap<String, Value>")]
 pub struct Standing {
-    #[serde(alias = "http_proxy")]
     http_proxy: String,
-    #[serde(alias = "https_proxy")]
     https_proxy: String,
-    #[serde(alias = "no_proxy")]
     no_proxy: String,
+}
+
+impl TryFrom<BTreeMap<String, Value>> for Standing {
+    type Error = anyhow::Error;
+
+    /// Errors do not repeat values, which may contain passwords.
+    fn try_from(entries: BTreeMap<String, Value>) -> Result<Self> {
+        let mut standing = Self::default();
+        for (key, value) in entries {
+            let field = match key.to_uppercase().as_str() {
+                "HTTP_PROXY" => &mut standing.http_proxy,
+                "HTTPS_PROXY" => &mut standing.https_proxy,
+                "NO_PROXY" => &mut standing.no_proxy,
+                _ => bail!(
+                    "hive_proxy.{key} is not supported; the keys are HTTP_PROXY, HTTPS_PROXY and NO_PROXY"
+                ),
+            };
+            let text = match value {
+                Value::Null => continue,
+                Value::Array(items) if key.eq_ignore_ascii_case("NO_PROXY") => {
+                    Option::<Vec<_>>::from_iter(items.iter().map(Value::as_str))
+                        .map(|names| names.join(","))
+                }
+                value => value.as_str().map(str::to_owned),
+            };
+            let text = text.with_context(|| format!("hive_proxy.{key} must be a string"))?;
+            if field.is_empty() {
+                *field = text;
+            } else {
+                ensure!(
+                    text.is_empty() || *field == text,
+                    "hive_proxy has different values for {key} in upper and lower case; keep one"
+                );
+            }
+        }
+        Ok(standing)
+    }
 }
 
 /// A port on every host that ssh forwards to the operator's proxy.
@@ -106,13 +141,15 @@ impl Proxy {
                 .find(|part| part.ends_with('@'));
             format!("{}://{}{address}", url.scheme(), login.unwrap_or_default())
         };
+        // curl and Python take `*` for a wildcard only if it is the whole value.
+        let bypass = match self.bypass.iter().any(|name| name == "*") {
+            true => "*".to_owned(),
+            false => [&self.bypass, services].concat().join(","),
+        };
         let values = [
             ("http_proxy", self.http.as_ref().map(text)),
             ("https_proxy", Some(text(&self.https))),
-            (
-                "no_proxy",
-                Some([&self.bypass, services].concat().join(",")),
-            ),
+            ("no_proxy", Some(bypass)),
         ];
         let set = values
             .into_iter()
@@ -148,8 +185,13 @@ fn url(what: &str, text: &str) -> Result<Option<Url>> {
     }
     let scheme = if text.contains("://") { "" } else { "http://" };
     let url = Url::parse(&format!("{scheme}{text}")).ok();
-    let valid =
-        |url: &Url| is_plain(text) && matches!(url.scheme(), "http" | "https") && url.path() == "/";
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let valid = |url: &Url| {
+        is_plain(text)
+            && text.split('%').skip(1).all(is_escape)
+            && matches!(url.scheme(), "http" | "https")
+            && url.path() == "/"
+    };
     url.filter(valid).map(Some).with_context(|| {
         format!("{what} must be HOST:PORT or http://[USER:PASSWORD@]HOST:PORT, with special characters percent-encoded")
     })
@@ -158,7 +200,7 @@ fn url(what: &str, text: &str) -> Result<Option<Url>> {
 #[cfg(test)]
 mod tests {
     use hive_site::{SourceFile, StageName};
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -194,6 +236,19 @@ mod tests {
     }
 
     #[test]
+    fn no_proxy_may_be_a_star_a_list_or_empty() {
+        let bypass = |value: Value| {
+            let standing = json!({"HTTP_PROXY": "h:1", "http_proxy": "h:1", "NO_PROXY": value});
+            let proxy = proxy(standing, None).unwrap().unwrap();
+            proxy.environment(Ipv4Addr::LOCALHOST, &["db".into()])["NO_PROXY"].clone()
+        };
+        assert_eq!(bypass(json!("*")), "*");
+        assert!(bypass(json!([".lan", "a"])).ends_with(",.lan,a,db"));
+        assert!(bypass(Value::Null).starts_with("localhost,"));
+        assert!(proxy(json!({"HTTP_PROXY": "h:1", "http_proxy": "h:2"}), None).is_err());
+    }
+
+    #[test]
     fn a_forwarded_proxy_keeps_its_login() {
         let proxy = proxy(json!({}), Some("http://me:p%40ss@localhost:8888/"))
             .unwrap()
@@ -214,6 +269,7 @@ mod tests {
             "socks5://h:1",
             "http://h/proxy.pac",
             "u:secret#@h:1",
+            "u:100%secret@h:1",
         ] {
             assert!(!format!("{:#}", proxy(json!({}), Some(bad)).unwrap_err()).contains("secret"));
         }
