@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod apt;
+mod paths;
 mod private_ca;
 #[path = "../site/mod.rs"]
 mod site;

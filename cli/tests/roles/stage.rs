@@ -18,6 +18,9 @@ pub const PROGRAMS: &[&str] = &[
     "/usr/bin/python3",
 ];
 
+/// Every generated file must escape this.
+const SITE: &str = "my 19\" site";
+
 /// Arguments: directory, host name, last byte of the address.
 const MACHINE: &str = r#"
 set -e
@@ -85,13 +88,13 @@ impl Stage {
             Command::new("cp")
                 .arg("-r")
                 .arg(fixtures.join("site"))
-                .arg("my site")
+                .arg(SITE)
                 .current_dir(path),
         );
         succeed(
             Command::new("sh")
                 .arg(fixtures.join("prepare.sh"))
-                .arg("my site/.hive/private")
+                .arg(format!("{SITE}/.hive/private"))
                 .current_dir(path),
         );
         let switch = Switch::new();
@@ -135,7 +138,7 @@ impl Stage {
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join("my site").join(name)
+        self.directory.path().join(SITE).join(name)
     }
 
     pub fn write(&self, name: &str, content: &str) {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use crate::context_folder::{ContextFolder, write};
-use crate::error::Result;
+use crate::error::{CommandError, Result};
 use crate::output;
 
 /// How our `ssh_config` begins.
@@ -99,6 +99,17 @@ fn write_both(
     logins: &[Login],
 ) -> Result<()> {
     let known = context.path(format!("{KNOWN}{ending}"));
+    for path in [identity, &known] {
+        if path
+            .to_str()
+            .is_none_or(|text| text.contains(['\n', '\r']) || text.contains("${"))
+        {
+            let error = anyhow::anyhow!(
+                "ssh_config cannot name {path:?}, which has a line break, `${{` or invalid UTF-8"
+            );
+            return Err(CommandError::from(error).hint("rename the directory"));
+        }
+    }
     write(&known, 0o600, known_hosts(logins).as_bytes())?;
     let text = config(user, identity, &known, logins);
     let path = context.path(format!("{CONFIG}{ending}"));
@@ -151,9 +162,13 @@ fn config(user: &str, identity: &Path, known: &Path, logins: &[Login]) -> String
     text
 }
 
-/// A path that may hold spaces and percent signs, which are tokens to ssh.
+/// Quotes a path for ssh, to which percent signs are tokens.
 pub fn quoted(path: &Path) -> String {
-    format!("\"{}\"", path.to_string_lossy().replace('%', "%%"))
+    let escaped = path
+        .to_string_lossy()
+        .replace('\\', "\\\\")
+        .replace('"', "\\\"");
+    format!("\"{}\"", escaped.replace('%', "%%"))
 }
 
 #[cfg(test)]

@@ -96,6 +96,10 @@ impl Ansible {
                     !value.contains(['\n', '\r']),
                     "the variable {name} must be a single line"
                 );
+                ensure!(
+                    !value.contains(" ;"),
+                    "ansible.cfg cannot hold {name} = {value}, because ` ;` starts a comment"
+                );
                 writeln!(text, "{name} = {value}")?;
             }
         }
