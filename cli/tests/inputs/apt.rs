@@ -33,6 +33,7 @@ echo 'machine http://localhost:8000 login user password secret' > etc/auth.conf
 export HTTP_PROXY=http://127.0.0.1:3142
 "$HIVE" lock
 test $(grep -c 'signed_by = \[\]' hive.lock) = 0
+"$HIVE" set zabbix false
 "$HIVE" bundle create site.bundle
 "#;
 

@@ -36,7 +36,7 @@ impl TryFrom<BTreeMap<String, Value>> for Standing {
             let text = match value {
                 Value::Null => continue,
                 Value::Array(items) if key.eq_ignore_ascii_case("NO_PROXY") => {
-                    Option::<Vec<_>>::from_iter(items.iter().map(Value::as_str))
+                    Option::<Vec<&str>>::from_iter(items.iter().map(Value::as_str))
                         .map(|names| names.join(","))
                 }
                 value => value.as_str().map(str::to_owned),

@@ -10,9 +10,10 @@ use super::*;
 const FILES: &str = "Dockerfile token lib.a lib.{a,b} a ! b .pyc x.pyc conf/deploy_key conf/my_deploy_key conf/x.pyc \
     conf/a conf/deep/a conf/deep/b confa {open #hash é.txt [x]";
 
-/// Each is one file, with `;` for a line break.
+/// Each is one file, with `;` for a line break. Left out: unlike hive and BuildKit, the classic builder's client does not
+/// search an excluded directory for an exception that starts with a wildcard.
 const PATTERNS: &str = r"**deploy_key conf/../token *.{a,b} **/**.pyc **.pyc **/*.pyc [!a] [^a] [a-b] {open conf/** conf**a
-    **/a */a /conf/./deep/ ../token /../token ?.txt \[x\] #hash c*;!conf/deep/a *;!**/a;conf/a ** . **/deep/** **_k?y";
+    **/a */a /conf/./deep/ ../token /../token ?.txt \[x\] #hash c*;!conf/deep/a **/?;!**/a;conf/a ** . **/deep/** **_k?y";
 
 fn site() -> tempfile::TempDir {
     let site = tempfile::tempdir().unwrap();
