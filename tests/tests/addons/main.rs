@@ -121,10 +121,9 @@ fn layers_survive_a_power_cut_and_can_be_removed() {
         "p-hive0\n640"
     );
     host.sh(CLIENT);
-    assert_eq!(
-        host.sh(&format!("{PING} --interface 192.168.77.200 {IDENTITY}")),
-        "OK"
-    );
+    // Right after a boot, an emulated host may need more than curl's timeout for the handshake.
+    let allowed = format!("{PING} --interface 192.168.77.200 {IDENTITY}");
+    assert_eq!(wait("the Docker API", || host.try_sh(&allowed).ok()), "OK");
     assert!(
         host.try_sh(&format!("{PING} --interface 192.168.77.200"))
             .is_err()
