@@ -88,6 +88,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance three_engines").only("hands_over"),
         all("tests rollout").cluster(),
     ]),
+    ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
+        all("appliance three_engines").only("promotion::"),
+    ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]),
     ("cloud-api", "no VM: Azure and OpenStack with injected faults, Azurite, Azure's clients, Keystone, Glance", &[

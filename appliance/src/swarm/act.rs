@@ -105,7 +105,13 @@ impl Engine {
                 })
                 .await
             }
-            Action::Demote(node) => self.demote(docker, node).await,
+            Action::Demote(node) => {
+                let role = NodeSpecRoleEnum::WORKER;
+                self.change(docker, "demoting a node", node, |spec| {
+                    spec.role = Some(role)
+                })
+                .await
+            }
             Action::Remove(node) => {
                 let force = Some(DeleteNodeOptions { force: true });
                 let removing = docker.delete_node(node, force);
@@ -123,27 +129,6 @@ impl Engine {
                 })
                 .await
             }
-        }
-    }
-
-    /// After `force-new-cluster` the list of nodes still has the lost managers, Raft has not, and such
-    /// an entry can't be made a worker's: it goes at once. Without force, so that Docker keeps one
-    /// that lives.
-    async fn demote(&self, docker: &Docker, node: &str) -> Result<(), EngineError> {
-        let role = NodeSpecRoleEnum::WORKER;
-        let demoted = self
-            .change(docker, "demoting a node", node, |spec| {
-                spec.role = Some(role)
-            })
-            .await;
-        match demoted {
-            Err(EngineError::Refused { message, .. }) if message.contains("raft memberlist") => {
-                let gently = Some(DeleteNodeOptions { force: false });
-                let removing = docker.delete_node(node, gently);
-                self.bounded("removing a lost manager", CHANGE, removing)
-                    .await
-            }
-            demoted => demoted,
         }
     }
 

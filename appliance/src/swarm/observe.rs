@@ -19,6 +19,9 @@ use super::{Engine, EngineError, clock};
 /// that it may have to leave for another.
 const LONELY: Duration = Duration::from_secs(180);
 
+/// Below Docker's swarm directory. A promoted node creates it once it has joined Raft.
+const RAFT_LOG: &str = "raft/wal-v3-encrypted";
+
 impl Engine {
     /// Looks once. What can't be told is part of the answer, never an error.
     pub async fn observe(&self) -> Local {
@@ -35,6 +38,17 @@ impl Engine {
         let node = swarm.node_id.clone().unwrap_or_default();
         if swarm.local_node_state != Some(LocalNodeState::PENDING) {
             *self.pending.lock().unwrap_or_else(|e| e.into_inner()) = None;
+        }
+        // Promoted, but not in Raft: it has no state to lose, and is still the node of its certificate.
+        if manager_failed(&swarm)
+            && !self.has_raft_log()
+            && let Some((node, _)) = certified(&self.certificate)
+        {
+            return Ok(Local::Worker {
+                node,
+                alone: true,
+                moved: None,
+            });
         }
         Ok(match swarm.local_node_state {
             _ if takes_part(&swarm) && swarm.control_available == Some(true) => {
@@ -63,6 +77,13 @@ impl Engine {
                 }
             }
             Some(LocalNodeState::PENDING) => match certified(&self.certificate) {
+                Some((node, _)) if self.pending_for() >= LONELY && self.has_raft_log() => {
+                    Local::Manager {
+                        cluster: self.cluster(swarm),
+                        quorum: None,
+                        node,
+                    }
+                }
                 Some((node, _)) if self.pending_for() >= LONELY => Local::Worker {
                     node,
                     alone: true,
@@ -78,6 +99,12 @@ impl Engine {
             },
             Some(LocalNodeState::ACTIVE | LocalNodeState::EMPTY) | None => Local::Unknown,
         })
+    }
+
+    /// Whether the disk has, or may have, a manager's Raft log.
+    fn has_raft_log(&self) -> bool {
+        let swarm = self.certificate.ancestors().nth(2);
+        swarm.is_none_or(|swarm| swarm.join(RAFT_LOG).try_exists().unwrap_or(true))
     }
 
     /// The address at which Docker has the others look for this host, if that is not the host's any more.
@@ -127,6 +154,11 @@ impl Engine {
             nodes,
         })
     }
+}
+
+fn manager_failed(swarm: &SwarmInfo) -> bool {
+    let error = swarm.error.as_deref();
+    error.is_some_and(|error| error.contains("manager stopped"))
 }
 
 /// Docker's entry in our words.

@@ -168,6 +168,14 @@ impl Machine {
         }
     }
 
+    /// Sends a signal to the machine's dockerd.
+    pub fn signal_dockerd(&self, signal: rustix::process::Signal) {
+        // The PID is of the machine's namespace.
+        let pid = fs::read_to_string(self.folder.join("run/docker.pid")).unwrap();
+        let kill = format!("kill -{} {} && echo sent", signal.as_raw(), pid.trim());
+        assert_eq!(self.within(&["sh", "-c", &kill]).trim(), "sent");
+    }
+
     /// A power cut.
     pub fn off(&mut self) {
         self.power = None;

@@ -65,7 +65,7 @@ pub enum Message {
     },
     /// What the receiver needs to join.
     Token {
-        /// Of the question.
+        /// Of the request; or the receiver's disk number, which invites a member to join again.
         nonce: u64,
         /// The swarm.
         known: KnownSwarm,

@@ -18,7 +18,7 @@ pub enum Local {
     Worker {
         /// Docker's id of this node.
         node: String,
-        /// It has reached no manager since the engine was started, for long.
+        /// It has long reached no manager since the engine started, or it was promoted and its manager fails to start.
         alone: bool,
         /// The address that it joined with, if the host has another one now: nodes look for it there.
         moved: Option<IpAddr>,

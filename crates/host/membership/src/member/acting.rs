@@ -105,6 +105,7 @@ impl Member {
             self.unlisted_until = None;
         }
         self.local = local;
+        self.track_promotion(now);
         self.postponed
             .retain(|_, postponed| now < postponed.until + SETTLED);
         let lost = matches!(self.local, Local::Manager { quorum: None, .. });

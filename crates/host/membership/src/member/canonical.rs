@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hive_inventory::node::SwarmRole;
 
+use super::repair::Repair;
 use super::{HEARD, INIT, Member, ROUND};
 use crate::message::Hello;
 use crate::swarm::Local;
@@ -42,6 +43,7 @@ impl Member {
         (self.lost_at, self.unlisted_until) = (None, None);
         self.hello_at = Duration::ZERO;
         self.said = None;
+        self.repair = Repair::default();
         self.told.clear();
         self.postponed.retain(|_, postponed| postponed.until > now);
         for postponed in self.postponed.values_mut() {
@@ -113,7 +115,7 @@ impl Member {
                 peer.fresh_until = kept.as_ref().map_or(Duration::ZERO, |_| HEARD);
                 peer.hello = kept;
                 peer.last_heard = None;
-                peer.missing_at = None;
+                (peer.missing_at, peer.backoff) = (None, None);
             }
         }
     }

@@ -144,7 +144,11 @@ fn plan(view: &View<'_>, postponed: impl Fn(&Action) -> bool) -> Vec<Action> {
         .managers()
         .find(|node| view.hive(node).is_some() && leaves(node));
     let replaced = view.managers().find(|node| view.replaced(node));
-    if managers.is_multiple_of(2) {
+    // A second promotion cannot commit before the first node runs, and a failed one stops the node's tasks.
+    let is_promoting = view.managers().any(|node| node.ready && !node.reachable);
+    if is_promoting && managers.is_multiple_of(2) && managers < target {
+        // Wait for it.
+    } else if managers.is_multiple_of(2) {
         if managers < target
             && let Some(next) = candidates.first()
         {
@@ -247,7 +251,13 @@ impl Member {
             quorum,
             claims,
         };
-        let next = plan(&view, |action| self.waits(now, action))
+        let backs_off = |action: &Action| {
+            let mut nodes = quorum.nodes.iter();
+            matches!(action, Action::Promote(id) if nodes.any(|node| {
+                node.id == *id && self.backing_off(now).any(|host| host == node.host)
+            }))
+        };
+        let next = plan(&view, |action| self.waits(now, action) || backs_off(action))
             .into_iter()
             .find(|action| !self.waits(now, action));
         if let Some(action) = next {

@@ -61,6 +61,7 @@ mod knowing;
 mod orders;
 mod peers;
 mod place;
+mod repair;
 mod sentences;
 mod telling;
 
@@ -81,6 +82,7 @@ use founding::Round;
 use granting::Release;
 use joining::TokenAsk;
 use peers::Peer;
+use repair::Repair;
 
 /// A peer counts as heard so long after its last Hello.
 pub const HEARD: Duration = Duration::from_secs(10);
@@ -135,6 +137,7 @@ pub struct Member {
     lost_at: Option<Duration>,
     /// A manager with quorum says that this node is not in the list; until then.
     unlisted_until: Option<Duration>,
+    repair: Repair,
     said: Option<Hello>,
     hello_at: Duration,
     told: BTreeSet<String>,
@@ -172,6 +175,7 @@ impl Member {
             token: None,
             lost_at: None,
             unlisted_until: None,
+            repair: Repair::default(),
             said: None,
             hello_at: Duration::ZERO,
             told: BTreeSet::new(),
@@ -230,6 +234,13 @@ impl Member {
             Message::AskRelease { nonce } => self.on_ask_release(from, nonce, out),
             Message::Release { nonce } => self.on_release(&from, nonce, out),
             Message::AskToken { nonce } => self.on_ask_token(from, nonce, out),
+            Message::Token { nonce, known, .. }
+                if nonce == self.record.disk
+                    && self.node().is_some()
+                    && self.record.known.as_ref() == Some(&known) =>
+            {
+                self.on_invitation(now, out);
+            }
             Message::Token {
                 nonce,
                 known,
@@ -249,6 +260,7 @@ impl Member {
             self.learn(known, out);
         }
         self.look_for_rival(now, out);
+        self.repair(now, out);
         self.settle(now, asked, out);
         self.found(now, out);
         self.hand_back(now, out);

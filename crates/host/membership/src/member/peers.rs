@@ -5,6 +5,7 @@ use std::time::Duration;
 use hive_inventory::node::SwarmRole;
 
 use super::joining::short;
+use super::repair::Backoff;
 use super::{Fault, HEARD, Member};
 use crate::effect::Effect;
 use crate::message::{Hello, Message};
@@ -23,6 +24,7 @@ pub(super) struct Peer {
     pub fresh_until: Duration,
     /// Its node is not in the swarm's list: from when on that is no matter of lag.
     pub missing_at: Option<Duration>,
+    pub backoff: Option<Backoff>,
 }
 
 impl Peer {
@@ -84,12 +86,13 @@ impl Member {
                 .hello
                 .as_ref()
                 .is_some_and(|old| old.node == hello.node);
-        peer.hello = Some(hello);
+        peer.hello = Some(hello.clone());
         peer.last_heard = Some(now);
         peer.fresh_until = now + HEARD;
         if missing {
             self.tell_unlisted(from, out);
         }
+        self.invite(now, from, &hello, missing, out);
         if quorum && let Some(token) = &mut self.token {
             token.again_soon(now);
         }
@@ -101,7 +104,10 @@ impl Member {
 
     pub(super) fn hello(&self, now: Duration) -> Hello {
         Hello {
-            role: self.role(now),
+            role: match self.role(now) {
+                SwarmRole::Worker if self.is_disconnected() => SwarmRole::Joining,
+                role => role,
+            },
             known: self.record.known.clone(),
             node: self.node().cloned(),
             quorum: self.quorum().is_some(),

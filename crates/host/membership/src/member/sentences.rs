@@ -49,8 +49,13 @@ impl Member {
                 let why = self
                     .failed(&Action::Init)
                     .or(self.failed(&Action::ForceNewCluster));
+                let epoch = self.record.known.as_ref().map(|known| known.epoch);
+                let cause = match self.record.founding == epoch {
+                    true => "after a failed promotion",
+                    false => "at the operator's request",
+                };
                 out.push(format!(
-                    "recovering the swarm at the operator's request{}",
+                    "recovering the swarm {cause}{}",
                     why.map(|why| format!("; it failed: {why}; trying again"))
                         .unwrap_or_default()
                 ));
@@ -58,7 +63,8 @@ impl Member {
             SwarmRole::Worker if matches!(self.local, Local::Worker { alone: true, .. }) => {
                 let way = match (self.heard_quorum(now), self.heard_keeper(now)) {
                     (Some(peer), _) => format!(
-                        "{} is one: check the network; or, if the managers have changed: `hive rejoin {}`",
+                        "{} is one, so this node retries and then joins again by itself. If \
+                         that does not happen, check the network, or run `hive rejoin {}`",
                         short(peer),
                         self.short_me()
                     ),

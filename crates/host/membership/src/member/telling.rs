@@ -29,12 +29,12 @@ impl Member {
             managers: managers(|_| true),
             managers_reachable: managers(|node| node.reachable),
             waiting_for: self.waiting_for(now),
-            notices: self.notices(),
+            notices: self.notices(now),
             peers: self.peer_views(now),
         }
     }
 
-    fn notices(&self) -> Vec<String> {
+    fn notices(&self, now: Duration) -> Vec<String> {
         let mut notices: Vec<String> = self.two_swarms().into_iter().collect();
         if let (Some(seed), Some(known)) = (&self.config.known, &self.record.known)
             && seed.epoch == known.epoch
@@ -95,6 +95,12 @@ impl Member {
             notices.push("the swarm has an even number of managers just now".to_owned());
         }
         if quorum.leader {
+            for host in self.backing_off(now) {
+                notices.push(format!(
+                    "{host} failed to connect to the managers, so its promotion is delayed; if \
+                     this recurs, check that the managers reach tcp 2377 on {host}"
+                ));
+            }
             for (what, failed) in &self.postponed {
                 notices.push(failed.words(what, quorum));
             }

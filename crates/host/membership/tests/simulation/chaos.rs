@@ -6,7 +6,7 @@ use hive_inventory::seed::KnownSwarm;
 use hive_membership::Record;
 
 use crate::docker::Engine;
-use crate::machine::Disk;
+use crate::machine::{Disk, ManagerStart};
 use crate::world::{Happening, World};
 
 /// A machine is not flashed and started faster: more than a round, an Init and a stall together, and
@@ -131,6 +131,7 @@ impl World {
         };
         self.note(|| format!("h{host} is flashed, its seed knows {seed:?}"));
         self.hosts[host].boot += 1;
+        self.hosts[host].manager_start = ManagerStart::NotFailed;
         self.written = true;
         self.hosts[host].disk = Disk {
             record: Record::default(),

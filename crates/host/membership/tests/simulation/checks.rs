@@ -170,5 +170,11 @@ impl World {
                 return;
             }
         }
+        // As the refusal advises for state that Docker cannot use.
+        for host in &mut self.hosts {
+            if host.disk.engine == Engine::Broken {
+                host.disk.engine = Engine::Inactive;
+            }
+        }
     }
 }

@@ -18,6 +18,17 @@ pub struct Disk {
     pub flashed_at: Option<u64>,
 }
 
+/// The state of a promoted node that has not joined Raft.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ManagerStart {
+    #[default]
+    NotFailed,
+    /// The node is down until one of Docker's retries succeeds.
+    Retrying,
+    /// Docker does not retry a start that fails right after dockerd started.
+    GivenUp,
+}
+
 #[derive(Default)]
 pub struct Host {
     pub disk: Disk,
@@ -36,6 +47,7 @@ pub struct Host {
     /// Docker stopped its manager and could not start it again: until the engine starts anew it says that it is in no
     /// swarm, though its disk has the manager's state.
     pub stopped: bool,
+    pub manager_start: ManagerStart,
 }
 
 impl World {
@@ -57,6 +69,9 @@ impl World {
         h.joining = false;
         h.asked_before = false;
         h.stopped = false;
+        if h.manager_start == ManagerStart::Retrying {
+            h.manager_start = ManagerStart::GivenUp;
+        }
         h.zero = zero;
         h.engine_up_at = self.now + wait;
         self.start(host);
@@ -127,6 +142,15 @@ impl World {
         if h.stopped {
             return Local::Inactive;
         }
+        if let Engine::In { node, .. } = &h.disk.engine
+            && h.manager_start != ManagerStart::NotFailed
+        {
+            return Local::Worker {
+                node: node.clone(),
+                alone: true,
+                moved: None,
+            };
+        }
         local(
             &self.groups,
             &h.disk.engine,
@@ -139,6 +163,7 @@ impl World {
     pub fn live(&self, host: usize, id: &str) -> bool {
         let h = &self.hosts[host];
         h.on && !h.stopped
+            && h.manager_start == ManagerStart::NotFailed
             && self.now >= h.engine_up_at
             && matches!(&h.disk.engine, Engine::In { node, .. } if node == id)
     }

@@ -17,6 +17,7 @@ use std::time::Instant;
 
 use hive_membership::member::Fault;
 
+use weather::Weather;
 use world::World;
 
 /// A seed's fate.
@@ -121,6 +122,31 @@ fn over_many_seeds_there_is_one_swarm_or_none() {
     );
     if let Some(seed) = failed {
         tell(seed);
+    }
+}
+
+#[test]
+fn slow_and_failed_promotions_need_no_operator() {
+    let only = number("HIVE_SEED");
+    for seed in only.map_or(0..number("HIVE_SEEDS").unwrap_or(300), |seed| {
+        seed..seed + 1
+    }) {
+        let mut world = World::new(seed, None, only.is_some());
+        world.weather = Weather {
+            failed_promotions: [300, 700, 1000][(seed % 3) as usize],
+            // With five managers, two of these can cost quorum while two nodes have state. That needs `hive recover`.
+            lost_raft_joins: if world.hosts.len() < 5 { 200 } else { 0 },
+            loss: 50,
+            fail: 50,
+            ..Weather::default()
+        };
+        world.run(400_000);
+        world.heal_and_settle();
+        for line in world.trace.iter().flatten() {
+            println!("{line}");
+        }
+        let outcome = (world.violation, world.orders);
+        assert_eq!(outcome, (None, 0), "again with HIVE_SEED={seed}");
     }
 }
 

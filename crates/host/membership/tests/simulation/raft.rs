@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hive_membership::Action;
 
 use crate::docker::{Engine, Entry, Group};
+use crate::machine::ManagerStart;
 use crate::world::World;
 
 impl World {
@@ -87,6 +88,7 @@ impl World {
             }
             Action::Leave if self.hosts[host].stopped => err("This node is not part of a swarm"),
             Action::Leave => {
+                self.hosts[host].manager_start = ManagerStart::NotFailed;
                 self.hosts[host].disk.engine = Engine::Inactive;
                 Ok(())
             }
@@ -122,6 +124,7 @@ impl World {
                 }
                 new.leader = Some(node.clone());
                 self.groups.push(new);
+                self.follow_reset(host, group);
                 let group = self.groups.len() - 1;
                 self.hosts[host].disk.engine = Engine::In {
                     group,
@@ -137,7 +140,35 @@ impl World {
                 let Some(group) = self.group_with_quorum(host) else {
                     return err("The swarm does not have a leader");
                 };
+                let is_claimed = self.hosts.iter().any(|host| {
+                    host.member.is_some()
+                        && host.disk.record.joined.as_ref() == Some(node)
+                        && matches!(host.disk.engine, Engine::In { group: of, .. } if of == group)
+                });
+                if matches!(action, Action::Remove(_)) && is_claimed {
+                    let why = format!("h{host} removes {node}, which its host still claims");
+                    self.violation.get_or_insert(why);
+                }
                 self.change(group, node, action)
+            }
+        }
+    }
+
+    /// After a reset in the same epoch, no node leaves: all reconnect to the new group.
+    fn follow_reset(&mut self, host: usize, old: usize) {
+        let record = &self.hosts[host].disk.record;
+        if record.founding != record.known.as_ref().map(|known| known.epoch) {
+            return;
+        }
+        if self.groups[old].members().count() > 2 {
+            let why = format!("h{host} resets Raft, whose other members have quorum");
+            self.violation.get_or_insert(why);
+        }
+        for other in &mut self.hosts {
+            if let Engine::In { group, .. } = &mut other.disk.engine
+                && *group == old
+            {
+                *group = self.groups.len() - 1;
             }
         }
     }
@@ -265,6 +296,9 @@ impl World {
             let ids: Vec<String> = self.groups[index].entries.keys().cloned().collect();
             for id in ids {
                 let entry = self.groups[index].entries[&id].clone();
+                if !self.start_manager(index, &id, at) {
+                    continue;
+                }
                 let there = self.live(entry.host, &id) && self.linked(at, entry.host);
                 let (reach, all) = reached(self, at);
                 let lag = self.random.chance(150);
@@ -300,6 +334,45 @@ impl World {
         }
     }
 
+    /// Delays, fails or retries the start of a promoted node's manager. Returns false while it is only slow.
+    fn start_manager(&mut self, group: usize, id: &str, leader: usize) -> bool {
+        let entry = self.groups[group].entries[id].clone();
+        let host = entry.host;
+        if self.weather.failed_promotions == 0 || !entry.manager || !self.linked(leader, host) {
+            return true;
+        }
+        let fails = !self.calm && self.random.chance(self.weather.failed_promotions);
+        let is_this_node =
+            matches!(&self.hosts[host].disk.engine, Engine::In { node, .. } if node == id);
+        if self.hosts[host].manager_start == ManagerStart::Retrying {
+            if is_this_node && self.hosts[host].on && !fails && self.random.chance(20) {
+                self.hosts[host].manager_start = ManagerStart::NotFailed;
+            }
+        } else if !entry.member && self.live(host, id) && !self.calm {
+            if self.random.chance(900) {
+                return false;
+            }
+            if fails {
+                let (gives_up, is_added) = (
+                    self.random.chance(300),
+                    self.random.chance(self.weather.lost_raft_joins),
+                );
+                self.note(|| format!("h{host} fails to start its manager; in Raft: {is_added}"));
+                self.hosts[host].manager_start = match gives_up {
+                    true => ManagerStart::GivenUp,
+                    false => ManagerStart::Retrying,
+                };
+                // The leader has added it, and the response is lost.
+                let entry = Entry {
+                    member: is_added,
+                    ..entry
+                };
+                self.groups[group].entries.insert(id.to_owned(), entry);
+            }
+        }
+        true
+    }
+
     /// Nodes that the list has no more find out when they meet the leader.
     fn expel(&mut self, index: usize, at: usize) {
         for host in 0..self.hosts.len() {
@@ -307,6 +380,7 @@ impl World {
                 if *group == index && !self.groups[index].entries.contains_key(node));
             if gone && self.hosts[host].on && self.linked(at, host) && self.random.chance(100) {
                 self.hosts[host].disk.engine = Engine::Broken;
+                self.hosts[host].manager_start = ManagerStart::NotFailed;
             }
         }
     }

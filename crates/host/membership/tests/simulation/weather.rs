@@ -8,6 +8,7 @@ use hive_membership::{HiveEntry, MESSAGE_AGE};
 use crate::random::Random;
 
 /// How rough it is. Chances are of a thousand, most of them a second.
+#[derive(Default)]
 pub struct Weather {
     pub loss: u64,
     pub twice: u64,
@@ -27,6 +28,10 @@ pub struct Weather {
     pub spite: u64,
     /// A person who sees that a swarm is dead for good does not wait for the end of it all.
     pub recoveries: u64,
+    /// Of the attempts to start a promoted node's manager. Unless it is 0, promotions are slow too.
+    pub failed_promotions: u64,
+    /// Of the failed starts: those that happen after the leader has added the node to Raft.
+    pub lost_raft_joins: u64,
     /// All of what came to the simulation later: see [`wide`].
     pub wide: bool,
 }
@@ -96,6 +101,8 @@ impl Weather {
             removals: pick(&[0, 0, 0, 5]),
             spite: pick(&[0, 300, 800]),
             recoveries: if wide { pick(&[0, 20, 200]) } else { 0 },
+            failed_promotions: 0,
+            lost_raft_joins: 200,
             wide,
         }
     }

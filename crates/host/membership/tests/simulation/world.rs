@@ -86,7 +86,10 @@ impl World {
         let mut random = Random::new(seed);
         let wide = wide(seed);
         let hives = site(&mut random, wide);
-        let weather = Weather::new(&mut random, wide);
+        let mut weather = Weather::new(&mut random, wide);
+        if seed % 7 == 3 {
+            weather.failed_promotions = 500;
+        }
         let count = hives.len();
         let mut world = Self {
             now: 0,

@@ -214,7 +214,8 @@ fn a_manager_that_is_drained_hands_over_to_a_worker() {
     all.push(node("n2", "c", false, true));
     let promote = |id: &str| Some(Action::Promote(id.to_owned()));
     assert_eq!(first(&three, all.clone(), &[]), promote("n2"));
-    all[2].manager = true;
+    all[1].reachable = true;
+    (all[2].manager, all[2].reachable) = (true, true);
     assert_eq!(first(&three, all.clone(), &[]), promote("n0"));
     all[0].manager = true;
     assert_eq!(first(&three, all, &[]), None);
