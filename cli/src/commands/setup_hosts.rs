@@ -132,17 +132,20 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
 }
 
 /// One line per pending host. A normal boot passes through states that read like errors, so the
-/// details in `missing` appear only once it is late.
+/// details in `missing` appear only once it is late. Recovery advice waits for the timeout, except
+/// for a host that has been removed.
 fn progress(hosts: &[HostStatus], missing: &[String], elapsed: Duration) -> Vec<String> {
     const NORMAL_BOOT: Duration = Duration::from_secs(120);
-    if elapsed > NORMAL_BOOT {
-        return missing.to_vec();
-    }
-    hosts
-        .iter()
-        .filter(|host| missing.iter().any(|line| line.starts_with(&host.host)))
-        .map(|host| format!("waiting for {}", host.host))
-        .collect()
+    let is_late = elapsed > NORMAL_BOOT;
+    let line = |line: &String| {
+        let needs_operator = line.contains("this node was removed from the swarm");
+        if is_late && (needs_operator || !site_status::advises_recovery(line)) {
+            return Some(line.clone());
+        }
+        let host = hosts.iter().find(|host| line.starts_with(&host.host))?;
+        Some(format!("waiting for {}", host.host))
+    };
+    missing.iter().filter_map(line).collect()
 }
 
 /// What keeps the stage, or the hosts of `-l`, from being set up.
@@ -179,5 +182,27 @@ mod tests {
         let after = |seconds| progress(&hosts, &missing, Duration::from_secs(seconds));
         assert_eq!(after(30), ["waiting for a.example"]);
         assert_eq!(after(300), missing);
+    }
+
+    #[test]
+    fn a_slow_host_causes_no_advice_to_recover_or_rejoin() {
+        let hosts = [HostStatus {
+            host: "a".into(),
+            status: None,
+            error: None,
+        }];
+        let shown = |why: &str| {
+            let missing = [format!("a is not ready: {why}")];
+            progress(&hosts, &missing, Duration::from_secs(800)).concat()
+        };
+        for why in [
+            "the swarm has lost quorum. If they are permanently lost, `hive recover a`",
+            "Docker cannot use its swarm state (manager stopped); to join again: `hive rejoin a`",
+            "if certificates expired while all were off, see docs/guide/swarm.md",
+        ] {
+            assert_eq!(shown(why), "waiting for a");
+        }
+        let removed = "this node was removed from the swarm; to bring it back: `hive rejoin a`";
+        assert!(shown(removed).ends_with(removed));
     }
 }

@@ -9,7 +9,7 @@ use hive_qemu::Vm;
 
 use crate::context_folder::ContextFolder;
 use crate::progress::Reporter;
-use crate::site_status::Following;
+use crate::site_status::{Following, advises_recovery};
 
 /// Between two looks at the machine itself.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -87,7 +87,7 @@ fn poll(
         };
         missing = news;
         // Every boot passes through states that read like errors. Show them only when it is late.
-        if missing != shown && since.elapsed() > wanted.timeout / 2 {
+        if missing != shown && since.elapsed() > wanted.timeout / 2 && !advises_recovery(&missing) {
             note(&missing);
             shown.clone_from(&missing);
         }

@@ -1,5 +1,6 @@
 //! How a whole stage is: every host's own word, and what the living say of the silent.
 
+mod advice;
 mod following;
 mod table;
 mod verdict;
@@ -11,6 +12,7 @@ use hive_inventory::seed::KnownSwarm;
 use hive_site::{Provider, Stage};
 use serde::Serialize;
 
+pub use advice::advises_recovery;
 pub use following::{Following, Silence};
 pub use table::text;
 pub use verdict::missing;
