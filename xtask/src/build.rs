@@ -11,9 +11,18 @@ pub const NODE_PROGRAMS: &str = "HIVE_NODE_PROGRAMS";
 
 /// Builds all; returns where the command lies.
 pub fn hive() -> Result<PathBuf> {
+    hive_with(&[])
+}
+
+/// Builds the CLI without the AWS SDK, which takes minutes to compile.
+pub fn hive_without_aws() -> Result<PathBuf> {
+    hive_with(&["--no-default-features"])
+}
+
+fn hive_with(options: &[&str]) -> Result<PathBuf> {
     let programs = node_programs()?;
     let mut build = cargo(&["build", "--locked", "--package", "hive", "--release"]);
-    step::run(build.env(NODE_PROGRAMS, &programs))?;
+    step::run(build.args(options).env(NODE_PROGRAMS, &programs))?;
     Ok(target().join("release/hive"))
 }
 

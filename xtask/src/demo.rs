@@ -17,7 +17,9 @@ const PROOF: &str = "mount | grep ' / '; sudo docker version --format 'Docker En
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN, debian::TO_DEMO])?;
     debian::subordinate_ids()?;
-    let hive = build::hive()?;
+    let since = Instant::now();
+    let hive = build::hive_without_aws()?;
+    println!("compiled in {:.0} s", since.elapsed().as_secs_f64());
     let hive = hive.to_string_lossy().into_owned();
     // Not below `target`: its machines run on, and `cargo clean` would leave nothing to stop them with.
     let site = root().join("demo");
