@@ -9,6 +9,7 @@
 
 mod accel;
 mod arguments;
+mod clock;
 mod config;
 mod disk;
 mod engine;
@@ -28,6 +29,7 @@ mod switch;
 mod vm;
 
 pub use accel::{Accelerator, Version};
+pub use clock::ScaledClock;
 pub use config::{Boot, FwCfg, Lifetime, Smbios, VmConfig};
 pub use disk::{Disk, Format, Interface};
 pub use error::{BoxError, Error, Result};

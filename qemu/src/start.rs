@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::accel::Version;
 use crate::arguments::{fw_cfg_file, oem_file, program};
+use crate::clock::ScaledClock;
 use crate::config::{Boot, Lifetime, VmConfig};
 use crate::engine::Engine;
 use crate::error::{Error, Result};
@@ -36,6 +37,18 @@ impl Vm {
     /// # Errors
     /// As [`Vm::start`].
     pub fn start_with_arguments(config: VmConfig, arguments: &[String]) -> Result<Self> {
+        Self::launch(config, arguments, None)
+    }
+
+    /// Starts a machine on a scaled clock, or in real time without one. The clock applies to this start only.
+    ///
+    /// # Errors
+    /// As [`Vm::start`].
+    pub fn start_with_clock(config: VmConfig, clock: Option<ScaledClock>) -> Result<Self> {
+        Self::launch(config, &[], clock)
+    }
+
+    fn launch(config: VmConfig, arguments: &[String], clock: Option<ScaledClock>) -> Result<Self> {
         let mut config = config.absolute()?;
         config.check()?;
         config.accelerator.check()?;
@@ -58,7 +71,10 @@ impl Vm {
         let code = lay_out_firmware(&config, saved.as_ref())?;
         lay_out_files(&config)?;
         let held = choose_ports(&mut config)?;
-        let program = program(&config, version, code.as_deref()).args(arguments);
+        let mut program = program(&config, version, code.as_deref()).args(arguments);
+        if let Some(clock) = clock {
+            program = clock.apply(program)?;
+        }
         drop(held);
 
         // Started again, it shall boot: its disks are no longer those of the saved state.

@@ -58,6 +58,11 @@ pub const TO_RUN: &[Need] = &[
         "ovmf",
         "UEFI firmware of virtual machines",
     ),
+    file_of(
+        "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
+        "libfaketime",
+        "slows the clocks of emulated hosts",
+    ),
     program_of("ssh", "openssh-client", "logs in to hosts"),
 ];
 

@@ -97,7 +97,7 @@ Maintainer: hive project
 Section: admin
 Priority: optional
 Depends: libc6 (>= {libc}), libgcc-s1, apt, ca-certificates, debian-archive-keyring, openssh-client, uidmap
-Recommends: ovmf, qemu-system-x86, qemu-utils
+Recommends: libfaketime, ovmf, qemu-system-x86, qemu-utils
 Suggests: ansible
 Description: sealed host images for Docker Swarm with DRBD
  Builds one reproducible Debian image whose hosts form a swarm with mirrored

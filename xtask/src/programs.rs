@@ -111,6 +111,8 @@ impl Program {
                 "HIVE_ACCEL",
                 std::env::var("HIVE_ACCEL").as_deref().unwrap_or("tcg"),
             )
+            // Multi-host suites scale the clock of the whole test instead, so that its timeouts match.
+            .env("HIVE_CLOCK_SPEED", "1")
             .env("CARGO_MANIFEST_DIR", &self.directory);
         command
     }

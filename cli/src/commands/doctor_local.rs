@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use hive_builder::{namespace, node_programs, prerequisites};
-use hive_qemu::{Accelerator, FirmwareSearch, Version};
+use hive_qemu::{Accelerator, FirmwareSearch, ScaledClock, Version};
 use hive_system::Program;
 use serde::Serialize;
 
@@ -77,6 +77,9 @@ fn checks(cache: Option<&Path>) -> Vec<Check> {
         }),
         check("KVM", "fast local VMs", Warning, || {
             Ok(Accelerator::Kvm.probe().map(|()| "boots a guest".into())?)
+        }),
+        check("libfaketime", "local VMs without KVM", Warning, || {
+            Ok(ScaledClock::library()?.into())
         }),
         check("Ansible", "sites with roles", Warning, || {
             installed("ansible-playbook", "ansible", "--version")

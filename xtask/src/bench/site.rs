@@ -43,7 +43,9 @@ impl Site {
         command
             .arg(&self.folder)
             .args(args)
-            .env("HIVE_CACHE", &self.cache);
+            .env("HIVE_CACHE", &self.cache)
+            // Benchmarks time the hosts by the clock of this machine.
+            .env("HIVE_CLOCK_SPEED", "1");
         command
     }
 

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use hive_providers::qemu::clock;
 use hive_qemu::{Patience, Vm};
 use hive_site::Stage;
 
@@ -27,8 +28,9 @@ pub fn wait(
     running: Vec<(Machine<'_>, Vm)>,
 ) -> Result<Vec<HostStatus>> {
     let cpus: u32 = running.iter().map(|(_, vm)| vm.config().cpus).sum();
+    let timeout = BOOT.div_f64(clock::speed(context));
     let wanted = Wanted {
-        timeout: Patience::measured()?.shared_by(cpus).scale(BOOT),
+        timeout: Patience::measured()?.shared_by(cpus).scale(timeout),
         complete: all_run(context, stage),
     };
     // Whoever else wants to switch one off does not wait for this.

@@ -102,6 +102,11 @@ impl ContextFolder {
         self.path("isolated")
     }
 
+    /// The scaled clock of the stage's VMs. It does not exist if they run in real time.
+    pub fn vm_clock(&self) -> PathBuf {
+        self.path("clock.json")
+    }
+
     /// The private network of the virtual machines.
     pub fn switch(&self) -> PathBuf {
         self.path("run").join("switch")

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 use anyhow::Context;
 use hive_builder::bake::record::Record;
 use hive_inventory::options::local_disk_serial;
-use hive_qemu::{Accelerator, Disk, Error as VmError, Forward, Nic, Smbios, Switch, Vm, VmConfig};
+use hive_qemu::{
+    Accelerator, Disk, Error as VmError, Forward, Nic, ScaledClock, Smbios, Switch, Vm, VmConfig,
+};
 use hive_site::{Host, Stage};
 use serde::{Deserialize, Serialize};
 
@@ -152,7 +154,8 @@ impl Machine<'_> {
                 disk::make_empty(&path, size)?;
             }
         }
-        let vm = Vm::start(self.config(switch, how.accelerator, made.ssh_port)?)?;
+        let config = self.config(switch, how.accelerator, made.ssh_port)?;
+        let vm = Vm::start_with_clock(config, ScaledClock::load(&self.context.vm_clock())?)?;
         let address = vm.forwarded(self.stage.ssh_port());
         made.ssh_port = address.map_or(0, |address| address.port());
         self.write(&made)?;

@@ -1,6 +1,7 @@
 //! Hosts as QEMU virtual machines on this computer.
 
 mod access;
+pub mod clock;
 pub mod disk;
 pub mod machine;
 mod starting;

@@ -37,6 +37,7 @@ impl<'a> Qemu<'a> {
                 known_swarm::forget(context)?;
             }
         }
+        self.choose_clock(hosts)?;
         let seeder = Seeder::open(context, stage, Machines::Here)?;
         let switch = match Switch::attach(&context.switch()) {
             Err(VmError::NotRunning { .. }) => {

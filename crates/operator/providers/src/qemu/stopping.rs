@@ -39,7 +39,8 @@ pub fn stop(context: &ContextFolder, hosts: &[&Host], everything: bool) -> Resul
 /// Stops the machines with these short names.
 pub(super) fn stop_named(context: &ContextFolder, names: &[String]) -> Result<()> {
     let cpus = u32::try_from(names.len()).unwrap_or(u32::MAX);
-    let bound = Patience::measured()?.shared_by(cpus).scale(SHUTDOWN);
+    let timeout = SHUTDOWN.div_f64(super::clock::speed(context));
+    let bound = Patience::measured()?.shared_by(cpus).scale(timeout);
     let outcomes: Vec<_> = std::thread::scope(|scope| {
         let stopping: Vec<_> = names
             .iter()

@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use bollard::Docker;
 use hive_context::context_folder::ContextFolder;
 use hive_context::error::Result;
+use hive_qemu::ScaledClock;
 use hive_site::Stage;
 use hive_ssh::cluster::Cluster;
 use hive_ssh::{remote, ssh_files};
@@ -133,14 +134,17 @@ pub(crate) async fn measure(
         .clone();
     cluster.host(&observer).await?;
     let mut outage = Outage::new(host, before);
+    // Swarm's timers run on the hosts' clock.
+    let speed = ScaledClock::load(&context.vm_clock())?.map_or(1.0, |clock| clock.speed());
     fault::power_cut(context, host)?;
     let (start, mut has_responded) = (Instant::now(), false);
-    while start.elapsed() < limit && !outage.is_over() {
+    let elapsed = || start.elapsed().mul_f64(speed);
+    while elapsed() < limit && !outage.is_over() {
         sleep(POLL).await;
         if let Ok(link) = cluster.host(&observer).await
             && let Ok(Ok(snapshot)) = timeout(REQUEST_TIMEOUT, Snapshot::read(&link.docker())).await
         {
-            outage.observe(start.elapsed().as_secs_f64(), snapshot);
+            outage.observe(elapsed().as_secs_f64(), snapshot);
             has_responded = true;
         }
     }
