@@ -368,6 +368,45 @@ fn a_swarm_that_docker_founded_without_its_settings_gets_them_all_the_same() {
 
 #[test]
 #[ignore = "suite rollout"]
+fn the_overlay_probe_works_on_a_drained_node_and_notices_blocked_vxlan() {
+    if let Some(reason) = missing() {
+        return hive_testkit::skip(reason);
+    }
+    let (directory, switch) = (tempfile::tempdir().unwrap(), Switch::new());
+    let machines = two(directory.path(), &switch, &Authority::new("engines CA"));
+    let all: Vec<&Machine> = machines.iter().collect();
+    let worker = having(SwarmRole::Worker, &machines).unwrap();
+    let name = format!("e{}", worker + 1);
+    let root = directory.path().join(&name);
+    let probe = format!(
+        "{} --below {} upgrade probe overlay 2>&1 && echo passes",
+        env!("CARGO_BIN_EXE_hived"),
+        root.display()
+    );
+    let probe = || all[worker].within(&["sh", "-c", &probe]);
+    let socket = directory
+        .path()
+        .join(format!("e{}/run/docker.sock", 2 - worker));
+    let host = format!("--host=unix://{}", socket.display());
+    let drained = all[1 - worker].within(&[
+        "docker",
+        &host,
+        "node",
+        "update",
+        "--availability=drain",
+        &name,
+    ]);
+    assert_eq!(drained.trim(), name);
+    machines[worker].signal_dockerd(rustix::process::Signal::TERM);
+    std::thread::sleep(Duration::from_secs(15));
+    wait("overlay traffic", &all, || dbg!(probe()) == "passes\n");
+    let rule = "add table ip test { chain input { type filter hook input priority 0; udp dport 8472 drop; }; }";
+    all[worker].within(&["nft", rule]);
+    assert_eq!(probe(), "hived: no other node responds\n");
+}
+
+#[test]
+#[ignore = "suite rollout"]
 fn a_node_hands_over_its_tasks_and_its_manager_role() {
     let no_busybox = engines::image::busybox()
         .is_none()

@@ -83,9 +83,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance follow_engines").only("eviction::"),
         all("tests failover").cluster(),
     ]),
-    ("upgrade", "one VM: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
+    ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
     ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),
+        all("appliance three_engines").only("overlay_probe"),
         all("tests rollout").cluster(),
     ]),
     ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[

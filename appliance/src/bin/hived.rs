@@ -27,6 +27,8 @@ hived docker-mtu         write the network's MTU into Docker's configuration (do
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
 hived volumes down       unmount them and take them down, as the host goes down
 hived upgrade rollback   boot the previous image from the next reboot on
+hived upgrade probe container | overlay
+                         run one of the checks that a new image must pass
 hived upgrade serve | supervise | revert-seed | supports VERSION
                          the host's side of upgrades and seed changes
 hived handover begin | end

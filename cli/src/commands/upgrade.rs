@@ -14,9 +14,10 @@ use hive_upgrade::changes::{self, Contents};
 use hive_upgrade::client::in_parallel;
 use hive_upgrade::image::Image;
 use hive_upgrade::protocol::{NextImage, Request};
+use hive_upgrade::rollout::rollback_images;
 
 use crate::args::Global;
-use crate::error::Result;
+use crate::error::{CommandError, Result};
 use crate::output;
 use crate::site_folder::SiteFolder;
 use crate::site_keys::SiteKeys;
@@ -32,7 +33,7 @@ use crate::upgrade::rollout::{Options, Rollout};
 pub struct Upgrade {
     #[command(flatten)]
     options: Options,
-    /// Return to the image that each host ran before its last upgrade
+    /// Return the hosts that run the newest image, or those named with -l, to their previous one
     #[arg(long)]
     rollback: bool,
     /// Fall back if a host has not rejoined the swarm this long after its kernel starts
@@ -49,16 +50,24 @@ impl Upgrade {
             .then(|| baked(&folder.context().images()))
             .transpose()?;
         let mut rollout = Rollout::open(global, &folder, &self.options)?;
+        let previous = rollback_images(&rollout.seen, &rollout.selected, rollout.is_limited());
         for name in rollout.selected.clone() {
             let version = match &baked {
                 Some((image, _)) => Some(image.manifest.image.image_version.clone()),
-                None => rollout
-                    .seen
-                    .host(&name)
-                    .and_then(|state| state.selection.previous.clone()),
+                None => previous.get(&name).cloned(),
             };
             let Some(version) = version else {
-                output::say(&format!("{name} has no previous image"));
+                let Some(state) = rollout.seen.host(&name) else {
+                    let error =
+                        anyhow!("{name} is restarting or unreachable, so its image is unknown");
+                    return Err(CommandError::from(error).hint(
+                        "run the command again when it is back; a host whose new image fails returns by itself",
+                    ));
+                };
+                output::say(&match state.selection.previous {
+                    Some(_) => format!("{name} does not run the newest image and is left as it is"),
+                    None => format!("{name} has no previous image"),
+                });
                 continue;
             };
             let image = NextImage {
@@ -157,6 +166,12 @@ fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()
             return Err(anyhow!("the stage's volumes use DRBD {drbd} and cannot move to {next} in place; restore `drbd.module` and bake again").into());
         }
         if shown.insert(&state.image) {
+            if let Some((from, to)) = changes::docker_major(&old, new) {
+                output::warn(&format!(
+                    "Docker changes from version {from} to {to}. It does not support downgrading its \
+                     data, so a rollback may fail; try one host first with -l"
+                ));
+            }
             let mut lines = changes::of_image(&old, new);
             if lines.is_empty() {
                 lines.push(

@@ -9,7 +9,7 @@ use hive_upgrade::rollout::{self, Goal, Observation, Target};
 
 use crate::args::Global;
 use crate::commands::phase_options::HostLimit;
-use crate::error::{CommandError, Result};
+use crate::error::{CommandError, Result, Usage};
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
 use crate::{confirmation, output, roles, ssh_files};
@@ -29,6 +29,9 @@ pub struct Options {
     /// Stop if one step, such as a drain or a resync, takes longer than this, plus any boot timeout
     #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
     timeout: u64,
+    /// Continue even if this service loses replicas; may be repeated
+    #[arg(long = "ignore-service", value_name = "SERVICE")]
+    ignored_services: Vec<String>,
 }
 
 /// A rollout being prepared.
@@ -114,6 +117,11 @@ impl<'a> Rollout<'a> {
         }
     }
 
+    /// Whether the operator named the hosts.
+    pub fn is_limited(&self) -> bool {
+        !self.options.limit.names.is_empty()
+    }
+
     /// Whether no host has to restart or come back.
     pub fn is_empty(&self) -> bool {
         self.goal.targets.is_empty() && self.seen.lock().is_none()
@@ -135,6 +143,15 @@ impl<'a> Rollout<'a> {
             ))?;
         }
         if let Some(swarm) = &self.seen.swarm {
+            let ignored = &self.options.ignored_services;
+            if let Some(services) = &swarm.services
+                && let Some(name) = ignored.iter().find(|name| !services.contains_key(*name))
+            {
+                return Err(
+                    Usage(format!("--ignore-service: there is no service `{name}`")).into(),
+                );
+            }
+            self.goal.watch(swarm, ignored);
             for name in self.goal.targets.keys().chain(locked) {
                 if locked.is_none()
                     && let Some(reason) = rollout::obstacle(&self.seen, swarm, name)
@@ -163,7 +180,11 @@ impl<'a> Rollout<'a> {
     pub fn run(&mut self, boot_timeout: u64) -> Result<()> {
         let timeout = Duration::from_secs(self.options.timeout.saturating_add(boot_timeout));
         self.fleet.roll(&self.goal, timeout, &output::say).map_err(|error| {
-            CommandError::from(error).hint("the rollout has stopped; check `hive status`, fix the cause and run the command again")
+            CommandError::from(error).hint(
+                "the rollout has stopped; check `hive status`, fix the cause and run the command again. \
+                 If a new image is the cause, run `hive upgrade --rollback`, or bake a corrected image and \
+                 upgrade to it. `--ignore-service SERVICE` continues without a service",
+            )
         })?;
         let mut images = self
             .goal

@@ -1,7 +1,7 @@
 //! Good and bad images.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 
 use hive_inventory::disk::SEED_SIZE;
 use hive_tests::{Site, sha256};
@@ -135,4 +135,40 @@ pub fn hang(site: &Site) {
     site.image("kernel_arguments: [systemd.unit=slices.target]");
     bake(site);
     falls_back(site, 30, "crashed or hung");
+}
+
+/// dockerd starts with this runtime, but no container does.
+const BROKEN_RUNC: &str = r#"#!/bin/sh -e
+runc=$(readlink -f "$(command -v runc)")
+mv "$runc" "$runc.real"
+printf '#!/bin/sh\ncase " $* " in *" create "*) exit 1 ;; esac\nexec %s "$@"\n' "$runc.real" >"$runc"
+chmod 755 "$runc"
+"#;
+
+/// A timeout that a healthy boot of the host meets.
+fn boot_timeout(site: &Site, host: &str) -> u64 {
+    site.host(host).ready().ready_after_seconds.unwrap() as u64 + 45
+}
+
+pub fn broken_runtime(site: &Site) {
+    println!("== image whose runtime starts no container");
+    fs::create_dir(site.path("addon")).unwrap();
+    let script = site.path("addon/runc");
+    fs::write(&script, BROKEN_RUNC).unwrap();
+    fs::set_permissions(script, fs::Permissions::from_mode(0o755)).unwrap();
+    site.image("addon: addon");
+    bake(site);
+    falls_back(site, boot_timeout(site, HOST), "cannot start a container");
+}
+
+pub fn no_network(site: &Site, host: &str) {
+    println!("== image without a network");
+    site.image("kernel_arguments: [systemd.mask=systemd-networkd.service]");
+    bake(site);
+    let timeout = boot_timeout(site, host).to_string();
+    upgrade(site, &["-l", host, "--boot-timeout", &timeout], 1);
+    contains(
+        &status(site),
+        "rolled back: the host reaches none of the hosts",
+    );
 }

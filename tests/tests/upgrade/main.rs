@@ -52,3 +52,36 @@ fn a_hanging_image_falls_back() {
     site.ok(&["reboot", "--yes"]);
     assert_ne!(boot_id(), before);
 }
+
+#[test]
+#[ignore = "suite upgrade"]
+fn an_image_that_starts_no_container_falls_back() {
+    let site = running_site();
+    site.ok(&["set", "zabbix", "false"]);
+    site.ok(&["all"]);
+    images::broken_runtime(&site);
+    let page = "curl -fsS --retry 20 --retry-all-errors --max-time 10 http://127.0.0.1/";
+    contains(&site.host(HOST).sh(page), "Hello from hive");
+
+    println!("== a good image");
+    site.edit("addon: addon", "kernel_arguments: [consoleblank=77]");
+    site.ok(&["bake"]);
+    let output = site.hive(&["upgrade", "--yes"]);
+    assert!(
+        output.status.success() && !said(&output).contains("not checked"),
+        "{}",
+        said(&output)
+    );
+    contains(&site.host(HOST).sh(page), "Hello from hive");
+}
+
+#[test]
+#[ignore = "suite upgrade"]
+fn a_repository_host_without_a_network_falls_back() {
+    let site = Site::new();
+    site.edit("number_of_hosts: 3", "number_of_hosts: 2");
+    site.edit("separate_repository: False", "separate_repository: True");
+    site.ok(&["bake"]);
+    site.ok(&["run"]);
+    images::no_network(&site, "p-hive1");
+}

@@ -57,6 +57,17 @@ pub fn of_image(old: &Contents, new: &Contents) -> Vec<String> {
     lines
 }
 
+/// Docker's old and new major version, if they differ.
+pub fn docker_major<'a>(old: &'a Contents, new: &'a Contents) -> Option<(&'a str, &'a str)> {
+    let major = |contents: &'a Contents| {
+        let mut packages = ["docker.io", "docker-ce"].into_iter();
+        let version = packages.find_map(|name| contents.packages.get(name))?;
+        // After the Debian epoch, if any.
+        version.rsplit(':').next()?.split('.').next()
+    };
+    major(old).zip(major(new)).filter(|(old, new)| old != new)
+}
+
 /// The parts of a seed that differ. The swarm's ID does not count: a member has it on disk.
 pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
     let mut swarm = new.swarm.clone();
@@ -105,6 +116,18 @@ pub fn check_seed(old: &Seed, new: &Seed) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_change_of_dockers_major_version_is_found() {
+        let with = |package: &str, version: &str| Contents {
+            packages: Map::from([(package.into(), version.into())]),
+            settings: Map::new(),
+        };
+        let old = with("docker.io", "26.1.5+dfsg1-9");
+        assert_eq!(docker_major(&old, &with("docker.io", "26.2.0-1")), None);
+        let new = with("docker-ce", "5:29.1.0-1~debian.13");
+        assert_eq!(docker_major(&old, &new), Some(("26", "29")));
+    }
 
     #[test]
     fn lists_packages_files_and_lines() {

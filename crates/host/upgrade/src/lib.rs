@@ -11,6 +11,7 @@ pub mod image;
 pub mod manifest;
 pub mod protocol;
 pub mod rollout;
+pub mod services;
 pub mod slots;
 pub mod swarm;
 pub mod uki;

@@ -10,10 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::manifest::SignedManifest;
 use crate::slots::esp::Selection;
-use crate::swarm::Change;
+use crate::swarm::{Change, Lock, Record};
 
 /// The CLI brings its own agent to a host whose `hived` has another version.
 pub const VERSION: &str = "1";
+/// [`VERSION`] with [`Request::Lock`], service replicas, and a baseline for trials. Rollouts ask for it.
+pub const ROLLOUT_VERSION: &str = "2";
+/// A copy of a sole manager's swarm directory from before its last trial.
+pub const SAVED_SWARM: &str = "/var/lib/hive/upgrade/swarm";
 /// The agent's state on the host.
 pub const DIRECTORY: &str = "/var/lib/hive/upgrade";
 /// The last [`Trial`], until an image is accepted.
@@ -48,6 +52,8 @@ pub enum Request {
     Swarm,
     /// Changes the swarm.
     Change(Change),
+    /// Like [`Change::Lock`], and stores the record with the lock.
+    Lock(Lock, Record),
     /// Applies a signed seed provisionally.
     ApplySeed(String),
     /// Stores the applied seed if the host still reaches its peers.
@@ -120,6 +126,9 @@ pub struct HostState {
     pub secure_boot: bool,
     /// The last report of `hived`.
     pub status: Option<NodeStatus>,
+    /// What could not be checked when the image was accepted in this boot.
+    #[serde(default)]
+    pub unchecked: Vec<String>,
 }
 
 impl HostState {

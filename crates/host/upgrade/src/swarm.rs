@@ -1,5 +1,6 @@
 //! The swarm's nodes and the rollout lock, through a manager's Docker socket.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -14,6 +15,8 @@ use bollard::query_parameters::UpdateNodeOptions;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use serde::{Deserialize, Serialize};
 
+use crate::services::{self, Replicas};
+
 /// The Docker config that is the lock. Raft allows one config per name.
 pub const LOCK: &str = "hive.rollout";
 const TIMEOUT_SECONDS: u64 = 15;
@@ -27,6 +30,25 @@ pub struct Lock {
     pub boot_id: String,
     /// The availability to restore; `None` for a host outside the swarm.
     pub availability: Option<Availability>,
+}
+
+/// What an unfinished rollout leaves for the next run. It is stored with the lock, where older releases ignore it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The running replicas of each service when the rollout began.
+    pub replicas: BTreeMap<String, usize>,
+    /// The images that it has installed or is installing.
+    pub images: BTreeSet<String>,
+}
+
+/// The content of the Docker config.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    lock: Lock,
+    #[serde(flatten)]
+    record: Record,
 }
 
 /// A swarm node.
@@ -61,6 +83,12 @@ pub struct Swarm {
     pub nodes: Vec<Node>,
     /// The lock, with the ID of its config.
     pub lock: Option<(String, Lock)>,
+    /// The lock's record; empty without a lock.
+    #[serde(default)]
+    pub record: Record,
+    /// The services by name; `None` from an agent that predates them.
+    #[serde(default)]
+    pub services: Option<BTreeMap<String, Replicas>>,
 }
 
 /// A change. Each fails if the state that it was decided on is gone.
@@ -160,7 +188,7 @@ fn node(entry: models::Node, tasks: &[Task]) -> Option<Node> {
 /// Queries the swarm.
 pub async fn observe(socket: &Path) -> Result<Swarm> {
     let docker = connect(socket)?;
-    let lock = match docker.inspect_config(LOCK).await {
+    let stored = match docker.inspect_config(LOCK).await {
         Err(Error::DockerResponseServerError {
             status_code: 404, ..
         }) => None,
@@ -168,39 +196,47 @@ pub async fn observe(socket: &Path) -> Result<Swarm> {
             let config = config?;
             let data =
                 STANDARD.decode(config.spec.and_then(|spec| spec.data).unwrap_or_default())?;
-            let lock = serde_json::from_slice(&data)
+            let Stored { lock, record } = serde_json::from_slice(&data)
                 .with_context(|| format!("parsing the Docker config {LOCK}"))?;
-            Some((config.id.unwrap_or_default(), lock))
+            Some(((config.id.unwrap_or_default(), lock), record))
         }
     };
     let (entries, tasks) = (
         docker.list_nodes(None).await?,
         docker.list_tasks(None).await?,
     );
-    let nodes: Option<_> = entries
+    let nodes: Option<Vec<_>> = entries
         .into_iter()
         .map(|entry| node(entry, &tasks))
         .collect();
+    let nodes = nodes.context("Docker listed an incomplete node")?;
+    let services = docker.list_services(None).await?;
+    let (lock, record) = stored.unzip();
     Ok(Swarm {
-        nodes: nodes.context("Docker listed an incomplete node")?,
+        services: Some(services::replicas(&services, &tasks, &nodes)),
+        nodes,
         lock,
+        record: record.unwrap_or_default(),
     })
+}
+
+/// Takes the lock, unless it is held.
+pub async fn lock(socket: &Path, lock: Lock, record: Record) -> Result<()> {
+    let data = serde_json::to_vec(&Stored { lock, record })?;
+    let config = ConfigSpec {
+        name: Some(LOCK.into()),
+        data: Some(STANDARD.encode(data)),
+        ..ConfigSpec::default()
+    };
+    connect(socket)?.create_config(config).await?;
+    Ok(())
 }
 
 /// Changes the swarm.
 pub async fn apply(socket: &Path, change: &Change) -> Result<()> {
     let docker = connect(socket)?;
     match change {
-        Change::Lock(lock) => {
-            let data = Some(STANDARD.encode(serde_json::to_vec(lock)?));
-            docker
-                .create_config(ConfigSpec {
-                    name: Some(LOCK.into()),
-                    data,
-                    ..ConfigSpec::default()
-                })
-                .await?;
-        }
+        Change::Lock(wanted) => lock(socket, wanted.clone(), Record::default()).await?,
         Change::Unlock(id) => docker.delete_config(id).await?,
         Change::Availability(node, availability) => {
             let entry = docker.inspect_node(&node.id).await?;

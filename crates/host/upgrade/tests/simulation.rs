@@ -11,8 +11,9 @@ use fastrand::Rng;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::volumes::{VolumePeerReport, VolumeReport};
 use hive_upgrade::protocol::{HostState, NextImage, Trial};
-use hive_upgrade::rollout::{Goal, Observation, Step, Target, downtime, next};
-use hive_upgrade::swarm::{Availability, Change, Node, Swarm};
+use hive_upgrade::rollout::{Goal, Observation, Step, Target, downtime, next, rollback_images};
+use hive_upgrade::services::Replicas;
+use hive_upgrade::swarm::{Availability, Change, Node, Record, Swarm};
 use serde_json::{from_value, json};
 
 /// What is hidden from the operators, to prove that the simulation notices.
@@ -21,6 +22,15 @@ enum Blind {
     No,
     ToReplicas,
     ToOutages,
+}
+
+/// What the image `new` breaks without failing its trial.
+#[derive(Clone, Copy, PartialEq)]
+enum Breaks {
+    Nothing,
+    /// The tasks of a global service.
+    Services,
+    Volumes,
 }
 
 struct Host {
@@ -39,6 +49,9 @@ struct World {
     /// For each volume, whether the replica on a host is current.
     volumes: Vec<BTreeMap<usize, bool>>,
     templates: (NodeStatus, VolumeReport),
+    breaks: Breaks,
+    /// Whether hosts restart a second time, to leave a harmful image.
+    is_repairing: bool,
 }
 
 fn require(condition: bool, violation: &'static str) -> Result<(), &'static str> {
@@ -110,6 +123,51 @@ impl World {
             swarm,
             locks: 0,
             templates,
+            breaks: Breaks::Nothing,
+            is_repairing: false,
+        }
+    }
+
+    fn availability(&self) -> Vec<Availability> {
+        self.swarm
+            .nodes
+            .iter()
+            .map(|node| node.availability)
+            .collect()
+    }
+
+    fn takes_tasks(&self, index: usize) -> bool {
+        let node = &self.swarm.nodes[index];
+        node.is_up && node.availability == Availability::ACTIVE
+    }
+
+    fn is_harmed(&self, index: usize) -> bool {
+        self.hosts[index].state.image == "new"
+            && match self.breaks {
+                Breaks::Nothing => false,
+                Breaks::Services => self.takes_tasks(index),
+                Breaks::Volumes => self
+                    .volumes
+                    .iter()
+                    .any(|volume| volume.contains_key(&index)),
+            }
+    }
+
+    fn has_detached_volumes(&self, index: usize) -> bool {
+        self.breaks == Breaks::Volumes && self.is_harmed(index)
+    }
+
+    fn swarm_with_services(&self) -> Swarm {
+        let tasks = || (0..self.hosts.len()).filter(|index| self.takes_tasks(*index));
+        let fails = |index: usize| self.breaks == Breaks::Services && self.is_harmed(index);
+        let global = Replicas {
+            desired: tasks().count(),
+            running: tasks().filter(|index| !fails(*index)).count(),
+            ..Replicas::default()
+        };
+        Swarm {
+            services: Some([("global".into(), global)].into()),
+            ..self.swarm.clone()
         }
     }
 
@@ -183,6 +241,9 @@ impl World {
                         .peers
                         .insert(other.to_string(), peer);
                 }
+                report
+                    .resource
+                    .take_if(|_| self.has_detached_volumes(index));
                 status
                     .volumes
                     .as_mut()
@@ -199,7 +260,7 @@ impl World {
                 .ok_or_else(String::new)
         };
         Observation {
-            swarm: self.has_quorum(None).then(|| self.swarm.clone()),
+            swarm: self.has_quorum(None).then(|| self.swarm_with_services()),
             hosts: (0..self.hosts.len())
                 .map(|index| (index.to_string(), state(index)))
                 .collect(),
@@ -210,6 +271,7 @@ impl World {
     fn tick(&mut self) {
         let index = self.rng.usize(..self.hosts.len());
         let (works, has_quorum) = (self.works(index), self.has_quorum(None));
+        let resyncs = works && !self.has_detached_volumes(index);
         let (host, node) = (&mut self.hosts[index], &mut self.swarm.nodes[index]);
         match self.rng.u8(..5) {
             0 if !works => {
@@ -217,11 +279,12 @@ impl World {
                 if !state.is_accepted() {
                     state.failure = host.trial.take();
                 }
-                state.image = if host.trial.is_some() { "new" } else { "old" }.into();
+                let trial = host.trial.as_ref().map(|trial| trial.image.version.clone());
+                state.image = trial.or(state.selection.accepted.clone()).unwrap();
                 state.boot_id.push('x');
                 host.is_on = true;
             }
-            1 if works => self
+            1 if resyncs => self
                 .volumes
                 .iter_mut()
                 .filter_map(|volume| volume.get_mut(&index))
@@ -273,7 +336,11 @@ impl World {
             Step::Accept(name, version) => {
                 let index: usize = name.parse().unwrap();
                 if self.works(index) && self.hosts[index].state.image == version {
-                    self.hosts[index].state.selection.accepted = Some(version);
+                    let selection = &mut self.hosts[index].state.selection;
+                    let before = selection.accepted.replace(version.clone());
+                    if before != Some(version) {
+                        selection.previous = before;
+                    }
                 }
             }
             Step::Reboot(lock, image) => {
@@ -290,10 +357,9 @@ impl World {
                 )?;
                 require(self.keeps_replicas(index), "last current replica lost")?;
                 require(
-                    self.swarm
-                        .lock
-                        .as_ref()
-                        .is_some_and(|(_, held)| *held == lock),
+                    self.swarm.lock.as_ref().is_some_and(|(_, held)| {
+                        *held == lock || self.is_repairing && held.host == lock.host
+                    }),
                     "reboot without the lock",
                 )?;
                 require(
@@ -305,7 +371,7 @@ impl World {
                     node.running_tasks == 0 || !node.is_up || confirmed("no other node"),
                     "not drained",
                 )?;
-                if image.is_some() {
+                if image.is_some() && !self.is_repairing {
                     let is_last = |other: usize| other == index || self.hosts[other].reboots > 0;
                     require(
                         !node.is_leader
@@ -333,15 +399,7 @@ impl World {
 
 fn simulate(seed: u64, blind: Blind) -> Result<(), &'static str> {
     let mut world = World::new(seed);
-    let availability = |world: &World| {
-        world
-            .swarm
-            .nodes
-            .iter()
-            .map(|node| node.availability)
-            .collect::<Vec<_>>()
-    };
-    let (initial, seen) = (availability(&world), world.observe(blind));
+    let (initial, seen) = (world.availability(), world.observe(blind));
     let image = (world.rng.u8(..4) > 0).then(|| NextImage {
         version: "new".into(),
         timeout: 600,
@@ -400,23 +458,23 @@ fn simulate(seed: u64, blind: Blind) -> Result<(), &'static str> {
                 world.hosts.iter().all(|host| host.reboots <= 1),
                 "rebooted twice",
             )?;
-            return require(availability(&world) == initial, "availability not restored");
+            return require(world.availability() == initial, "availability not restored");
         }
         in_flight[operator] = Some(step);
     }
     Err("no progress")
 }
 
+fn seeds(default: u64) -> std::ops::Range<u64> {
+    let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().unwrap());
+    number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(default), |seed| {
+        seed..seed + 1
+    })
+}
+
 #[test]
 fn a_rollout_keeps_quorum_and_a_current_replica() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|text| text.parse::<u64>().unwrap())
-    };
-    for seed in number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(300), |seed| {
-        seed..seed + 1
-    }) {
+    for seed in seeds(300) {
         assert_eq!(simulate(seed, Blind::No), Ok(()), "HIVE_SEED={seed}");
     }
 }
@@ -432,4 +490,95 @@ fn the_simulation_detects_missing_checks() {
             "{violation}"
         );
     }
+}
+
+/// Steps one operator's rollout until it is done or makes no more progress.
+fn run_alone(
+    world: &mut World,
+    images: BTreeMap<String, NextImage>,
+    watches: bool,
+) -> Result<bool, &'static str> {
+    let seen = world.observe(Blind::No);
+    let mut goal = Goal::default();
+    for (name, image) in images {
+        let boot_id = seen.host(&name).unwrap().boot_id.clone();
+        let image = Some(image);
+        goal.targets.insert(name, Target { boot_id, image });
+    }
+    goal.confirmed.extend(
+        seen.hosts
+            .keys()
+            .flat_map(|name| downtime(&seen, &world.swarm, name)),
+    );
+    if watches {
+        goal.watch(seen.swarm.as_ref().unwrap(), &[]);
+    }
+    for _ in 0..600 * world.hosts.len() {
+        world.tick();
+        let seen = world.observe(Blind::No);
+        let step = next(&goal, &seen);
+        match step {
+            Step::Done => return Ok(true),
+            Step::Change(Change::Lock(_)) => world.swarm.record = goal.record(&seen),
+            _ => {}
+        }
+        world.apply(step, &goal)?;
+        if world.swarm.lock.is_none() {
+            world.swarm.record = Record::default();
+        }
+        let harmed = (0..world.hosts.len()).filter(|index| world.is_harmed(*index));
+        require(harmed.count() <= 1, "a second host was harmed")?;
+    }
+    Ok(false)
+}
+
+/// Rolls out an image that every host accepts although it breaks something, and then replaces it.
+fn simulate_harm(seed: u64, watches: bool) -> Result<(), &'static str> {
+    let mut world = World::new(seed);
+    world
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.rejects_image = false);
+    world.breaks = [Breaks::Services, Breaks::Volumes][world.rng.usize(..2)];
+    let initial = world.availability();
+    let names = Vec::from_iter(world.observe(Blind::No).hosts.into_keys());
+    let image = |version: &str, is_rollback| NextImage {
+        version: version.into(),
+        timeout: 600,
+        is_rollback,
+    };
+    let all = |version| {
+        names
+            .iter()
+            .map(|name| (name.clone(), image(version, false)))
+            .collect()
+    };
+    // The second attempt must not accept the damage as normal.
+    for _ in 0..2 {
+        let is_done = run_alone(&mut world, all("new"), watches)?;
+        let is_harmed = (0..names.len()).any(|index| world.is_harmed(index));
+        require(is_done != is_harmed, "wrong result")?;
+    }
+    world.is_repairing = true;
+    let repair = match world.rng.bool() {
+        true => all("corrected"),
+        false => rollback_images(&world.observe(Blind::No), &names, false)
+            .into_iter()
+            .map(|(name, version)| (name, image(&version, true)))
+            .collect(),
+    };
+    require(run_alone(&mut world, repair, true)?, "the repair is stuck")?;
+    require(
+        world.hosts.iter().all(|host| host.state.image != "new"),
+        "not repaired",
+    )?;
+    require(world.availability() == initial, "availability not restored")
+}
+
+#[test]
+fn a_harmful_image_stops_at_one_host_and_can_be_replaced() {
+    for seed in seeds(60) {
+        assert_eq!(simulate_harm(seed, true), Ok(()), "HIVE_SEED={seed}");
+    }
+    assert!((0..60).any(|seed| simulate_harm(seed, false) == Err("a second host was harmed")));
 }

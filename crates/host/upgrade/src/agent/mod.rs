@@ -1,5 +1,6 @@
 //! `hived upgrade`: the host's side. It also runs on images that predate it, from a copy in `/var`.
 
+mod probe;
 mod seed;
 mod trial;
 
@@ -28,6 +29,7 @@ use crate::slots::esp::Esp;
 use crate::{swarm, uki};
 
 const RESTARTING: &str = "/run/hive/restarting";
+const UNCHECKED: &str = "/run/hive/trial-unchecked.json";
 const SECURE_BOOT: &str =
     "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
 
@@ -66,7 +68,9 @@ impl Agent {
     /// Runs a subcommand of `hived upgrade`.
     pub fn run(&self, arguments: &[&str]) -> Result<()> {
         match *arguments {
-            ["supports", protocol::VERSION] => Ok(()),
+            ["supports", protocol::VERSION | protocol::ROLLOUT_VERSION] => Ok(()),
+            ["probe", "container"] => self.probe_container(),
+            ["probe", "overlay"] => self.probe_overlay(),
             ["serve"] => self.serve(&mut BufReader::new(Input), &mut io::stdout().lock()),
             ["supervise"] => self.supervise(),
             ["revert-seed"] => self.lock().and_then(|_lock| self.revert_seed()),
@@ -95,6 +99,9 @@ impl Agent {
                 Request::Swarm => respond(output, runtime.block_on(swarm::observe(&docker))),
                 Request::Change(change) => {
                     respond(output, runtime.block_on(swarm::apply(&docker, &change)))
+                }
+                Request::Lock(lock, record) => {
+                    respond(output, runtime.block_on(swarm::lock(&docker, lock, record)))
                 }
                 Request::ApplySeed(text) => respond(output, self.apply_seed(&text)),
                 Request::ConfirmSeed(text) => respond(output, self.confirm_seed(&text)),
@@ -174,6 +181,7 @@ impl Agent {
             secure_boot: fs::read(self.path(SECURE_BOOT))
                 .is_ok_and(|value| value.get(4) == Some(&1)),
             status: self.load(RUN_STATUS).ok(),
+            unchecked: self.load(UNCHECKED).unwrap_or_default(),
             boot_id,
             image,
         })

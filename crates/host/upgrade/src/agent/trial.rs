@@ -1,6 +1,7 @@
 //! Trial boots: starting one, accepting the image, and falling back.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -10,12 +11,16 @@ use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_inventory::options::ETC_SECURE_BOOT;
 use hive_inventory::upgrade::{ESP_FAILURE, RUN_ACCEPTED};
+use hive_system::Program;
 
-use super::{Agent, RESTARTING};
-use crate::protocol::{HostState, NextImage, TRIAL, Trial};
+use super::probe::Baseline;
+use super::{Agent, RESTARTING, UNCHECKED};
+use crate::protocol::{HostState, NextImage, SAVED_SWARM, TRIAL, Trial};
 use crate::slots::esp::Esp;
 use crate::uki;
 
+const BASELINE: &str = "/var/lib/hive/upgrade/baseline.json";
+const DOCKER_SWARM: &str = "/var/lib/docker/swarm";
 const POLL: Duration = Duration::from_secs(2);
 
 /// Why the image does not work.
@@ -74,6 +79,16 @@ impl Agent {
             let (disk, _) = self.disk(FileDisk::read_write)?;
             let mut esp = Esp::open(&disk)?;
             check_installed(&state, &mut esp, &image.version)?;
+            let baseline = self.baseline(&state.boot_id, state.status.as_ref());
+            self.store(BASELINE, &baseline)?;
+            let swarm = state
+                .status
+                .as_ref()
+                .and_then(|status| status.swarm.as_ref());
+            // A rollback keeps the copy from before the upgrade, which the older engine can read.
+            if !image.is_rollback && swarm.is_some_and(|swarm| swarm.managers == Some(1)) {
+                self.save_swarm().context("saving the swarm state")?;
+            }
             let must_rejoin = state
                 .status
                 .is_some_and(|status| unhealthy(&status, true).is_none());
@@ -87,6 +102,23 @@ impl Agent {
             esp.start_trial(&trial.image.version, trial.image.timeout)?;
         }
         self.restart()
+    }
+
+    /// Docker does not support downgrading its data, and no other manager has this state.
+    fn save_swarm(&self) -> Result<()> {
+        let (saved, partial) = (
+            self.path(SAVED_SWARM),
+            self.path(&format!("{SAVED_SWARM}.new")),
+        );
+        let remove = |path| Program::new("rm").arg("-rf").arg(path).output();
+        remove(&partial)?;
+        Program::new("cp")
+            .arg("--archive")
+            .args([&self.path(DOCKER_SWARM), &partial])
+            .output()?;
+        remove(&saved)?;
+        fs::rename(&partial, &saved)?;
+        Ok(rustix::fs::syncfs(File::open(&saved)?)?)
     }
 
     fn restart(&self) -> Result<()> {
@@ -122,6 +154,14 @@ impl Agent {
             state.image
         );
         if !state.is_accepted() {
+            // An older agent starts a trial without a baseline, and leaves that of an earlier one.
+            let baseline = self.load::<Baseline>(BASELINE).ok().filter(|baseline| {
+                trial
+                    .as_ref()
+                    .is_some_and(|trial| trial.boot_id == baseline.boot_id)
+            });
+            let unchecked = self.verify(&baseline.unwrap_or_default(), &status)?;
+            self.store(UNCHECKED, &unchecked)?;
             let is_upgrade = trial.as_ref().is_some_and(|trial| !trial.image.is_rollback);
             let (disk, _) = self.disk(FileDisk::read_write)?;
             Esp::open(&disk)?.accept(
@@ -152,7 +192,10 @@ impl Agent {
             let reason = Some(format!("{error:#}"));
             if trial.reason != reason {
                 trial.reason = reason;
-                self.store(TRIAL, &trial)?;
+                // A full /var must not prevent the fallback.
+                if let Err(error) = self.store(TRIAL, &trial) {
+                    eprintln!("{error:#}");
+                }
             }
             let uptime: u64 = self
                 .text("/proc/uptime")?
@@ -188,7 +231,8 @@ impl Agent {
             && let Some(reason) = esp.read(ESP_FAILURE)?
         {
             trial.reason = Some(String::from_utf8_lossy(&reason).into_owned());
-            self.store(TRIAL, &trial)?;
+            // If /var is full, the next request reads the reason again.
+            drop(self.store(TRIAL, &trial));
         }
         Ok(Some(trial))
     }

@@ -15,7 +15,9 @@ use crate::swarm::{Change, Swarm};
 const POLL: Duration = Duration::from_secs(3);
 /// How long a stage may be unable to spare a host. Elections and promotions end well within this.
 const BLOCKED: Duration = Duration::from_secs(300);
-/// How long moved tasks may take to start. A service that keeps crashing must not stop the rollout.
+/// How long the services must keep their replicas. A task may crash right after it starts.
+const SETTLE: Duration = Duration::from_secs(10);
+/// How long moved tasks may take to start, if their services had no replica to preserve.
 const STARTING: Duration = Duration::from_secs(120);
 /// A normal boot passes through states that read like errors, so only longer waits are explained.
 const QUIET: Duration = Duration::from_secs(90);
@@ -30,7 +32,8 @@ pub struct Fleet {
 
 impl Fleet {
     /// Connects to all hosts.
-    pub fn connect(hosts: BTreeMap<String, Remote>) -> Self {
+    pub fn connect(mut hosts: BTreeMap<String, Remote>) -> Self {
+        hosts.values_mut().for_each(Remote::prepare_for_rollout);
         let mut fleet = Self {
             hosts,
             managers: Vec::new(),
@@ -100,7 +103,7 @@ impl Fleet {
     /// Runs until the goal is reached, a host fails, or a step takes longer than `timeout`.
     pub fn roll(&mut self, goal: &Goal, timeout: Duration, report: &dyn Fn(&str)) -> Result<()> {
         let (mut since, mut explained, mut lock) = (Instant::now(), BTreeSet::new(), None);
-        let mut blocked_since = None;
+        let (mut blocked_since, mut settled_since) = (None, None);
         loop {
             let seen = self.observe();
             // Another operator's progress counts too.
@@ -113,17 +116,21 @@ impl Fleet {
                 .swarm
                 .as_ref()
                 .is_some_and(|swarm| swarm.nodes.len() > 1 && swarm.tasks_are_starting());
+            let is_final = matches!(step, Step::Reboot(..) | Step::Change(Change::Unlock(_)));
+            settled_since = is_final.then(|| settled_since.unwrap_or_else(Instant::now));
+            let is_settling = settled_since.is_some_and(|since| since.elapsed() < SETTLE);
             let outcome = match step {
+                _ if is_settling && !goal.replicas.is_empty() => {
+                    Err("services are settling".into())
+                }
                 Step::Done => return Ok(()),
                 Step::Failed(reason) => bail!(reason),
                 Step::Blocked(reason) => {
-                    ensure!(
-                        blocked_since
-                            .insert(was_blocked.unwrap_or_else(Instant::now))
-                            .elapsed()
-                            < BLOCKED,
-                        reason
-                    );
+                    let blocked = blocked_since.insert(was_blocked.unwrap_or_else(Instant::now));
+                    if blocked.elapsed() >= BLOCKED || since.elapsed() >= timeout {
+                        self.undo_drain(goal, &seen, report);
+                        bail!(reason);
+                    }
                     Err(reason)
                 }
                 Step::Wait(reason) => Err(reason),
@@ -156,7 +163,7 @@ impl Fleet {
                     let message = format!("{host}: accepted image {version}");
                     describe(self.call(&host, &Request::Accept(version)), message)
                 }
-                Step::Change(change) => self.change(change, &seen),
+                Step::Change(change) => self.change(change, goal, &seen),
             };
             match outcome {
                 Ok(message) => {
@@ -180,23 +187,56 @@ impl Fleet {
         }
     }
 
-    fn change(&mut self, change: Change, seen: &Observation) -> Result<String, String> {
+    /// Lets services return to a host that was drained and will not be restarted. The lock stays, with its record.
+    fn undo_drain(&mut self, goal: &Goal, seen: &Observation, report: &dyn Fn(&str)) {
+        let held = seen.swarm.as_ref().zip(seen.lock());
+        if let Some(change) =
+            held.and_then(|(swarm, lock)| rollout::restore_availability(swarm, lock))
+        {
+            report(
+                &self
+                    .change(change, goal, seen)
+                    .unwrap_or_else(|error| format!("the host stays drained: {error}")),
+            );
+        }
+    }
+
+    fn change(
+        &mut self,
+        change: Change,
+        goal: &Goal,
+        seen: &Observation,
+    ) -> Result<String, String> {
         let message = match &change {
             Change::Lock(lock) => format!("{}: next to restart", lock.host),
             Change::Availability(node, availability) => {
                 format!("{}: availability set to {availability}", node.host)
             }
-            Change::Unlock(_) => format!(
-                "{}: back in service",
-                seen.lock().map_or("", |lock| &lock.host)
-            ),
+            Change::Unlock(_) => {
+                let host = seen.lock().map_or("", |lock| &lock.host);
+                let unchecked = seen
+                    .host(host)
+                    .into_iter()
+                    .flat_map(|state| &state.unchecked);
+                unchecked.fold(format!("{host}: back in service"), |message, what| {
+                    format!("{message}\n{host}: not checked: {what}")
+                })
+            }
         };
         let manager = self
             .managers
             .first()
             .ok_or("no manager is reachable")?
             .clone();
-        describe(self.call(&manager, &Request::Change(change)), message)
+        let keeps_records = seen
+            .swarm
+            .as_ref()
+            .is_some_and(|swarm| swarm.services.is_some());
+        let request = match change {
+            Change::Lock(lock) if keeps_records => Request::Lock(lock, goal.record(seen)),
+            change => Request::Change(change),
+        };
+        describe(self.call(&manager, &request), message)
     }
 }
 

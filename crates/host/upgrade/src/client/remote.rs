@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::image::Image;
 use crate::manifest::SignedManifest;
-use crate::protocol::{self, DIRECTORY, Request, VERSION};
+use crate::protocol::{self, DIRECTORY, ROLLOUT_VERSION, Request, VERSION};
 
 /// The shell's exit status for a missing program.
 const NOT_FOUND: i32 = 127;
@@ -79,6 +79,7 @@ pub struct Remote {
     agent_hash: Option<String>,
     session: Option<Session>,
     has_moved: bool,
+    version: &'static str,
 }
 
 /// `script` contains no single quote.
@@ -95,6 +96,7 @@ impl Remote {
             agent_hash: None,
             session: None,
             has_moved: false,
+            version: VERSION,
         }
     }
 
@@ -105,13 +107,20 @@ impl Remote {
         self
     }
 
+    /// Uses the CLI's own agent on a host whose `hived` lacks what rollouts need.
+    pub(super) fn prepare_for_rollout(&mut self) {
+        if self.agent.is_some() {
+            self.version = ROLLOUT_VERSION;
+        }
+    }
+
     pub(super) fn script(&self, script: &str) -> Program {
         as_root(&self.logins[0], script)
     }
 
-    fn start(login: &Program, hash: &str) -> Result<Session> {
+    fn start(login: &Program, version: &str, hash: &str) -> Result<Session> {
         let script = format!(
-            "hived upgrade supports {VERSION} 2>/dev/null && exec hived upgrade serve; exec {DIRECTORY}/hived-{hash} upgrade serve"
+            "hived upgrade supports {version} 2>/dev/null && exec hived upgrade serve; exec {DIRECTORY}/hived-{hash} upgrade serve"
         );
         let program = as_root(login, &script);
         let spawned = program
@@ -138,11 +147,11 @@ impl Remote {
     }
 
     fn connect(&mut self) -> Result<Session> {
-        let agent = self.agent;
+        let (agent, version) = (self.agent, self.version);
         let hash = &*self
             .agent_hash
             .get_or_insert_with(|| hex(digest(&SHA256, agent.unwrap_or_default()).as_ref()));
-        let open = |login: &Program| match (Self::start(login, hash), agent) {
+        let open = |login: &Program| match (Self::start(login, version, hash), agent) {
             (Err(error), Some(agent)) if error.is::<NoAgent>() => {
                 let script = format!(
                     "set -e; mkdir -p {DIRECTORY}; cd {DIRECTORY}; rm -f hived-*; cat >hived-$$; \
@@ -152,7 +161,7 @@ impl Remote {
                     .stdin(agent)
                     .output()
                     .context("copying the upgrade agent to the host")?;
-                Self::start(login, hash)
+                Self::start(login, version, hash)
             }
             (result, _) => result,
         };

@@ -3,10 +3,12 @@
 //! Progress is kept only in the swarm and on the hosts. Every action names the state that it was
 //! decided on and has no effect once that is gone, so runs may be interrupted, repeated or concurrent.
 
+mod harm;
 mod safety;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use harm::rollback_images;
 pub use safety::{downtime, obstacle};
 
 use crate::protocol::{HostState, NextImage};
@@ -49,6 +51,13 @@ pub struct Target {
 }
 
 impl Target {
+    /// Whether the host has tried the image during this rollout and fallen back.
+    fn has_failed(&self, state: &HostState) -> bool {
+        let tried = state.failure.as_ref().zip(self.image.as_ref());
+        state.boot_id != self.boot_id
+            && tried.is_some_and(|(failure, image)| failure.image.version == image.version)
+    }
+
     /// Whether the host has done it.
     pub fn is_reached(&self, state: &HostState) -> bool {
         match &self.image {
@@ -65,6 +74,10 @@ pub struct Goal {
     pub targets: BTreeMap<String, Target>,
     /// The results of [`downtime`] that the operator has confirmed.
     pub confirmed: BTreeSet<String>,
+    /// The running replicas to preserve, by service. Set by [`Self::watch`].
+    pub replicas: BTreeMap<String, usize>,
+    /// The images of an unfinished rollout that this one replaces. Set by [`Self::watch`].
+    pub suspects: BTreeSet<String>,
 }
 
 /// The next step.
@@ -101,10 +114,8 @@ pub fn next(goal: &Goal, seen: &Observation) -> Step {
             Some(Ok(state)) if state.is_restarting => {
                 Step::Wait(format!("{} is restarting", lock.host))
             }
-            Some(Ok(state)) if state.boot_id == lock.boot_id => {
-                take_down(goal, seen, swarm, lock, state)
-            }
-            Some(Ok(state)) => bring_back(seen, swarm, lock, state)
+            Some(Ok(state)) => with_lock(goal, seen, swarm, lock, state)
+                .or_else(|| restore_availability(swarm, lock).map(Step::Change))
                 .unwrap_or_else(|| Step::Change(Change::Unlock(id.clone()))),
         };
     }
@@ -117,10 +128,7 @@ pub fn next(goal: &Goal, seen: &Observation) -> Step {
             continue;
         }
         let wanted = target.image.as_ref().map(|image| &image.version);
-        if let Some(failure) = &state.failure
-            && Some(&failure.image.version) == wanted
-            && state.boot_id != target.boot_id
-        {
+        if let Some(failure) = state.failure.as_ref().filter(|_| target.has_failed(state)) {
             return Step::Failed(format!("{name}: {failure}"));
         }
         if Some(&state.image) == wanted {
@@ -132,6 +140,7 @@ pub fn next(goal: &Goal, seen: &Observation) -> Step {
     let order = |name: &str| {
         let node = swarm.node(name);
         (
+            !goal.repairs(seen, name),
             node.is_some_and(|node| node.is_leader),
             safety::is_up(seen, swarm, name),
             node.is_some_and(|node| node.is_manager),
@@ -151,11 +160,49 @@ pub fn next(goal: &Goal, seen: &Observation) -> Step {
 }
 
 fn objection(goal: &Goal, seen: &Observation, swarm: &Swarm, name: &str) -> Option<String> {
-    obstacle(seen, swarm, name).or_else(|| {
+    safety::obstacle_to(seen, swarm, name, goal.repairs(seen, name)).or_else(|| {
         downtime(seen, swarm, name)
             .into_iter()
             .find(|what| !goal.confirmed.contains(what))
     })
+}
+
+/// The next step for the locked host, or `None` once it can be released.
+fn with_lock(
+    goal: &Goal,
+    seen: &Observation,
+    swarm: &Swarm,
+    lock: &Lock,
+    state: &HostState,
+) -> Option<Step> {
+    let name = &lock.host;
+    let needs_repair = goal.repairs(seen, name);
+    if state.boot_id == lock.boot_id {
+        // A rollout that stopped before this host's reboot yields to the repair of an earlier host.
+        let yields = !needs_repair && goal.hosts_to_repair(seen).next().is_some();
+        return (!yields).then(|| take_down(goal, seen, swarm, lock, state));
+    }
+    if !state.is_accepted() {
+        return Some(Step::Accept(name.clone(), state.image.clone()));
+    }
+    let target = goal.targets.get(name);
+    if needs_repair && !target.is_some_and(|target| target.has_failed(state)) {
+        // It may never recover on this image, so it restarts again under the same lock.
+        let lock = Lock {
+            boot_id: state.boot_id.clone(),
+            ..lock.clone()
+        };
+        return Some(take_down(goal, seen, swarm, &lock, state));
+    }
+    if let Some(reason) = safety::recovering(seen, swarm, name).filter(|_| !needs_repair) {
+        return Some(Step::Wait(reason));
+    }
+    restore_availability(swarm, lock)
+        .map(Step::Change)
+        .or_else(|| {
+            let missing = goal.missing_replicas(seen, false)?;
+            Some(Step::Blocked(format!("{missing} since {name} restarted")))
+        })
 }
 
 fn take_down(
@@ -175,6 +222,9 @@ fn take_down(
         .filter(|_| has_successor || swarm.alternatives(name).next().is_some())
     {
         if node.availability != Availability::DRAIN {
+            if let Some(missing) = goal.missing_replicas(seen, true) {
+                return Step::Blocked(format!("{missing}, so {name} is not drained"));
+            }
             return Step::Change(Change::Availability(node.clone(), Availability::DRAIN));
         }
         // A broken node never reports its tasks as stopped. One that has just reconnected will.
@@ -186,6 +236,9 @@ fn take_down(
             return Step::Wait(format!("{name} is handing over its manager role"));
         }
     }
+    if let Some(missing) = goal.missing_replicas(seen, true) {
+        return Step::Blocked(format!("{missing}, so {name} is not restarted"));
+    }
     let image = goal
         .targets
         .get(name)
@@ -196,19 +249,13 @@ fn take_down(
     )
 }
 
-fn bring_back(seen: &Observation, swarm: &Swarm, lock: &Lock, state: &HostState) -> Option<Step> {
-    let name = &lock.host;
-    if !state.is_accepted() {
-        return Some(Step::Accept(name.clone(), state.image.clone()));
-    }
-    if let Some(reason) = safety::recovering(seen, swarm, name) {
-        return Some(Step::Wait(reason));
-    }
+/// Undoes the drain of the locked host, if there was one.
+pub fn restore_availability(swarm: &Swarm, lock: &Lock) -> Option<Change> {
     let node = swarm
-        .node(name)
+        .node(&lock.host)
         .filter(|node| node.availability == Availability::DRAIN)?;
     let before = lock
         .availability
         .filter(|before| *before != Availability::DRAIN)?;
-    Some(Step::Change(Change::Availability(node.clone(), before)))
+    Some(Change::Availability(node.clone(), before))
 }

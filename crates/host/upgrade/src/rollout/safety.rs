@@ -96,6 +96,16 @@ pub(super) fn is_up(seen: &Observation, swarm: &Swarm, host: &str) -> bool {
 
 /// Why the host must not go down now.
 pub fn obstacle(seen: &Observation, swarm: &Swarm, host: &str) -> Option<String> {
+    obstacle_to(seen, swarm, host, false)
+}
+
+/// A host that is restarted to repair it may have no volumes attached, and its restart then costs them nothing.
+pub(super) fn obstacle_to(
+    seen: &Observation,
+    swarm: &Swarm,
+    host: &str,
+    is_repair: bool,
+) -> Option<String> {
     let cannot = |reason: String| Some(format!("{host} cannot be spared: {reason}"));
     let node = swarm.node(host)?;
     if swarm.roles_are_changing() {
@@ -115,11 +125,13 @@ pub fn obstacle(seen: &Observation, swarm: &Swarm, host: &str) -> Option<String>
         .host(host)
         .and_then(|state| state.status.as_ref()?.volumes.as_ref())
         .is_none()
+        && !is_repair
     {
         return cannot("it has not reported its volumes".into());
     }
     let (volume, _) = volumes(seen, host)
         .into_iter()
+        .filter(|(_, members)| !is_repair || resource(members, host).is_some())
         .find(|(_, members)| !is_sole_replica(members, host) && !can_spare(members, host))?;
     cannot(format!(
         "volume {volume} has too few other up-to-date replicas"

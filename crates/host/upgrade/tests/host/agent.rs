@@ -79,6 +79,12 @@ impl Host {
             "version": 2, "host": "h0", "ready": has_quorum, "waiting_for": [], "boot": report,
             "root_verified": true, "docker": "26", "swarm": {"role": "manager", "quorum": has_quorum},
         });
+        let mut status = status;
+        if let Ok(changes) =
+            serde_json::from_str::<serde_json::Map<_, _>>(&self.read("status-changes"))
+        {
+            status.as_object_mut().unwrap().extend(changes);
+        }
         self.write("run/hive/boot.json", report);
         self.write("run/hive/status.json", status);
         self.write("proc/uptime", "601.00 1.00");
@@ -114,6 +120,58 @@ impl Host {
 
     fn is_rebooting(&self) -> bool {
         self.read("run/calls").contains("reboot")
+    }
+}
+
+#[test]
+fn an_image_that_does_not_attach_a_volume_falls_back() {
+    let host = Host::new();
+    let volume = |resource| {
+        let report = json!({
+            "turn": 1, "birthmark": "", "size": 1, "minor": 1, "file_system": "xfs", "part": "copy",
+            "settled": true, "resource": resource,
+        });
+        host.write(
+            "status-changes",
+            json!({"volumes": {"version": 1, "volumes": {"db": report}}}),
+        );
+    };
+    let with_disk = |disk| json!({"primary": false, "disk": disk, "suspended": false, "quorum": true, "peers": {}});
+    host.site
+        .stage(&host.disk, "a", &host.site.bake("b", 2))
+        .unwrap();
+    for (resource, is_accepted) in [
+        (json!(null), false),
+        (with_disk("Diskless"), false),
+        (with_disk("Outdated"), true),
+    ] {
+        volume(with_disk("UpToDate"));
+        assert_eq!(host.boot(true), "a");
+        host.try_image("b", false).unwrap();
+        volume(resource);
+        assert_eq!(host.boot(true), "b");
+        assert_eq!(host.state().is_accepted(), is_accepted);
+        let trial = host.read("var/lib/hive/upgrade/trial.json");
+        assert_eq!(trial.contains("volumes are not attached: db"), !is_accepted);
+    }
+    assert!(host.state().unchecked[0].contains("starting a container"));
+}
+
+#[test]
+fn a_sole_managers_state_is_saved_before_an_upgrade_and_kept_by_a_rollback() {
+    let host = Host::new();
+    host.write(
+        "status-changes",
+        json!({"swarm": {"role": "manager", "quorum": true, "managers": 1}}),
+    );
+    host.site
+        .stage(&host.disk, "a", &host.site.bake("b", 2))
+        .unwrap();
+    for (version, is_rollback) in [("b", false), ("a", true)] {
+        host.boot(true);
+        host.write("var/lib/docker/swarm/raft/log", format!("before {version}"));
+        host.try_image(version, is_rollback).unwrap();
+        assert_eq!(host.read("var/lib/hive/upgrade/swarm/raft/log"), "before b");
     }
 }
 
