@@ -144,6 +144,14 @@ fn disk(stage: &Stage, host: &Host, facts: &Facts, bytes: u64) -> Result<Disk> {
     Ok(disk.clone())
 }
 
+/// Network drivers that bring no link up without a package from non-free-firmware.
+const FIRMWARE: [(&str, &str); 4] = [
+    ("bnx2", "firmware-bnx2"),
+    ("bnx2x", "firmware-bnx2x"),
+    ("myri10ge", "firmware-myricom"),
+    ("qede", "firmware-qlogic"),
+];
+
 fn network(stage: &Stage, host: &Host, facts: &Facts) -> Result<Network> {
     let mut network = Network::read(facts)?;
     let additional = stage
@@ -175,6 +183,14 @@ fn network(stage: &Stage, host: &Host, facts: &Facts) -> Result<Network> {
             .find(|(_, driver)| !VIRTUAL_DRIVERS.contains(driver))
     {
         bail!("{name} needs the driver {driver}; set `kernel: generic` under `image:`");
+    }
+    for (name, driver) in facts.interfaces().filter(|(name, _)| network.uses(name)) {
+        if let Some((_, package)) = FIRMWARE.iter().find(|(needs, _)| *needs == driver) {
+            ensure!(
+                stage.image.firmware.iter().any(|listed| listed == package),
+                "{name} uses the driver {driver}, which needs firmware; add `{package}` to `firmware:` under `image:`"
+            );
+        }
     }
     let sources = &stage.settings.ssh_source_ips;
     if let Some(client) = facts.client().filter(|_| !sources.is_empty()) {

@@ -78,6 +78,9 @@ impl fmt::Display for Candidate<'_> {
             )?;
         }
         writeln!(f, "  keep  {}", self.network.summary())?;
+        for route in self.network.routes() {
+            writeln!(f, "  keep  route {route}")?;
+        }
         self.network
             .warnings
             .iter()
@@ -172,16 +175,19 @@ impl<'a> Prepared<'a> {
                 ))
             })?;
         }
-        for (index, Candidate { host, login, .. }) in candidates.iter().enumerate() {
-            login
+        // One at a time: whatever loses the first host would lose the others too.
+        for (index, candidate) in candidates.iter().enumerate() {
+            let host = &candidate.host.name;
+            candidate
+                .login
                 .run(START, &[], &[])
                 .inspect_err(|_| unload(&candidates[index..]))
-                .with_context(|| format!("starting the installer on {}", host.name))?;
-            output::say(&format!("{}: installing", host.name));
+                .with_context(|| format!("starting the installer on {host}"))?;
+            output::say(&format!("{host}: installing"));
+            self.wait(candidate)
+                .inspect_err(|_| unload(&candidates[index + 1..]))?;
         }
-        candidates
-            .iter()
-            .try_for_each(|candidate| self.wait(candidate))
+        Ok(())
     }
 
     fn load(

@@ -80,6 +80,16 @@ struct Route {
     prefsrc: Option<IpAddr>,
     metric: Option<u32>,
     protocol: Option<String>,
+    /// A next hop of the other address family.
+    via: Option<Via>,
+    /// `unreachable`, `blackhole` and so on; absent for ordinary routes.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Via {
+    host: IpAddr,
 }
 
 impl Link {
@@ -97,11 +107,20 @@ impl Link {
         }
     }
 
-    fn lease(&self) -> Option<IpAddr> {
-        self.addr_info
-            .iter()
-            .find(|address| address.dynamic && address.local.is_ipv4())
-            .map(|address| address.local)
+    /// The address from DHCP. An infinite lease looks static, except for its routes.
+    fn lease(&self, routes: &[Route]) -> Option<IpAddr> {
+        let ipv4 = || {
+            self.addr_info
+                .iter()
+                .filter(|address| address.local.is_ipv4())
+        };
+        let dynamic = ipv4().find(|address| address.dynamic);
+        dynamic.map(|address| address.local).or_else(|| {
+            let route = routes
+                .iter()
+                .find(|route| route.dev == self.ifname && route.is_from_dhcp())?;
+            route.prefsrc.or(ipv4().next().map(|address| address.local))
+        })
     }
 
     fn netdev(&self) -> Option<String> {
@@ -138,10 +157,33 @@ impl Link {
 }
 
 impl Route {
+    fn next_hop(&self) -> Option<IpAddr> {
+        self.gateway.or(self.via.as_ref().map(|via| via.host))
+    }
+
+    fn is_default(&self) -> bool {
+        self.dst.ends_with("/0")
+    }
+
+    fn is_from_dhcp(&self) -> bool {
+        self.protocol.as_deref() == Some("dhcp") && !self.dst.contains(':')
+    }
+
+    fn is_advertised(&self) -> bool {
+        self.protocol.as_deref() == Some("ra")
+    }
+
+    /// Whether it must be configured, because neither an address, DHCP nor a router advertisement restores it.
+    fn is_static(&self) -> bool {
+        let is_restored = self.is_from_dhcp() || self.is_advertised();
+        matches!(self.protocol.as_deref(), None | Some("boot" | "static"))
+            || !is_restored && (self.is_default() || self.next_hop().is_some())
+    }
+
     fn section(&self) -> String {
         let mut text = format!("\n[Route]\nDestination={}\n", self.dst);
         text.extend(
-            self.gateway
+            self.next_hop()
                 .map(|gateway| format!("Gateway={gateway}\nGatewayOnLink=yes\n")),
         );
         text.extend(
@@ -185,12 +227,17 @@ impl Network {
         let mut routes = Vec::new();
         for (section, everything) in [("routes", "0.0.0.0/0"), ("routes6", "::/0")] {
             for mut route in facts.list::<Route>(section)? {
+                if route.kind.as_deref().is_some_and(|kind| kind != "unicast") {
+                    continue;
+                }
                 if route.dst == "default" {
-                    ensure!(
-                        section == "routes6" || links.iter().any(|link| link.ifname == route.dev),
-                        "the default route does not use a single Ethernet interface, bond, bridge or VLAN; change that, or install from media"
-                    );
                     route.dst = everything.into();
+                    let is_kept =
+                        |link: &Link| link.ifname == route.dev && !link.addr_info.is_empty();
+                    ensure!(
+                        links.iter().any(is_kept) || route.is_advertised(),
+                        "a default route does not use a single Ethernet interface, bond, bridge or VLAN with an address; change that, or install from media"
+                    );
                 }
                 routes.push(route);
             }
@@ -202,7 +249,7 @@ impl Network {
         warnings.extend(links.iter().filter_map(|link| {
             Some(format!(
                 "{} is a DHCP lease; reserve it for {}",
-                link.lease()?,
+                link.lease(&routes)?,
                 link.address
             ))
         }));
@@ -260,6 +307,35 @@ impl Network {
         Vec::from_iter(addresses).join(", ")
     }
 
+    /// The routes that the host will have, for the operator.
+    pub fn routes(&self) -> impl Iterator<Item = String> {
+        let kept = self.routes.iter().filter(|route| {
+            (route.is_static() || route.is_default())
+                && self.links.iter().any(|link| link.ifname == route.dev)
+        });
+        kept.map(|route| {
+            let via = route.next_hop().map(|gateway| format!(" via {gateway}"));
+            let origin = match route.is_static() {
+                true => "",
+                false if route.is_advertised() => ", from router advertisements",
+                false => ", from DHCP",
+            };
+            format!(
+                "{}{} on {}{origin}",
+                route.dst,
+                via.unwrap_or_default(),
+                route.dev
+            )
+        })
+    }
+
+    /// Whether the host depends on this physical interface.
+    pub fn uses(&self, interface: &str) -> bool {
+        self.links
+            .iter()
+            .any(|link| link.ifname == interface && self.is_used(link))
+    }
+
     fn is_used(&self, link: &Link) -> bool {
         !link.addr_info.is_empty() || self.links.iter().any(|upper| upper.is_on(link))
     }
@@ -298,7 +374,7 @@ impl Network {
         if link.master.is_none() && link.address != link.permanent_mac() {
             text += &format!("MACAddress={}\n", link.address);
         }
-        let autoconfigured = routes().any(|route| route.protocol.as_deref() == Some("ra"))
+        let autoconfigured = routes().any(Route::is_advertised)
             || link
                 .addr_info
                 .iter()
@@ -312,7 +388,7 @@ impl Network {
             };
             text += &format!("{key}={}\n", upper.ifname);
         }
-        if let Some(lease) = link.lease() {
+        if let Some(lease) = link.lease(&self.routes) {
             text +=
                 &format!("DHCP=ipv4\n\n[DHCPv4]\nClientIdentifier=mac\nRequestAddress={lease}\n");
             text += &match routes().find(|route| route.dst == "0.0.0.0/0") {
@@ -332,7 +408,7 @@ impl Network {
         }
         text.extend(
             routes()
-                .filter(|route| matches!(route.protocol.as_deref(), None | Some("boot" | "static")))
+                .filter(|route| route.is_static())
                 .map(Route::section),
         );
         text

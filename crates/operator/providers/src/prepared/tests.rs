@@ -178,3 +178,70 @@ fn the_network_is_kept() {
     assert_eq!(files.len(), 9);
     assert!(network.warnings[0].contains("docker0"));
 }
+
+#[test]
+fn every_default_route_is_kept() {
+    let on_vlan = "Destination=0.0.0.0/0\nGateway=198.51.100.1\nGatewayOnLink=yes";
+    for (route, expected, shown) in [
+        (
+            r#""gateway":"198.51.100.1","protocol":"kernel""#,
+            on_vlan,
+            "via 198.51.100.1 on bond0.30",
+        ),
+        (
+            r#""gateway":"198.51.100.1","protocol":"bird""#,
+            on_vlan,
+            "via 198.51.100.1 on bond0.30",
+        ),
+        (
+            r#""via":{"family":"inet6","host":"fe80::1"}"#,
+            "Destination=0.0.0.0/0\nGateway=fe80::1\n",
+            "via fe80::1 on bond0.30",
+        ),
+        // An infinite lease, whose address is not marked dynamic.
+        (
+            r#""gateway":"192.0.2.1","protocol":"dhcp","metric":100"#,
+            "RequestAddress=192.0.2.4\nRouteMetric=100",
+            "via 192.0.2.1 on bond0.30, from DHCP",
+        ),
+    ] {
+        let routes = format!(r#"[{{"dst":"default","dev":"bond0.30",{route}}}]"#);
+        let (_, network) = check(&[("routes", &routes)], "", "").unwrap();
+        let text = &network.files()["systemd/network/15-takeover-bond0.30.network"];
+        assert!(text.contains(expected), "{text}");
+        assert_eq!(
+            Vec::from_iter(network.routes()),
+            [format!("0.0.0.0/0 {shown}")]
+        );
+    }
+}
+
+#[test]
+fn a_default_route_that_cannot_be_kept_is_refused() {
+    for (section, route, is_refused) in [
+        ("routes", r#""dev":"eth2","gateway":"198.51.100.1""#, true),
+        (
+            "routes",
+            r#""nexthops":[{"gateway":"192.0.2.1","dev":"eth1"}]"#,
+            true,
+        ),
+        ("routes6", r#""dev":"sit1""#, true),
+        ("routes6", r#""type":"unreachable","dev":"lo""#, false),
+    ] {
+        let routes = format!(r#"[{{"dst":"default",{route}}}]"#);
+        assert_eq!(
+            check(&[(section, &routes)], "", "").is_err(),
+            is_refused,
+            "{route}"
+        );
+    }
+}
+
+#[test]
+fn a_card_in_use_needs_its_firmware() {
+    let used = [("interfaces", "eno1 bnx2x\neth1 igb\neth2 igb")];
+    let error = check(&used, "", "").unwrap_err().to_string();
+    assert!(error.contains("add `firmware-bnx2x`"), "{error}");
+    check(&used, "image: {firmware: [firmware-bnx2x]}", "").unwrap();
+    check(&[("interfaces", "eno1 igb\neth1 igb\neth2 bnx2x")], "", "").unwrap();
+}
