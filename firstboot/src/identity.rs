@@ -9,20 +9,20 @@ use hive_inventory::image::BakedImage;
 use hive_inventory::seed::{Seed, VerifyingKey};
 
 use crate::block_scan::{self, DiskInfo};
-use crate::blockdev::Disk;
+use crate::blockdev::{Disk, FileDisk};
 use crate::boot_disk::BootDisk;
 use crate::cloud::{self, Cloud};
 use crate::cmdline::{self, ARG_HOST, ARG_SEED_WAIT, CHOICE_SECONDS, FAULT_SECONDS};
 use crate::console::Console;
 use crate::etc_layer::{self, SiteLayer, UNSEEDED};
 use crate::gpt::Table;
-use crate::hardware;
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::seed_choice::{Chosen, KeyFault, Reader};
 use crate::seed_copy::{self, Kept};
 use crate::seed_source::{self, Class, Source};
 use crate::seed_wait::{self, Look, Outcome, Patience, Surroundings};
+use crate::{disk_owner, gpt, hardware};
 
 /// How long to wait for a stick when no seed was found elsewhere, in seconds.
 const STICK_PATIENCE: u64 = 10;
@@ -172,6 +172,11 @@ impl Surroundings for Machinery<'_> {
         }
     }
 
+    fn disk_owner(&self) -> Option<String> {
+        let disk = FileDisk::read_only(&Path::new("/dev").join(&self.boot_disk)).ok()?;
+        disk_owner::read(&disk, &gpt::read(&disk).ok()?.table)
+    }
+
     fn pause(&mut self, at_most: Duration) -> Vec<String> {
         self.keyboards
             .get_or_insert_with(Keyboards::open)
@@ -198,6 +203,13 @@ pub fn keep_seed(
     let Some(chosen) = &identity.chosen else {
         return;
     };
+    if chosen.seed.me().is_some_and(|me| !me.machine.is_empty())
+        && let Err(error) = disk_owner::write(disk, table, &chosen.seed.host)
+    {
+        identity.notices.push(format!(
+            "cannot record the host on {name} ({error}); after a hardware change, choose it at the console"
+        ));
+    }
     if cloud::is_source(&chosen.place) {
         match seed_copy::replace(disk, table, chosen) {
             // Notices about the previous copy no longer apply.

@@ -1,6 +1,7 @@
 //! Loading kernel modules.
 
 use std::collections::BTreeSet;
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
 
@@ -9,6 +10,7 @@ use hive_inventory::disk::INITRD_MODULES;
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::modalias::{self, Alias};
+use crate::module_options;
 
 /// The kernel unpacks the module itself (include/uapi/linux/module.h).
 const COMPRESSED: i32 = 4;
@@ -106,10 +108,15 @@ impl Drivers {
 const REBAKE: &str = "the image is not complete; bake it again and flash it";
 
 fn load(path: &str) -> io::Result<()> {
+    let cmdline = fs::read_to_string("/proc/cmdline")?;
+    if module_options::is_blacklisted(&cmdline, path) {
+        return Ok(());
+    }
+    let options = CString::new(module_options::options(&cmdline, path))?;
     let file = File::open(path)?;
     let packed = [".xz", ".zst", ".gz"].iter().any(|e| path.ends_with(e));
     let flags = if packed { COMPRESSED } else { 0 };
-    match rustix::system::finit_module(&file, c"", flags) {
+    match rustix::system::finit_module(&file, &options, flags) {
         // There already, or built in.
         Err(rustix::io::Errno::EXIST) => Ok(()),
         // The file is open, so it is not that which is missing.

@@ -30,6 +30,10 @@ pub trait Surroundings {
     fn say(&mut self, text: &str);
     /// Tells what a person has to see.
     fn warn(&mut self, text: &str);
+    /// The host that has booted from this disk before, if that is recorded.
+    fn disk_owner(&self) -> Option<String> {
+        None
+    }
 }
 
 /// What was seen.
@@ -65,6 +69,28 @@ pub enum Outcome {
     Fault(Fault),
 }
 
+/// The hardware match only chooses a seed. A host keeps its disk's identity when its mainboard or network card changes.
+fn owner_after_repair(
+    around: &dyn Surroundings,
+    reader: &Reader<'_>,
+    look: &Look,
+    verdict: &Verdict,
+) -> Option<Verdict> {
+    if !matches!(verdict, Verdict::Fault(fault) if fault.kind == FaultKind::WrongMachine) {
+        return None;
+    }
+    let owner = around.disk_owner()?;
+    let Verdict::Chosen(mut chosen) = decide(&look.sources, reader, &look.machine, Some(&owner))
+    else {
+        return None;
+    };
+    let mismatch = chosen.seed.me()?.machine.mismatch(&look.machine)?;
+    chosen.notices = vec![format!(
+        "the hardware of {owner} has changed: {mismatch}; correct `machines` in the inventory and run `hive setup-hosts`"
+    )];
+    Some(Verdict::Chosen(chosen))
+}
+
 /// Waits for a seed. `named`: the host that the command line asks for.
 pub fn wait(
     around: &mut dyn Surroundings,
@@ -78,6 +104,7 @@ pub fn wait(
         let look = around.look();
         let wanted = typed.as_deref().or(named);
         let verdict = decide(&look.sources, reader, &look.machine, wanted);
+        let verdict = owner_after_repair(around, reader, &look, &verdict).unwrap_or(verdict);
         let now = around.elapsed();
         let cards =
             wanted.is_none() && now < CARDS && wants_cards(&look.sources, reader, &look.machine);

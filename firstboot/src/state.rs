@@ -112,8 +112,21 @@ impl State {
         if fs::read_to_string(&mark).is_ok_and(|hash| hash.trim() == root_hash) {
             return Ok(state);
         }
-        state.fill(root_hash, console)?;
+        match state.fill(root_hash, console) {
+            // An earlier root has filled it, and this may be the fallback from a failed upgrade.
+            Err(failure) if mark.exists() && state.is_full() => console.warn(&format!(
+                "/var is full, so the next boot completes it: {}",
+                failure.story()
+            )),
+            result => result?,
+        }
         Ok(state)
+    }
+
+    fn is_full(&self) -> bool {
+        const NEARLY_NOTHING: u64 = 64 << 20;
+        rustix::fs::statvfs(&self.var)
+            .is_ok_and(|free| free.f_bavail * free.f_frsize < NEARLY_NOTHING || free.f_ffree == 0)
     }
 
     fn mount(device: &Path) -> Result<Self, Failure> {

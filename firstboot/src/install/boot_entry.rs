@@ -16,21 +16,54 @@ const DESCRIPTION: &str = "hive";
 /// Creates or updates hive's entry and selects it for the next boot. With `first`, also puts it at
 /// the top of the boot order.
 pub fn register(variables: &Path, esp: &Partition, first: bool) -> io::Result<()> {
+    register_after(variables, esp, first, |_| false)
+}
+
+/// Like [`register`] with `first`, but leading network entries stay in front. Hosting providers start their rescue
+/// systems through them.
+pub fn register_behind_network(variables: &Path, esp: &Partition) -> io::Result<()> {
+    register_after(variables, esp, true, |number| {
+        get(variables, &entry(number)).is_some_and(|option| is_network(&option))
+    })
+}
+
+/// Whether a load option's device path has a MAC, IPv4, IPv6 or URI node.
+fn is_network(option: &[u8]) -> bool {
+    const MESSAGING: u8 = 3;
+    let after_header = option.get(6..).unwrap_or_default();
+    let description = after_header.chunks(2).position(|unit| unit == [0, 0]);
+    let mut path = description.map_or(&[][..], |length| &after_header[2 * length + 2..]);
+    while let &[kind @ ..0x7F, subtype, low, high, ..] = path {
+        if kind == MESSAGING && matches!(subtype, 11..=13 | 24) {
+            return true;
+        }
+        let length = usize::from(u16::from_le_bytes([low, high])).max(4);
+        path = path.get(length..).unwrap_or_default();
+    }
+    false
+}
+
+fn register_after(
+    variables: &Path,
+    esp: &Partition,
+    reorders: bool,
+    stays_ahead: impl Fn(u16) -> bool,
+) -> io::Result<()> {
     let unused = || (0..=u16::MAX).find(|number| !path(variables, &entry(*number)).exists());
     let number = existing(variables)
         .or_else(unused)
         .ok_or(io::ErrorKind::StorageFull)?;
     set(variables, &entry(number), &load_option(esp))?;
     let number = number.to_le_bytes();
-    if first {
+    if reorders {
         let old = get(variables, "BootOrder").unwrap_or_default();
-        let mut order = number.to_vec();
-        order.extend(
-            old.chunks_exact(2)
-                .filter(|other| *other != number)
-                .flatten(),
-        );
-        set(variables, "BootOrder", &order)?;
+        let mut order = old.as_chunks().0.to_vec();
+        order.retain(|other| *other != number);
+        let ahead = order
+            .iter()
+            .take_while(|other| stays_ahead(u16::from_le_bytes(**other)));
+        order.insert(ahead.count(), number);
+        set(variables, "BootOrder", order.as_flattened())?;
     }
     set(variables, "BootNext", &number)
 }

@@ -35,7 +35,7 @@ pub fn unattended<'a>(
         .map_err(|why| format!("{name} cannot be used: {why}"))?;
     if !(is_free(drive) || (request.settings.overwrite && certain)) {
         return Err(format!(
-            "{name} holds data; to erase it unattended, set `target` and `overwrite: true` in the inventory"
+            "{name} holds data; to erase it unattended, set `target` to its serial number or ID and `overwrite: true` in the inventory"
         ));
     }
     if layout.volumes == Volumes::NoSpace {
@@ -59,20 +59,30 @@ fn named<'a>(name: &str, drives: &'a [Drive]) -> Result<(&'a Drive, bool), Strin
     if let [b's', b'd', letter @ b'a'..=b'z'] = name.trim_start_matches("/dev/").as_bytes()
         && let Some(drive) = fixed_sd(drives).nth(usize::from(letter - b'a'))
     {
-        return Ok((
-            drive,
-            drive.is_called(name) || fixed_sd(drives).count() == 1,
-        ));
+        return Ok((drive, is_alone(drive, drives)));
     }
     let found: Vec<&Drive> = drives.iter().filter(|d| d.is_called(name)).collect();
     match found[..] {
         [drive] if drive.removable && name.ends_with(&drive.name) => Err(format!(
             "the target {name} is removable; name it by ID or serial number to use it"
         )),
+        [drive] if name.trim_start_matches("/dev/") == drive.name => {
+            Ok((drive, is_alone(drive, drives)))
+        }
         [drive] => Ok((drive, true)),
         [] => Err(format!("the target {name} was not found")),
         _ => Err(format!("the target {name} matches several disks")),
     }
+}
+
+/// Whether no other disk competes for the drive's kernel name, whose order can change with every boot.
+fn is_alone(drive: &Drive, drives: &[Drive]) -> bool {
+    let competes = |other: &&Drive| {
+        !other.removable
+            && other.holds != Holds::Media
+            && other.name.get(..2) == drive.name.get(..2)
+    };
+    drives.iter().filter(competes).count() == 1
 }
 
 fn fixed_sd(drives: &[Drive]) -> impl Iterator<Item = &Drive> {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use hive_inventory::disk::{INITRD_SITE_ETC, NAME_ESP};
 use hive_inventory::image::BakedImage;
-use hive_inventory::seed::Seed;
+use hive_inventory::seed::{Machine, Seed};
 
 use super::choice::{self, Request};
 use super::drives::{self, Drive, Holds};
@@ -18,7 +18,7 @@ use crate::failure::{Explain, Failure};
 use crate::gpt::Partition;
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
-use crate::seed_choice::{Chosen, Reader, Verdict, decide};
+use crate::seed_choice::{Chosen, Reader, Verdict, decide, decide_for_installation};
 use crate::seed_menu::{Answer, understand};
 use crate::seed_source::{self, Class, Source};
 use crate::{block_scan, cmdline, etc_layer, hardware, identity};
@@ -151,13 +151,13 @@ impl<'a> Dialog<'a> {
         }
     }
 
-    /// Selects the host by the machine's hardware, else from the menu.
+    /// Selects the host by the machine's hardware, else from the menu. Also returns whether the machine is unmatched.
     pub fn host(
         &mut self,
         media: &Media,
         image: &BakedImage,
         cmdline: &str,
-    ) -> Result<Box<Chosen>, Failure> {
+    ) -> Result<(Box<Chosen>, bool), Failure> {
         let on_media = Source {
             class: Class::OtherDisk,
             name: "the install media".into(),
@@ -180,10 +180,13 @@ impl<'a> Dialog<'a> {
             if !on_media.documents.is_empty() {
                 sources.push(on_media.clone());
             }
-            match choose_seed(&sources, image, named.as_deref()) {
+            let (verdict, is_unmatched) = with_reader(image, |reader, machine| {
+                decide_for_installation(&sources, reader, machine, named.as_deref())
+            });
+            match verdict {
                 Verdict::Chosen(chosen) => {
                     self.console.warn(&chosen.notices.join("\n"));
-                    return Ok(chosen);
+                    return Ok((chosen, is_unmatched));
                 }
                 Verdict::Missing => {
                     self.ask("the media have no seeds; add them with `hive seed --all --into`, or plug in a HIVE-SEED drive");
@@ -232,6 +235,12 @@ impl<'a> Dialog<'a> {
 
 /// Verifies the seeds and selects the one for this machine.
 pub fn choose_seed(sources: &[Source], image: &BakedImage, named: Option<&str>) -> Verdict {
+    with_reader(image, |reader, machine| {
+        decide(sources, reader, machine, named)
+    })
+}
+
+fn with_reader<T>(image: &BakedImage, decide: impl FnOnce(&Reader<'_>, &Machine) -> T) -> T {
     let site = etc_layer::site_layer();
     let reader = Reader {
         key: &identity::seed_key(Path::new(INITRD_SITE_ETC)),
@@ -242,10 +251,5 @@ pub fn choose_seed(sources: &[Source], image: &BakedImage, named: Option<&str>) 
                 .map_err(|error| error.to_string())
         },
     };
-    decide(
-        sources,
-        &reader,
-        &hardware::machine(Path::new("/sys")),
-        named,
-    )
+    decide(&reader, &hardware::machine(Path::new("/sys")))
 }

@@ -67,6 +67,15 @@ pub fn plan(request: &Request<'_>, drive: &Drive, drives: &[Drive]) -> Result<La
         }
         _ => {}
     }
+    // Both paths would show the same partitions, and the boot could not choose between them.
+    let is_other_path =
+        |d: &&Drive| d.wwid.starts_with("naa.") && d.wwid == drive.wwid && d.name != drive.name;
+    if let Some(other) = drives.iter().find(is_other_path) {
+        return Err(format!(
+            "{} is a second path to it; disconnect one",
+            other.name
+        ));
+    }
     let shared = request.mirrored.is_some_and(|wanted| match &wanted.device {
         Some(name) => drive.is_called(name),
         None => !drives.iter().any(|d| d.name != drive.name && is_fixed(d)),

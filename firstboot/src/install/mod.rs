@@ -102,8 +102,8 @@ fn install(
         )?;
         return Ok(RebootCommand::Restart);
     }
-    let (chosen, media) = match &takeover {
-        Some(takeover) => (takeover::host(takeover, &image)?, Media::Initrd),
+    let ((chosen, is_unmatched), media) = match &takeover {
+        Some(takeover) => ((takeover::host(takeover, &image)?, false), Media::Initrd),
         None => {
             let media = dialog.media(&text, cmdline::value(cmdline, network::ARG_MEDIA));
             (dialog.host(&media, &image, cmdline)?, media)
@@ -116,10 +116,12 @@ fn install(
             REBAKE,
         )
     })?;
+    let mut settings = settings.clone();
+    settings.overwrite &= !is_unmatched;
     let request = Request {
         manifest: &manifest,
         root: sealed_image::root_guid(&root)?,
-        settings,
+        settings: &settings,
         mirrored: chosen.seed.disks.mirrored.as_ref(),
     };
     let (drive, layout) = match &takeover {
@@ -143,7 +145,12 @@ fn install(
     writer.install(&disk, &layout, &chosen.text, || {
         state::create(name, &layout, &root, &writer, takeover.as_ref())
     })?;
-    if let Err(error) = boot_entry::register(Path::new(boot_entry::VARIABLES), &layout.esp, true) {
+    let variables = Path::new(boot_entry::VARIABLES);
+    let registered = match takeover {
+        Some(_) => boot_entry::register_behind_network(variables, &layout.esp),
+        None => boot_entry::register(variables, &layout.esp, true),
+    };
+    if let Err(error) = registered {
         console.warn(&format!(
             "cannot create a UEFI boot entry ({error}); select {name} in the firmware setup"
         ));

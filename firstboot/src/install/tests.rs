@@ -221,6 +221,10 @@ fn machine(description: &str) -> Vec<Drive> {
             } else {
                 drive.serial.clone()
             },
+            wwid: match words.contains(&"multipath") {
+                true => "naa.5000".into(),
+                false => drive.wwid.clone(),
+            },
             ..drive
         }
     };
@@ -270,6 +274,11 @@ const LAYOUTS: &[(&str, &str, Result<&str, &str>)] = &[
     ("sda:ext4 sdb", "kickstart overwrite", Err("holds data")),
     ("sda:ext4 sdb:md", "overwrite", Err("several")),
     ("sda:ext4 sdb:md", "target=SDB overwrite", Ok("sdb")),
+    ("sda:ext4 sdb:md", "target=sdb overwrite", Err("serial number or ID")),
+    ("nvme0n1:ext4 nvme1n1:ext4", "target=/dev/nvme0n1 overwrite", Err("serial number or ID")),
+    ("nvme0n1:ext4 sda:ext4", "target=nvme0n1 overwrite", Ok("nvme0n1")),
+    ("sda:multipath sdb:multipath", "target=sda", Err("sdb is a second path")),
+    ("sda:multipath sdb:multipath nvme0n1", "kickstart", Ok("nvme0n1")),
     ("sda sdb:marker", "kickstart", Ok("sdb")),
     ("sda:marker:md", "", Err("holds data")),
     ("sda:hive", "target=sda overwrite", Err("already installed")),
@@ -429,6 +438,53 @@ fn the_boot_entry_is_reused_and_others_stay() {
     assert_eq!(
         boot_entry::get(variables, "Boot0000").unwrap(),
         b"another system"
+    );
+}
+
+#[test]
+fn a_takeover_leaves_network_boot_first() {
+    let directory = tempfile::tempdir().unwrap();
+    let variables = directory.path();
+    // Attributes, the length of the device path, the description "A", and the path.
+    let option = |node: [u8; 2]| {
+        [
+            &[1, 0, 0, 0, 14, 0, b'A', 0, 0, 0, 1, 1, 6, 0, 0, 3][..],
+            &node,
+            &[4, 0, 0x7F, 0xFF, 4, 0],
+        ]
+        .concat()
+    };
+    let (mac, hard_drive) = (option([3, 11]), option([4, 1]));
+    for (name, option) in [
+        ("Boot0000", &mac),
+        ("Boot0001", &hard_drive),
+        ("Boot0002", &mac),
+    ] {
+        boot_entry::set(variables, name, option).unwrap();
+    }
+    boot_entry::set(variables, "BootOrder", &[0, 0, 1, 0, 2, 0]).unwrap();
+    let layout = layout::plan(&Fixture::new("").request(), &machine("sda")[0], &[]).unwrap();
+    for _ in 0..2 {
+        boot_entry::register_behind_network(variables, &layout.esp).unwrap();
+        assert_eq!(
+            boot_entry::get(variables, "BootOrder").unwrap(),
+            [0, 0, 3, 0, 1, 0, 2, 0]
+        );
+        assert_eq!(boot_entry::get(variables, "BootNext").unwrap(), [3, 0]);
+    }
+}
+
+#[test]
+fn the_owner_of_an_installed_disk_is_recorded() {
+    let disk = TestDisk::new(8 * GIB);
+    let table = Fixture::new("").install(&disk).unwrap().table;
+    assert_eq!(crate::disk_owner::read(&disk, &table), None);
+    crate::disk_owner::write(&disk, &table, "a.s").unwrap();
+    disk.writes.set(0);
+    crate::disk_owner::write(&disk, &table, "a.s").unwrap();
+    assert_eq!(
+        crate::disk_owner::read(&disk, &table).as_deref(),
+        Some("a.s")
     );
 }
 

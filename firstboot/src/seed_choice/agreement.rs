@@ -28,6 +28,40 @@ fn of_many_the_one_that_names_this_hardware_is_taken() {
 }
 
 #[test]
+fn the_installer_asks_about_a_machine_that_no_seed_names() {
+    let world = World::new();
+    let reader = Reader {
+        key: &world.key,
+        image: &world.image,
+        usable: &|_| Ok(()),
+    };
+    let decide = |macs: &[Option<&str>], named| {
+        let seeds = ["a", "b"].into_iter().zip(macs);
+        let seeds = Vec::from_iter(seeds.map(|(host, mac)| (host, world.text(host, *mac))));
+        let sources = [many(OtherDisk, &seeds)];
+        match decide_for_installation(&sources, &reader, &world.machine, named) {
+            (Verdict::Chosen(chosen), is_unmatched) => (chosen.seed.host, is_unmatched),
+            (verdict, is_unmatched) => (refused(verdict).what, is_unmatched),
+        }
+    };
+    let question = "no seed names this machine's hardware";
+    assert_eq!(
+        decide(&[None, Some(OTHER_MAC)], None),
+        (question.into(), true)
+    );
+    assert_eq!(
+        decide(&[None, Some(OTHER_MAC)], Some("a")),
+        ("a.s".into(), true)
+    );
+    assert_eq!(
+        decide(&[None, Some(OTHER_MAC)], Some("b")),
+        ("b.s".into(), true)
+    );
+    assert_eq!(decide(&[None, Some(MAC)], None), ("b.s".into(), false));
+    assert_eq!(decide(&[None], None), ("a.s".into(), false));
+}
+
+#[test]
 fn several_that_fit_ask_for_a_choice() {
     let world = World::new();
     let stick = many(

@@ -88,6 +88,15 @@ impl<'a> Choice<'a> {
         }
     }
 
+    /// Asks the operator about a machine that no seed names.
+    pub(super) fn unmatched(&self) -> Verdict {
+        self.fault(
+            FaultKind::Ambiguous,
+            "no seed names this machine's hardware".into(),
+            "choose its host at this console, or correct `machines` in the inventory and write the seeds again".into(),
+        )
+    }
+
     /// What a source offers this machine.
     fn offer(&self, source: usize) -> Vec<&'a Reading> {
         let fitting: Vec<&Reading> = self

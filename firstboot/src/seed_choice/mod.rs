@@ -99,6 +99,33 @@ pub fn decide(
     }
 }
 
+/// Like [`decide`], but does not take a seed without a hardware match by elimination: the machine may be one whose match
+/// is mistyped, or none of the site's. Also returns whether seeds name hardware and the chosen one does not name this.
+pub(crate) fn decide_for_installation(
+    sources: &[Source],
+    reader: &Reader<'_>,
+    machine: &Machine,
+    named: Option<&str>,
+) -> (Verdict, bool) {
+    let verdict = decide(sources, reader, machine, named);
+    let (Verdict::Chosen(chosen), Ok(key)) = (&verdict, reader.key) else {
+        return (verdict, false);
+    };
+    let all = reader.all(sources, key);
+    let is_matched = chosen.fits && chosen.seed.me().is_some_and(|me| !me.machine.is_empty());
+    let is_unmatched = !is_matched && all.iter().any(Reading::names_hardware);
+    // A seed from the firmware or the command line was given to this very machine.
+    if !is_unmatched || named.is_some() || !chosen.class.is_medium() {
+        return (verdict, is_unmatched);
+    }
+    let choice = Choice {
+        all: &all,
+        machine,
+        sources: sources.len(),
+    };
+    (choice.unmatched(), true)
+}
+
 /// Whether a seed wants a hardware address that this machine does not show, and none is for its
 /// hardware for certain: a network card's driver may need a moment more.
 pub fn wants_cards(sources: &[Source], reader: &Reader<'_>, machine: &Machine) -> bool {

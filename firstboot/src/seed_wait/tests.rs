@@ -13,6 +13,7 @@ struct Story {
     looks: BTreeMap<u64, Look>,
     typed: BTreeMap<u64, &'static str>,
     words: Vec<String>,
+    owner: Option<String>,
 }
 
 impl Story {
@@ -61,6 +62,10 @@ impl Surroundings for Story {
         Duration::from_secs(self.now)
     }
 
+    fn disk_owner(&self) -> Option<String> {
+        self.owner.clone()
+    }
+
     fn look(&mut self) -> Look {
         let (_, look) = self.looks.range(..=self.now).next_back().unwrap();
         look.clone()
@@ -102,6 +107,20 @@ fn a_seed_that_is_there_is_taken_at_once() {
     );
     assert_eq!(host(story.run(&world, None)), ("a.s".into(), false));
     assert!(story.now == 0 && story.words.is_empty());
+}
+
+#[test]
+fn a_host_keeps_its_identity_when_its_network_card_is_replaced() {
+    let world = World::new();
+    for (owner, boots) in [(Some("a.s"), true), (Some("b.s"), false), (None, false)] {
+        let seed = one(Class::BootDisk, world.text("a", Some("52:54:00:00:00:99")));
+        let mut story = Story::from([(0, vec![seed])], &world);
+        story.owner = owner.map(str::to_owned);
+        match story.run(&world, None) {
+            Outcome::Seed(chosen, _) => assert!(boots && chosen.notices[0].contains("has changed")),
+            outcome => assert!(!boots, "{outcome:?}"),
+        }
+    }
 }
 
 #[test]

@@ -7,7 +7,8 @@ use hive_qemu::{Forward, FwCfg, Mac, Network, Nic, Patience, Vm, VmConfig};
 
 use crate::{Shell, baked};
 
-const GENERIC: &str = "{kernel: generic, console: ttyS1, kernel_arguments: [iommu=pt]}";
+const GENERIC: &str =
+    "{kernel: generic, console: ttyS1, kernel_arguments: [iommu=pt, nvme_core.io_timeout=77]}";
 
 #[test]
 fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
@@ -42,6 +43,8 @@ fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
             network,
             netboot: false,
         });
+    let matched = format!("machines: {{p-hive0: {{mac: '{}'}}}}, cidr:", Mac::local(1));
+    site.edit("cidr:", &matched);
     config.fw_cfg.push(FwCfg {
         name: "opt/hive/seed".into(),
         content: site.ok(&["seed", "p-hive0", "--stdout"]).into(),
@@ -57,10 +60,11 @@ fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
         ("-device", "sdhci-pci".into()),
         ("-device", "sd-card,drive=card".into()),
         ("-device", "vmxnet3,romfile=,addr=0x10".into()),
+        ("-device", "nvme,serial=empty".into()),
         ("-serial", "file:second.log".into()),
     ];
     let arguments = arguments.map(|(option, value)| [option.to_owned(), value]);
-    let vm = Vm::start_with_arguments(config, arguments.as_flattened()).unwrap();
+    let vm = Vm::start_with_arguments(config.clone(), arguments.as_flattened()).unwrap();
     let shell = Shell(&site, vm.forwarded(22).unwrap());
     let timeout = Patience::measured()
         .unwrap()
@@ -74,12 +78,30 @@ fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
     assert!(console.contains("hive: "), "{console}");
     shell.check(&[
         ("grep -o iommu=pt /proc/cmdline", "iommu=pt"),
+        ("cat /sys/module/nvme_core/parameters/io_timeout", "77"),
         ("nvme show-hostnqn | grep -cf /etc/nvme/hostid", "1"),
         (
             "ethtool -k enp0s16 | grep ^tx-checksumming",
             "tx-checksumming: off",
         ),
     ]);
+
+    println!("== a replaced network card");
+    shell.run("sync").unwrap();
+    vm.power_cut().unwrap();
+    drop(vm);
+    config.nics[0].mac = Mac::local(2);
+    let vm = Vm::start_with_arguments(config, arguments.as_flattened()).unwrap();
+    let shell = Shell(&site, vm.forwarded(22).unwrap());
+    let boot = vm.wait_until("hived", timeout, || {
+        Ok::<_, Infallible>(shell.status().and_then(|status| status.boot))
+    });
+    let boot = boot.unwrap();
+    let notices = boot.notices.concat();
+    assert!(
+        boot.seed_source.is_some() && notices.contains("has changed"),
+        "{boot:?}"
+    );
 }
 
 #[test]

@@ -13,6 +13,8 @@ use std::net::IpAddr;
 
 use hive_inventory::seed::Interface;
 
+use ipnet::IpNet;
+
 use super::render::{EtcFile, RenderError};
 use plan::{Base, Device};
 
@@ -102,9 +104,15 @@ fn network(matching: &str, entries: &[&Interface], vlans: &[&str]) -> String {
         out.push_str("LinkLocalAddressing=no\nIPv6AcceptRA=no\n");
     }
     // Writing to a String can't fail.
-    for address in addresses {
+    for address in &addresses {
         let _ = writeln!(out, "Address={address}");
     }
+    let (gateways, on_link): (Vec<_>, Vec<_>) = gateways.into_iter().partition(|gateway| {
+        addresses.is_empty()
+            || addresses
+                .iter()
+                .any(|address| is_in_subnet(*gateway, address))
+    });
     for gateway in gateways {
         let _ = writeln!(out, "Gateway={gateway}");
     }
@@ -114,10 +122,20 @@ fn network(matching: &str, entries: &[&Interface], vlans: &[&str]) -> String {
     for vlan in vlans {
         let _ = writeln!(out, "VLAN={vlan}");
     }
+    // Hosting providers prescribe a gateway outside the subnet, which the kernel otherwise refuses.
+    for gateway in on_link {
+        let _ = writeln!(out, "\n[Route]\nGateway={gateway}\nGatewayOnLink=yes");
+    }
     if dhcp {
         out.push_str(BY_HARDWARE_ADDRESS);
     }
     out
+}
+
+fn is_in_subnet(gateway: IpAddr, address: &str) -> bool {
+    address
+        .parse::<IpNet>()
+        .is_ok_and(|subnet| subnet.contains(&gateway))
 }
 
 fn unique<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {

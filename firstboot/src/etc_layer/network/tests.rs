@@ -33,6 +33,18 @@ fn bond(name: &str, parts: &[&str]) -> Interface {
 }
 
 #[test]
+fn a_gateway_outside_the_subnet_is_on_link() {
+    let interface = Interface {
+        addresses: vec!["198.51.100.4/32".into()],
+        gateway: Some("203.0.113.1".parse().unwrap()),
+        ..by_name("eno2")
+    };
+    let files = files(&[interface]).unwrap();
+    let expected = "Address=198.51.100.4/32\n\n[Route]\nGateway=203.0.113.1\nGatewayOnLink=yes\n";
+    assert!(text(&files, "10-hive-0.network").ends_with(expected));
+}
+
+#[test]
 fn a_static_interface() {
     let interface = Interface {
         mac: Some("52:54:00:12:34:56".into()),

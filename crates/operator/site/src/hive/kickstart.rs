@@ -125,6 +125,15 @@ fn read_network(
     };
     let netmask = address("netmask", report);
     let gateway = address("gateway", report);
+    if let Some(entry) = fields.entry("gateway")
+        && gateway.is_some_and(|gateway| ips.contains(&gateway))
+    {
+        report.warn(
+            entry.place,
+            "`gateway` is one of the hosts' own addresses in `ips`, so that host has no route out",
+            "name the router's address",
+        );
+    }
     let nameservers = one_or_more(&fields, "nameservers", report);
     let bonding_interfaces = one_or_more(&fields, "bonding_interfaces", report);
     Some(KickstartNetwork {
