@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bollard::Docker;
 use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest, NetworkInspect};
-use bollard::query_parameters::InspectNetworkOptions;
+use bollard::query_parameters::{InspectNetworkOptions, UpdateNodeOptions};
 use hive_inventory::seed::SwarmOptions;
 
 use super::act::wait;
@@ -130,6 +130,29 @@ pub(super) async fn ingress(
     engine
         .bounded("making the ingress network", SETTLE, making)
         .await?;
+    attach_nodes(engine, docker).await
+}
+
+/// Swarm attaches a node to a new ingress network only when its entry is next written. Until then the node does not
+/// serve the routing mesh.
+async fn attach_nodes(engine: &Engine, docker: &Docker) -> Result<(), EngineError> {
+    let doing = "attaching the nodes to the ingress network";
+    for node in engine
+        .bounded(doing, SETTLE, docker.list_nodes(None))
+        .await?
+    {
+        let version = node.version.and_then(|version| version.index);
+        let (Some(id), Some(spec), Some(version)) = (node.id, node.spec, version) else {
+            continue;
+        };
+        let version = version.cast_signed();
+        let update = docker.update_node(&id, spec, UpdateNodeOptions { version });
+        match engine.bounded(doing, SETTLE, update).await {
+            // Another write came first, with the same effect.
+            Err(EngineError::Refused { message, .. }) if message.contains("out of sequence") => {}
+            result => result?,
+        }
+    }
     Ok(())
 }
 
