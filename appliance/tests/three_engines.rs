@@ -399,7 +399,7 @@ fn the_overlay_probe_works_on_a_drained_node_and_notices_blocked_vxlan() {
     assert_eq!(drained.trim(), name);
     machines[worker].signal_dockerd(rustix::process::Signal::TERM);
     std::thread::sleep(Duration::from_secs(15));
-    wait("overlay traffic", &all, || dbg!(probe()) == "passes\n");
+    wait("overlay traffic", &all, || probe() == "passes\n");
     let rule = "add table ip test { chain input { type filter hook input priority 0; udp dport 8472 drop; }; }";
     all[worker].within(&["nft", rule]);
     assert_eq!(probe(), "hived: no other node responds\n");

@@ -34,6 +34,12 @@ impl Stage {
         };
         for index in [1, 2] {
             stage.start(index);
+            let worker = &stage.machines[index];
+            wait("dockerd", &[worker], || {
+                worker
+                    .status()
+                    .is_some_and(|status| status.docker.is_some())
+            });
             fault(&stage.machines[index], &stage.raft_directory(index));
         }
         stage.start(0);
