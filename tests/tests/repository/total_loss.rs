@@ -35,7 +35,7 @@ FROM scratch
 ADD root.tar.gz /
 ENV PATH=$lib/bin:/bin PGDATA=/data/db PGHOST=/tmp
 USER postgres
-CMD ["sh", "-c", "test -d /data/db || initdb -N -A scram-sha-256 --pwfile /run/secrets/password; exec postgres -k /tmp"]
+CMD ["sh", "-c", "ls /data/db || initdb -N -A scram-sha-256 --pwfile /run/secrets/password; exec postgres -k/tmp -h ''"]
 END"#;
 
 struct Server(Child);
