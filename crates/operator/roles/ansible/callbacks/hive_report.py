@@ -90,6 +90,7 @@ class CallbackModule(CallbackBase):
             self.changed.add(task._uuid)
         elif self.leniency == "rpm_key" and task.action in RPM_KEY and not task.delegate_to:
             # Unlike a false condition, this keeps the task's own `when` in effect.
+            task.name = task.name or task.action
             task.action = "ansible.builtin.debug"
             task.args = {"msg": "skipped: hosts have no RPM database"}
             self.changed.add(task._uuid)
