@@ -66,6 +66,13 @@ impl SeededIso {
             size / MIB,
             self.size.div_ceil(MIB)
         );
+        // Old seeds lie at the end of the old ISO, which may be larger than this one.
+        if let Ok(old) = iso::partition(drive, NAME_SEED) {
+            let end = size.min(old.offset().saturating_add(SEED_SIZE));
+            let length = end.saturating_sub(old.offset());
+            drive.write_all_at(&vec![0; length as usize], old.offset())?;
+            drive.sync_all()?;
+        }
         // Firmware may restore an old table from its backup at the end of the drive.
         for at in [0, size - MIB] {
             drive.write_all_at(&vec![0; MIB as usize], at)?;
@@ -176,6 +183,28 @@ mod tests {
             24 * MIB - 1,
         ];
         assert_eq!(offsets.map(|at| byte(&drive, at)), [1, 2, 2, 1, 1, 9, 0]);
+    }
+
+    #[test]
+    fn the_seeds_of_a_larger_installer_are_erased() {
+        let drive = filled(48 * MIB, 9);
+        let seeds = hive_gpt::Partition {
+            number: 3,
+            kind: hive_gpt::Guid([1; 16]),
+            guid: hive_gpt::Guid([2; 16]),
+            first: 24 * 2048,
+            last: 40 * 2048 - 1,
+            attributes: 0,
+            name: NAME_SEED.into(),
+        };
+        let mut array = vec![0; 128 * hive_gpt::ENTRY_BYTES];
+        seeds.encode_into(&mut array);
+        let header = hive_gpt::Header::template(512, seeds.guid, (34, 47 * 2048), 128);
+        let header = hive_gpt::seal(&header, 1, 48 * 2048 - 1, 2, &array);
+        drive.write_all_at(&[header, array].concat(), 512).unwrap();
+        sample().write_drive(&drive, &Silent).unwrap();
+        let offsets = [24 * MIB, 40 * MIB - 1, 40 * MIB];
+        assert_eq!(offsets.map(|at| byte(&drive, at)), [0, 0, 9]);
     }
 
     #[test]
