@@ -60,6 +60,9 @@ pub enum Command {
     Upgrade(commands::upgrade::Upgrade),
     /// Drain and reboot hosts one at a time
     Reboot(commands::reboot::Reboot),
+    /// List or replace the keys of a stage
+    #[command(subcommand)]
+    Keys(commands::keys::Keys),
     /// Show which hosts hold virtual IPs and HIVE_MARK labels
     Vips(commands::vips::Vips),
     /// List or revert the changes of addon roles to /etc

@@ -14,6 +14,7 @@ mod exports;
 mod help;
 mod images;
 mod install_media;
+mod keys;
 mod machines;
 mod mirrored;
 mod moment;

@@ -20,6 +20,7 @@ use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::seed_choice::{Chosen, KeyFault, Reader};
 use crate::seed_copy::{self, Kept};
+use crate::seed_keys;
 use crate::seed_source::{self, Class, Source};
 use crate::seed_wait::{self, Look, Outcome, Patience, Surroundings};
 use crate::{disk_owner, gpt, hardware};
@@ -56,6 +57,7 @@ pub fn find_seed(
     drivers: &mut Drivers,
     console: &Console,
 ) -> Identity {
+    let rotated = seed_keys::adopt(boot_disk.info());
     let key = seed_key(Path::new(INITRD_SITE_ETC));
     let usable = |seed: &Seed| {
         etc_layer::render(Some(seed), site)
@@ -73,6 +75,7 @@ pub fn find_seed(
     });
     let mut around = Machinery {
         metadata: metadata.clone().unwrap_or_default(),
+        rotated,
         began: Instant::now(),
         cmdline,
         boot_disk: boot_disk.info().name.clone(),
@@ -142,6 +145,8 @@ struct Machinery<'a> {
     began: Instant,
     /// The seed from instance metadata, fetched once.
     metadata: Option<Source>,
+    /// The seed keys, if they replace the image's.
+    rotated: Option<VerifyingKey>,
     cmdline: &'a str,
     boot_disk: String,
     /// The disks as the search for the root saw them, for the first look.
@@ -164,6 +169,9 @@ impl Surroundings for Machinery<'_> {
         let mut sources =
             seed_source::search(self.cmdline, &self.boot_disk, &disks.unwrap_or_default());
         sources.extend(self.metadata.clone());
+        if let Some(keys) = &self.rotated {
+            seed_keys::drop_superseded(&mut sources, keys);
+        }
         sources.sort_by_key(|source| source.class);
         Look {
             sources,

@@ -42,6 +42,7 @@ pub mod root_program;
 pub mod sealed_image;
 pub mod seed_choice;
 pub mod seed_copy;
+pub mod seed_keys;
 pub mod seed_menu;
 pub mod seed_override;
 pub mod seed_source;

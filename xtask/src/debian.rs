@@ -133,6 +133,7 @@ pub const TO_TEST: &[Need] = &[
     program_of("openssl", "openssl", "checks certificates"),
     program_of("lvm", "lvm2", "volume groups on loop devices"),
     program_of("docker-registry", "docker-registry", "the site registry"),
+    program_of("sshd", "openssh-server", "hosts in namespaces"),
     program_of("curl", "curl", "queries hive-agent"),
     file_of(
         "/usr/share/doc/rsyslog-openssl",

@@ -87,7 +87,11 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),
         all("appliance three_engines").only("overlay_probe"),
-        all("tests rollout").cluster(),
+        all("tests rollout").only("released_hosts").cluster(),
+    ]),
+    ("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
+        all("appliance access").only("keys::"),
+        all("tests rollout").only("keys::").cluster(),
     ]),
     ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance three_engines").only("promotion::"),

@@ -31,6 +31,8 @@ hived upgrade probe container | overlay
                          run one of the checks that a new image must pass
 hived upgrade serve | supervise | revert-seed | supports VERSION
                          the host's side of upgrades and seed changes
+hived upgrade keys | add-seed-key KEY | keep-seed-key KEY
+                         the host's side of `hive keys rotate`
 hived handover begin | end
                          drain this node for a reboot, or reactivate it (hive-handover.service)
 hived repository …       run backups, log collection and monitoring

@@ -52,11 +52,16 @@ impl Tls {
             .map_err(|e| format!("the seed's certificate is invalid: {e}"))?;
         let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes())
             .map_err(|e| format!("the seed's private key is invalid: {e}"))?;
-        let authority = CertificateDer::from_pem_slice(identity.authority.as_bytes())
+        let authorities = CertificateDer::pem_slice_iter(identity.authority.as_bytes())
+            .collect::<Result<Vec<_>, _>>()
+            .and_then(|all| match all.is_empty() {
+                true => Err(rustls::pki_types::pem::Error::NoItemsFound),
+                false => Ok(all),
+            })
             .map_err(|e| format!("the seed's CA certificate is invalid: {e}"))?;
         let own = CertifiedKey::from_der(chain, key, &provider)
             .map_err(|e| format!("the seed's certificate and key do not match: {e}"))?;
-        let trust = Trust::new(me, hives, &authority, clock)?;
+        let trust = Trust::new(me, hives, identity.policy().peers, &authorities, clock)?;
         if let Some(first) = own.cert.first() {
             trust.saw(first);
         }
@@ -137,7 +142,7 @@ pub fn refusal(error: &io::Error) -> Option<Stranger> {
         )),
         AlertDescription::AccessDenied | AlertDescription::CertificateUnknown => {
             Some(Stranger::Unusable(
-                "it does not list this host as a peer; all seeds of a stage need the same list of hosts".into(),
+                "it does not list this host as a peer, or not with this key; all seeds of a stage need the same list of hosts".into(),
             ))
         }
         _ => None,

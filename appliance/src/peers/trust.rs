@@ -1,4 +1,4 @@
-//! Whom to believe: a certificate of the site's authority that names a hive of the seed.
+//! Whom to believe: a certificate of the site's authority that names a hive of the seed and has its current key.
 //!
 //! The clock of a machine without a battery may be years behind at its first boot, and the swarm has
 //! to form before a time server was heard. So a certificate is never "not yet valid" here: that the
@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
+use hive_inventory::seed::PeerKeys;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
@@ -47,6 +48,14 @@ pub enum Stranger {
     )]
     Unlisted {
         /// The names in its certificate.
+        name: String,
+    },
+    /// It has a key that the host no longer uses.
+    #[error(
+        "has a key of {name} that this host's seed does not list: the key was replaced, or the seeds are out of date; run `hive setup-hosts`"
+    )]
+    Revoked {
+        /// The name in its certificate.
         name: String,
     },
     /// A second machine with this host's seed.
@@ -92,7 +101,8 @@ pub enum Stranger {
 pub struct Trust {
     me: String,
     hives: BTreeSet<String>,
-    anchor: TrustAnchor<'static>,
+    keys: PeerKeys,
+    anchors: Vec<TrustAnchor<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
     /// The latest first second of any certificate of the site that was seen.
     earliest_now: Mutex<u64>,
@@ -100,28 +110,34 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Believes in `authority` for `hives`, one of which is `me`.
+    /// Trusts `authorities` and `keys` for `hives`, one of which is `me`.
     ///
     /// # Errors
     /// The authority's certificate does not read, in words.
     pub fn new(
         me: &str,
         hives: BTreeSet<String>,
-        authority: &CertificateDer<'_>,
+        keys: PeerKeys,
+        authorities: &[CertificateDer<'_>],
         clock: fn() -> u64,
     ) -> Result<Self, String> {
-        let anchor = webpki::anchor_from_trusted_cert(authority)
-            .map_err(|e| format!("the CA certificate is invalid: {e}"))?
-            .to_owned();
+        let anchors = authorities
+            .iter()
+            .map(|authority| webpki::anchor_from_trusted_cert(authority).map(|a| a.to_owned()))
+            .collect::<Result<_, _>>()
+            .map_err(|e| format!("the CA certificate is invalid: {e}"))?;
         let trust = Self {
             me: me.to_owned(),
             hives,
-            anchor,
+            keys,
+            anchors,
             algorithms: rustls::crypto::ring::default_provider().signature_verification_algorithms,
             earliest_now: Mutex::new(0),
             clock,
         };
-        trust.saw(authority);
+        authorities
+            .iter()
+            .for_each(|authority| trust.saw(authority));
         Ok(trust)
     }
 
@@ -156,7 +172,7 @@ impl Trust {
         let now = self.now().max(facts.not_before);
         let verified = |at: u64| {
             let at = UnixTime::since_unix_epoch(std::time::Duration::from_secs(at));
-            let anchors = std::slice::from_ref(&self.anchor);
+            let anchors = &self.anchors;
             let algorithms = self.algorithms.all;
             parsed
                 .verify_for_usage(algorithms, anchors, intermediates, at, usage, None, None)
@@ -183,7 +199,12 @@ impl Trust {
             return Err(Stranger::Twin);
         }
         match names.iter().find(|name| self.hives.contains(**name)) {
-            Some(name) => Ok((*name).to_owned()),
+            Some(name) if self.keys.accepts(name, &parsed.subject_public_key_info()) => {
+                Ok((*name).to_owned())
+            }
+            Some(name) => Err(Stranger::Revoked {
+                name: (*name).to_owned(),
+            }),
             None => Err(Stranger::Unlisted {
                 name: names.join(", "),
             }),

@@ -13,6 +13,8 @@ use crate::swarm::{Engine, NodeEntry, Records, Written};
 /// How old what is told of the machines may be. The swarm takes far longer to call one down, and what is done
 /// then depends on the lease.
 const MACHINES_AGE: Duration = Duration::from_secs(2);
+/// `hive keys rotate drbd` replaces the config of a secret.
+const SECRET_AGE: Duration = Duration::from_secs(30);
 
 /// What is read at once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,8 +31,8 @@ pub struct Reading {
 #[derive(Debug)]
 pub struct Raft {
     engine: Arc<Engine>,
-    /// The data of a config never change.
-    secrets: Mutex<BTreeMap<String, String>>,
+    /// Each secret with the time at which it was read.
+    secrets: Mutex<BTreeMap<String, (Instant, String)>>,
     /// What was told of the machines last, and when it was asked.
     there: Mutex<Option<(Instant, BTreeSet<String>)>>,
 }
@@ -88,12 +90,16 @@ impl Raft {
 
     async fn secret(&self, name: &str) -> Result<Option<String>, String> {
         let before = locked(&self.secrets).get(name).cloned();
-        if before.is_some() {
-            return Ok(before);
+        if let Some((when, secret)) = &before
+            && when.elapsed() < SECRET_AGE
+        {
+            return Ok(Some(secret.clone()));
         }
+        // The config is absent for a moment during a rotation.
         let read = self.engine.volume_secret(name).await?;
+        let read = read.or(before.map(|(_, secret)| secret));
         if let Some(secret) = &read {
-            locked(&self.secrets).insert(name.to_owned(), secret.clone());
+            locked(&self.secrets).insert(name.to_owned(), (Instant::now(), secret.clone()));
         }
         Ok(read)
     }

@@ -26,6 +26,7 @@ pub mod init;
 pub mod initialize_services;
 pub mod install_collection;
 pub mod inventory;
+pub mod keys;
 pub mod listing;
 pub mod lock;
 pub mod logs;
@@ -78,6 +79,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Ssh(ssh) => ssh.run(&global),
         Command::Status(status) => status.run(&global),
         Command::Upgrade(upgrade) => upgrade.run(&global),
+        Command::Keys(keys) => keys.run(&global),
         Command::Reboot(reboot) => reboot.run(&global),
         Command::Vips(vips) => vips.run(&global),
         Command::Addons(addons) => addons.run(&global),

@@ -101,6 +101,10 @@ fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         for news in lines.iter().filter(|line| !told.contains(*line)) {
             output::say(news);
         }
+        if missing.is_empty() && seeds.revoke(context)? {
+            following = site_status::follow(&context.private, stage);
+            continue;
+        }
         if missing.is_empty() {
             if context.options.limit.is_empty() {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;

@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::hive_wide::Variables;
 use crate::error::{CommandError, Result};
+use crate::images::registry::HAS_PULL_LOGIN;
 use crate::output;
 use crate::phases::Context;
 
@@ -95,6 +96,31 @@ pub fn of(
                  intact; change it if pulls are denied"
             ));
         }
+    }
+    Ok(all)
+}
+
+/// The logins that go to hosts with a service. The site's own can only pull, if its registry supports that.
+///
+/// # Errors
+/// As [`of`].
+pub fn for_services(
+    context: &Context<'_>,
+    evaluation: &Evaluation,
+    own: &str,
+) -> Result<BTreeMap<String, DockerCredentials>> {
+    let mut all = of(context, evaluation, own)?;
+    let exists = |name| context.private.path(name).exists();
+    if let Some(credentials) = all
+        .get_mut(own)
+        .filter(|_| exists(OWN) && exists(HAS_PULL_LOGIN))
+    {
+        let operator = hive_registry::Login {
+            user: credentials.username.take().unwrap_or_default(),
+            password: credentials.password.take().unwrap_or_default(),
+        };
+        let login = operator.pull_only();
+        (credentials.username, credentials.password) = (Some(login.user), Some(login.password));
     }
     Ok(all)
 }

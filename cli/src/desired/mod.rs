@@ -69,7 +69,7 @@ pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     for warning in &reading.warnings {
         output::say(warning.to_string().trim_end());
     }
-    let credentials = credentials::of(context, &evaluation, &registry)?;
+    let credentials = credentials::for_services(context, &evaluation, &registry)?;
     let contents = contents::of(context, &reading, purpose)?;
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;

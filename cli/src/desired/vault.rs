@@ -19,11 +19,14 @@ use crate::error::{CommandError, Result};
 use crate::random;
 
 const KEY: &str = "secrets.key";
+/// Exists during a rotation, when a file may be encrypted with either key.
+pub const NEXT_KEY: &str = "secrets.key.new";
 const HEAD: &str = "hive secret 1";
 
 /// The generated secrets of a stage.
 pub struct Vault {
     key: [u8; 32],
+    next: Option<Box<Self>>,
     folder: PathBuf,
     /// Held while something may be made, so that two commands make it once.
     lock: Option<File>,
@@ -55,7 +58,75 @@ impl Vault {
                 key
             }
         };
-        Ok(Self { key, folder, lock })
+        let next = read_key(&private.path(NEXT_KEY))?.map(|key| Box::new(Self::with_key(key)));
+        Ok(Self {
+            key,
+            next,
+            folder,
+            lock,
+        })
+    }
+
+    fn with_key(key: [u8; 32]) -> Self {
+        Self {
+            key,
+            next: None,
+            folder: PathBuf::new(),
+            lock: None,
+        }
+    }
+
+    /// Encrypts all secrets with a new key, and returns their number.
+    ///
+    /// # Errors
+    /// A file cannot be decrypted, in which case nothing is changed, or cannot be written.
+    pub fn rotate(private: &ContextFolder, folder: PathBuf) -> Result<usize> {
+        let mut vault = Self::open(private, folder, true)?;
+        let mut secrets = Vec::new();
+        for (kind, directory) in [
+            ("secret", vault.folder.clone()),
+            ("config", vault.folder.join("configs")),
+        ] {
+            let entries = match fs::read_dir(&directory) {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                entries => entries.with_context(|| format!("listing {}", directory.display()))?,
+            };
+            for entry in entries {
+                let entry = entry?;
+                let (path, name) = (
+                    entry.path(),
+                    entry.file_name().to_string_lossy().into_owned(),
+                );
+                // The operator's own files are here too, and temporary ones after a crash.
+                let pid = name
+                    .strip_suffix(".new")
+                    .and_then(|stem| stem.rsplit_once('.'));
+                let is_temporary = pid.is_some_and(|(_, pid)| pid.parse::<u32>().is_ok());
+                if !is_temporary && path.is_file() && fs::read(&path)?.starts_with(HEAD.as_bytes())
+                {
+                    secrets.push((
+                        path,
+                        format!("{kind} {name}"),
+                        vault.generated(kind, &name, 0)?,
+                    ));
+                }
+            }
+        }
+        let next = match vault.next.take() {
+            Some(next) => *next,
+            None => {
+                let mut key = [0; 32];
+                random::fill(&mut key)?;
+                let text = format!("{}\n", STANDARD.encode(key));
+                write(&private.path(NEXT_KEY), 0o600, text.as_bytes())?;
+                Self::with_key(key)
+            }
+        };
+        for (path, bound, text) in &secrets {
+            write(path, 0o644, next.sealed(text, bound)?.as_bytes())?;
+        }
+        fs::rename(private.path(NEXT_KEY), private.path(KEY))?;
+        Ok(secrets.len())
     }
 
     /// The key of names in the swarm.
@@ -75,7 +146,12 @@ impl Vault {
         let bound = format!("{kind} {name}");
         match fs::read_to_string(&path) {
             Ok(text) => {
-                let opened = self.opened(&text, &bound);
+                let opened = self
+                    .opened(&text, &bound)
+                    .or_else(|error| match &self.next {
+                        Some(next) => next.opened(&text, &bound),
+                        None => Err(error),
+                    });
                 let opened = opened.with_context(|| format!("opening {}", path.display()));
                 Ok(opened.map_err(|error| {
                     CommandError::from(error).hint(
@@ -209,6 +285,40 @@ mod tests {
     fn place() -> Place {
         let dir = tempfile::tempdir().unwrap();
         Place { dir }
+    }
+
+    #[test]
+    fn a_rotation_keeps_the_values_and_resumes() {
+        let place = place();
+        let private = ContextFolder::at(place.dir.path().join("private"));
+        let values = || {
+            let vault = place.open(true)?;
+            Ok::<_, CommandError>([
+                vault.generated("secret", "db", 20)?,
+                vault.generated("config", "c", 20)?,
+            ])
+        };
+        let before = values().unwrap();
+        let saved = [private.path(KEY), place.secrets().join("db")]
+            .map(|path| (fs::read(&path).unwrap(), path));
+        fs::write(place.secrets().join("README"), "not a secret").unwrap();
+        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 2);
+        assert_eq!(values().unwrap(), before);
+
+        let new_key = fs::read(private.path(KEY)).unwrap();
+        fs::write(private.path(KEY), &saved[0].0).unwrap();
+        assert!(values().is_err() && Vault::rotate(&private, place.secrets()).is_err());
+        assert!(!private.path(NEXT_KEY).exists());
+
+        // Interrupted after the first file.
+        fs::write(&saved[1].1, &saved[1].0).unwrap();
+        fs::write(private.path(NEXT_KEY), &new_key).unwrap();
+        assert_eq!(values().unwrap(), before);
+        Vault::rotate(&private, place.secrets()).unwrap();
+        assert_eq!(
+            (values().unwrap(), fs::read(private.path(KEY)).unwrap()),
+            (before, new_key)
+        );
     }
 
     #[test]

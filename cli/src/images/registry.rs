@@ -20,6 +20,8 @@ use crate::{output, outside, random, remote, site_keys, ssh_files};
 const SCRIPT: &str = "/usr/lib/hive/registry";
 /// The script's exit status on a host without a registry.
 const UNSUPPORTED: i32 = 3;
+/// In the stage's directory: exists once the registry has accepted the pull-only login.
+pub const HAS_PULL_LOGIN: &str = "registry_pull_login";
 const DEFAULT_PORT: u16 = 5000;
 const CONNECT_TIMEOUT: u64 = 30;
 
@@ -114,6 +116,29 @@ fn run(
     }
 }
 
+/// Runs a subcommand that installs the logins. Returns whether the host's image has a registry.
+fn send_logins(
+    context: &Context<'_>,
+    host: &Host,
+    arguments: &str,
+    settings: &Settings,
+) -> Result<bool> {
+    let login = settings.login(context)?;
+    let lines =
+        login.htpasswd(&settings.address)? + &login.pull_only().htpasswd(&settings.address)?;
+    let output = run(context, host, arguments, lines)?;
+    let marker = context.private.path(HAS_PULL_LOGIN);
+    if output
+        .as_ref()
+        .is_some_and(|text| text.contains("pull-login"))
+    {
+        context_folder::write(&marker, 0o644, b"")?;
+    } else if marker.exists() {
+        fs::remove_file(marker)?;
+    }
+    Ok(output.is_some())
+}
+
 /// The registry's part of `setup-hosts`: sends the password hash and a non-default port.
 pub fn set_up(context: &Context<'_>) -> Result<()> {
     let (stage, limit) = (context.stage, &context.options.limit);
@@ -128,8 +153,7 @@ pub fn set_up(context: &Context<'_>) -> Result<()> {
             continue;
         }
         if host.is_repository() {
-            let htpasswd = settings.login(context)?.htpasswd(&settings.address)?;
-            if run(context, host, &arguments, htpasswd)?.is_none() {
+            if !send_logins(context, host, &arguments, &settings)? {
                 output::say(&format!("{}: no registry in this host's image", host.name));
             }
         } else if settings.port != DEFAULT_PORT {
@@ -152,15 +176,8 @@ pub fn connect(context: &Context<'_>) -> Result<Registry> {
     };
     let settings = Settings::of(context)?;
     let login = settings.login(context)?;
-    let Settings { address, port, .. } = settings;
-    if run(
-        context,
-        host,
-        &format!("start {port}"),
-        login.htpasswd(&address)?,
-    )?
-    .is_none()
-    {
+    let (address, port) = (settings.address.clone(), settings.port);
+    if !send_logins(context, host, &format!("start {port}"), &settings)? {
         let error = anyhow!("{} runs an image without a registry", host.name);
         return Err(CommandError::from(error).hint(
             "run `hive lock` and `hive bake`, then reinstall the stage's hosts one at a time",

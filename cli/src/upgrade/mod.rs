@@ -15,7 +15,7 @@ use crate::seeds::logins;
 use crate::{machines, remote, ssh_files};
 
 /// The agent of a host. The second login follows the inventory, which a change may just have put in force.
-fn agent(context: &Context<'_>, host: &Host) -> Remote {
+pub fn agent(context: &Context<'_>, host: &Host) -> Remote {
     let (stage, private) = (context.stage, &context.private);
     let login = |extra: &[String]| {
         // A shared connection would not prove that a new login works.

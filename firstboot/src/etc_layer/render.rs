@@ -118,6 +118,8 @@ pub fn host_key(key: &str, comment: &str) -> Option<[EtcFile; 2]> {
 
 fn admin_keys(seed: &Seed, site: &SiteLayer) -> Result<String, RenderError> {
     let mut lines: Vec<&str> = site.admin_keys.lines().collect();
+    let revoked = seed.key_policy().revoked_admin_keys;
+    lines.retain(|line| !revoked.iter().any(|key| line.contains(key)));
     for key in &seed.admin_keys {
         let key = key.trim();
         if key.is_empty() || key.contains(['\n', '\r', '\0']) {
@@ -190,6 +192,36 @@ pub(super) mod tests {
         );
         assert!(text(&files, "systemd/network/80-hive-dhcp.network").contains("DHCP=yes"));
         assert!(text(&files, "hive/firewall.d/20-peers.nft").contains("192.168.0.2"));
+    }
+
+    #[test]
+    fn a_revoked_admin_key_is_left_out_even_if_the_image_has_it() {
+        let pem = |kind| format!("-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n");
+        let mut identity = hive_inventory::seed::Identity {
+            certificate: pem("CERTIFICATE"),
+            key: pem("PRIVATE KEY"),
+            authority: pem("CERTIFICATE"),
+        };
+        let mut policy = identity.policy();
+        policy.revoked_admin_keys.push("BBBB".into());
+        identity.set_policy(&policy);
+        // Older images check the key with its policy.
+        assert!(tls::is_pem(identity.key.trim(), "PRIVATE KEY"));
+        let seed = Seed {
+            identity: Some(identity),
+            ..seed()
+        };
+        let site = SiteLayer {
+            admin: "ops".into(),
+            admin_keys: "ssh-rsa BBBB baked\nssh-rsa CCCC other\n".into(),
+            hosts: None,
+        };
+        let files = render(Some(&seed), &site).unwrap();
+        assert_eq!(
+            text(&files, "ssh/authorized_keys.d/ops"),
+            "ssh-rsa CCCC other\nssh-ed25519 AAAA op\n"
+        );
+        assert_eq!(text(&files, "hive/tls/key.pem"), pem("PRIVATE KEY"));
     }
 
     #[test]

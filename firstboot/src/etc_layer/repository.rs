@@ -1,6 +1,6 @@
 //! Files that identify the repository host and make Docker trust its registry.
 
-use hive_inventory::seed::{Seed, is_host_name};
+use hive_inventory::seed::{Identity, Seed, ServerIdentity, is_host_name};
 
 use super::render::EtcFile;
 
@@ -24,8 +24,26 @@ pub(super) fn files(seed: &Seed) -> Vec<EtcFile> {
             format!("docker/certs.d/{host}:5000/ca.crt"),
             &identity.authority,
         ));
+        if *host == seed.host {
+            files.extend(server_files(identity));
+        }
     }
     files
+}
+
+/// The identity of the registry and the log receiver. With a seed of an older release, it is the host's own.
+fn server_files(identity: &Identity) -> [EtcFile; 2] {
+    let server = identity.policy().server.unwrap_or_else(|| ServerIdentity {
+        certificate: identity.certificate.clone(),
+        key: identity.private_key().to_owned(),
+    });
+    [
+        EtcFile::text("hive/tls/server-certificate.pem", server.certificate),
+        EtcFile {
+            mode: 0o600,
+            ..EtcFile::text("hive/tls/server-key.pem", server.key)
+        },
+    ]
 }
 
 #[cfg(test)]

@@ -27,7 +27,13 @@ pub(super) fn files(identity: &Identity) -> Result<[EtcFile; 3], RenderError> {
             "CERTIFICATE",
             0o644,
         )?,
-        pem("key.pem", "key", &identity.key, "PRIVATE KEY", 0o600)?,
+        pem(
+            "key.pem",
+            "key",
+            identity.private_key(),
+            "PRIVATE KEY",
+            0o600,
+        )?,
         pem(
             "authority.pem",
             "authority",
@@ -39,7 +45,7 @@ pub(super) fn files(identity: &Identity) -> Result<[EtcFile; 3], RenderError> {
 }
 
 /// Whether the text begins and ends as a PEM document of that kind (RFC 7468) and has only what belongs there.
-fn is_pem(text: &str, kind: &str) -> bool {
+pub(super) fn is_pem(text: &str, kind: &str) -> bool {
     let mut lines = text.lines().map(str::trim_end);
     lines.next() == Some(&format!("-----BEGIN {kind}-----"))
         && lines.next_back() == Some(&format!("-----END {kind}-----"))

@@ -84,7 +84,7 @@ impl World {
         decide(sources, &reader, &self.machine, named)
     }
 
-    pub(super) fn chosen(&self, sources: &[Source]) -> Chosen {
+    pub(crate) fn chosen(&self, sources: &[Source]) -> Chosen {
         taken(self.decide(sources))
     }
 

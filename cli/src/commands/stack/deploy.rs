@@ -272,7 +272,7 @@ fn map(sources: &Sources, key: &[u8]) -> Result<Stack> {
 fn logins(context: &Context<'_>) -> Result<BTreeMap<String, DockerCredentials>> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let hive = hive_wide::of(context, &evaluation)?;
-    credentials::of(context, &evaluation, &hive.registry)
+    credentials::for_services(context, &evaluation, &hive.registry)
 }
 
 fn show(plan: &Plan) -> Result<()> {

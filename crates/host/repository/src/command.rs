@@ -13,6 +13,8 @@ use crate::{agent, logs, metrics, task_tools};
 const USAGE: &str = "hived repository COMMAND
   agent            serve the other hosts and the metrics (hive-agent.service)
   logs             receive and rotate service logs (hive-logs.service)
+  registry         serve the container registry (hive-registry.service)
+  check-peers      test the keys of this host and the named ones
   backup           back up or restore (hive-backup.sh)
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
@@ -43,6 +45,8 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["agent"] => agent::serve(host()?),
         ["logs"] => logs::serve(&host()?),
         ["backup", args @ ..] => backup_script(&host()?, args),
+        ["registry"] => crate::registry::serve(root),
+        ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),
         ["metrics"] => Ok(io::stdout().write_all(metrics::collect(&host()?).as_bytes())?),
         ["dexec", args @ ..] => task_tools::dexec(&host()?, args),
         ["dsh", args @ ..] => task_tools::dsh(&host()?, args),

@@ -16,6 +16,7 @@ mod host;
 pub mod logs;
 mod machine;
 mod metrics;
+mod registry;
 mod report;
 pub mod request;
 mod task_tools;

@@ -72,10 +72,25 @@ pub fn docker_major<'a>(old: &'a Contents, new: &'a Contents) -> Option<(&'a str
 pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
     let mut swarm = new.swarm.clone();
     swarm.known.clone_from(&old.swarm.known);
+    let identity = |seed: &Seed| {
+        let identity = seed.identity.as_ref()?;
+        Some(
+            [
+                identity.certificate.as_str(),
+                identity.private_key(),
+                &identity.authority,
+            ]
+            .map(str::to_owned),
+        )
+    };
     let parts = [
         ("peers", old.peers != new.peers),
         ("network", old.interfaces != new.interfaces),
-        ("certificate", old.identity != new.identity),
+        ("certificate", identity(old) != identity(new)),
+        (
+            "accepted keys",
+            old.peers == new.peers && old.key_policy() != new.key_policy(),
+        ),
         ("admin keys", old.admin_keys != new.admin_keys),
         ("ssh host key", old.ssh_host_key != new.ssh_host_key),
         ("swarm options", old.swarm != swarm),
@@ -87,8 +102,21 @@ pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
         .collect()
 }
 
+/// Refuses keys that are older than those in the host's seed, since they would undo a rotation.
+pub fn check_revision(running: &Seed, revision: u64) -> Result<()> {
+    let current = running.key_policy().revision;
+    ensure!(
+        revision >= current,
+        "{} has key revision {current}, but the stage directory has {revision}; copy .hive/{} from the operator who rotated the keys, or, if that copy is lost, write {current} to its file key_revision",
+        running.host,
+        running.stage
+    );
+    Ok(())
+}
+
 /// Refuses changes that a running host cannot follow.
 pub fn check_seed(old: &Seed, new: &Seed) -> Result<()> {
+    check_revision(old, new.key_policy().revision)?;
     ensure!(
         (&old.site, &old.stage, &old.host) == (&new.site, &new.stage, &new.host),
         "the seed is for {} in stage {}, but the host is {} in stage {}",

@@ -102,7 +102,7 @@ impl SignedManifest {
         );
         ensure!(
             key.verifies_manifest(&self.text, &self.signature),
-            "the manifest's signature is invalid; use the seed-key.pk8 that the host was installed with"
+            "the manifest's signature is invalid; use the seed-key.pk8 that the host was installed with, or install a new one with `hive keys rotate seed`"
         );
         Ok(manifest)
     }

@@ -105,6 +105,18 @@ impl fmt::Display for Trial {
     }
 }
 
+/// The output of `hived upgrade keys`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyState {
+    /// Changes when the host is reinstalled.
+    pub machine_id: String,
+    /// The keys that may sign seeds and upgrades.
+    pub seed_keys: Vec<String>,
+    /// The one that signed the seed on the host's disk.
+    pub signer: Option<String>,
+}
+
 /// A host as its agent sees it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostState {

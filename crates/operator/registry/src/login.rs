@@ -16,6 +16,17 @@ pub struct Login {
 }
 
 impl Login {
+    /// The login that can only pull. It does not reveal this one's password.
+    #[must_use]
+    pub fn pull_only(&self) -> Self {
+        let digest = Sha256::digest(format!("hive registry pull\0{}", self.password));
+        let halves = digest[..16].iter().flat_map(|byte| [byte >> 4, byte & 15]);
+        Self {
+            user: format!("{}-pull", self.user),
+            password: halves.map(|half| char::from(b'a' + half)).collect(),
+        }
+    }
+
     /// Renders an htpasswd line. The salt derives from `site`, any text unique to the site, so
     /// that an unchanged login does not restart the registry.
     ///

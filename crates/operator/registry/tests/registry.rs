@@ -25,7 +25,11 @@ fn login(password: &str) -> Login {
 /// Starts a registry in the engine's namespaces and returns its certificate.
 fn serve(engine: &Engine, dir: &Path) -> String {
     let tls = rcgen::generate_simple_self_signed(["repository.example".to_owned()]).unwrap();
+    // On a host, `hived repository registry` terminates TLS.
+    let listener = "addr: :5000\n  tls:\n    certificate: /run/credentials/hive-registry.service/certificate.pem\n    \
+        key: /run/credentials/hive-registry.service/key.pem";
     let config = CONFIG
+        .replace("net: unix\n  addr: /run/hive-registry/socket", listener)
         .replace(
             "/run/credentials/hive-registry.service",
             dir.to_str().unwrap(),

@@ -5,6 +5,7 @@ pub mod admin_key;
 pub mod host_key;
 pub mod known_swarm;
 pub mod machines;
+pub mod rotation;
 pub mod seed_target;
 pub mod seeds;
 pub mod site_keys;

@@ -18,6 +18,10 @@ const CONFIG: &str = "ssh_config";
 const KNOWN: &str = "known_hosts";
 /// What ends the names of files that are not in use yet.
 const BESIDE: &str = ".hive";
+/// In a host's directory during a rotation: the public keys that the host may present.
+const HOST_KEYS: &str = "ssh_host_keys";
+/// In the directory of a host that missed a rotation: the admin key that it still accepts.
+const OLD_ADMIN_KEY: &str = "old_admin_key";
 
 /// How one host is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,10 +114,104 @@ fn write_both(
             return Err(CommandError::from(error).hint("rename the directory"));
         }
     }
-    write(&known, 0o600, known_hosts(logins).as_bytes())?;
-    let text = config(user, identity, &known, logins);
+    let mut keys = known_hosts(logins);
+    for login in logins {
+        let others = fs::read_to_string(context.host(&login.short_name).join(HOST_KEYS));
+        keys.extend(
+            others
+                .unwrap_or_default()
+                .lines()
+                .map(|key| format!("{} {key}\n", login.host)),
+        );
+    }
+    write(&known, 0o600, keys.as_bytes())?;
+    let text = with_old_admin_keys(context, &config(user, identity, &known, logins));
     let path = context.path(format!("{CONFIG}{ending}"));
     write(&path, 0o600, text.as_bytes())
+}
+
+/// Rewrites a file and its copy for later use, where they exist.
+fn edit(context: &ContextFolder, name: &str, change: impl Fn(&str) -> String) -> Result<()> {
+    for path in [context.path(name), context.path(format!("{name}{BESIDE}"))] {
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            text => {
+                let text = text.with_context(|| format!("reading {}", path.display()))?;
+                write(&path, 0o600, change(&text).as_bytes())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Makes `keys` the only ones that a host may present.
+///
+/// # Errors
+/// The files cannot be written.
+pub fn set_host_keys(
+    context: &ContextFolder,
+    host: &str,
+    short_name: &str,
+    keys: &[String],
+) -> Result<()> {
+    let path = context.host(short_name).join(HOST_KEYS);
+    if keys.len() > 1 {
+        write(&path, 0o644, keys.join("\n").as_bytes())?;
+    } else if path.exists() {
+        fs::remove_file(path)?;
+    }
+    edit(context, KNOWN, |text| {
+        let others = text
+            .lines()
+            .filter(|line| line.split(' ').next() != Some(host));
+        let lines = others.map(|line| format!("{line}\n"));
+        lines
+            .chain(keys.iter().map(|key| format!("{host} {key}\n")))
+            .collect()
+    })
+}
+
+/// Keeps a copy of the admin key for a host that will not get its successor, unless it has an older one.
+///
+/// # Errors
+/// The files cannot be written.
+pub fn keep_admin_key(context: &ContextFolder, short_name: &str, key: &Path) -> Result<()> {
+    let path = context.host(short_name).join(OLD_ADMIN_KEY);
+    if !path.exists() {
+        write(&path, 0o600, &fs::read(key)?)?;
+    }
+    edit(context, CONFIG, |text| with_old_admin_keys(context, text))
+}
+
+/// Undoes [`keep_admin_key`].
+///
+/// # Errors
+/// The files cannot be written.
+pub fn forget_admin_key(context: &ContextFolder, short_name: &str) -> Result<()> {
+    let path = context.host(short_name).join(OLD_ADMIN_KEY);
+    if path.exists() {
+        fs::remove_file(path)?;
+        edit(context, CONFIG, |text| with_old_admin_keys(context, text))?;
+    }
+    Ok(())
+}
+
+fn with_old_admin_keys(context: &ContextFolder, config: &str) -> String {
+    let mut text = String::new();
+    for line in config
+        .lines()
+        .filter(|line| !line.ends_with(&format!("/{OLD_ADMIN_KEY}\"")))
+    {
+        let _ = writeln!(text, "{line}");
+        let host = line
+            .strip_prefix("Host ")
+            .and_then(|names| names.split([' ', '.']).next());
+        let key = host.map(|name| context.host(name).join(OLD_ADMIN_KEY));
+        if let Some(key) = key.filter(|key| key.exists()) {
+            let _ = writeln!(text, "  IdentityFile {}", quoted(&key));
+        }
+    }
+    text
 }
 
 /// Full names of the hosts in a stage's `ssh_config`, in its order; none if there is no such file.

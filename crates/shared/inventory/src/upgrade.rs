@@ -10,6 +10,8 @@ pub const TRIAL_ENTRY: &str = "hive_trial-";
 pub const RUN_ACCEPTED: &str = "hive/image-accepted";
 /// On the ESP: why `hive-init` gave up a trial boot.
 pub const ESP_FAILURE: &str = "loader/hive-failure.txt";
+/// On the ESP: the seed keys that replace the image's, one per line.
+pub const ESP_SEED_KEYS: &str = "loader/hive-seed-keys.txt";
 /// On the host: a [`SeedOverride`] as JSON.
 pub const SEED_OVERRIDE: &str = "/var/lib/hive/seed-override.json";
 

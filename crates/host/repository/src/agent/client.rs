@@ -34,6 +34,10 @@ pub(super) fn call<T: DeserializeOwned>(
     let name = ServerName::try_from(peer.host.clone()).context("host name")?;
     let connection = ClientConnection::new(tls::client(host)?, name).context("starting TLS")?;
     let mut stream = StreamOwned::new(connection, socket);
+    while stream.conn.is_handshaking() {
+        stream.conn.complete_io(&mut stream.sock)?;
+    }
+    tls::caller(host, &stream.conn, peer.address)?;
     stream.write_all((serde_json::to_string(call)? + "\n").as_bytes())?;
     let (mut stream, mut line) = (BufReader::new(stream), String::new());
     stream
@@ -48,6 +52,16 @@ pub fn report(host: &Host, peer: &Peer) -> Result<Report> {
     Ok(response
         .context(format_args!("querying hive-agent on {}", peer.host))?
         .0)
+}
+
+/// Fails unless this host and each of the named ones accept each other's keys.
+pub fn check_peers(host: &Host, names: &[&str]) -> Result {
+    names.iter().try_for_each(
+        |name| match host.peers.iter().find(|peer| peer.host == *name) {
+            Some(peer) => report(host, peer).map(drop),
+            None => fail!("{name} is not in this host's seed"),
+        },
+    )
 }
 
 pub fn snapshot(host: &Host, peer: &Peer, volume: &str) -> Result<Stream> {

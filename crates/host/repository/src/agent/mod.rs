@@ -1,13 +1,14 @@
 //! The agent that runs on every host, apart from `hived`, so that a backup cannot stall membership or volumes.
 //!
-//! Its TLS port admits only the certificates of the stage's hosts. A client that negotiates [`PROTOCOL`] sends one
-//! [`Call`] as a line of JSON. Any other client is connected to Docker's socket.
+//! Its TLS port admits only the current key of each host, from that host's address. A client that negotiates
+//! [`PROTOCOL`] sends one [`Call`] as a line of JSON. Any other client is connected to Docker's socket.
 
 pub mod client;
+mod docker_api;
 mod exporter;
 pub mod operations;
 mod server;
-mod tls;
+pub mod tls;
 
 use hive_inventory::seed::{Member, Peer};
 use serde::{Deserialize, Serialize};

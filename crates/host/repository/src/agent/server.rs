@@ -42,6 +42,7 @@ pub fn serve(host: Host) -> Result {
             let exporter = Arc::new(Exporter::new(host.clone()));
             exporter.open_firewall().unwrap_or_else(log);
             tokio::join!(
+                super::docker_api::serve(host.clone()),
                 accept(calls, |socket| connection(
                     host.clone(),
                     acceptor.clone(),
@@ -63,7 +64,7 @@ async fn bind(host: &Host, port: u16) -> Result<TcpListener> {
     }
 }
 
-async fn accept<F: Future<Output = Result> + Send + 'static>(
+pub(super) async fn accept<F: Future<Output = Result> + Send + 'static>(
     listener: TcpListener,
     handle: impl Fn(TcpStream) -> F,
 ) {
@@ -87,9 +88,8 @@ async fn connection(host: Arc<Host>, acceptor: TlsAcceptor, socket: TcpStream) -
     let mut stream = timeout(REQUEST_TIMEOUT, acceptor.accept(socket))
         .await
         .context("TLS handshake")??;
-    let Some(caller) = tls::caller(&host, stream.get_ref().1).cloned() else {
-        fail!("refused: the certificate belongs to no host of this stage");
-    };
+    let (socket, session) = stream.get_ref();
+    let caller = tls::caller(&host, session, socket.peer_addr()?.ip())?.clone();
     let mut call = None;
     if stream.get_ref().1.alpn_protocol() == Some(PROTOCOL) {
         let (mut reader, mut line) = (

@@ -1,5 +1,6 @@
 //! Collects the logs of services with rsyslog.
 
+mod account;
 pub(crate) mod history;
 pub(crate) mod relay;
 mod rotation;
@@ -34,10 +35,11 @@ struct Receiver(Child);
 
 impl Receiver {
     fn start(host: &Host, settings: &Logs) -> Result<Self> {
-        let path = host.path("/run/hive/rsyslog.conf");
-        files::write(&path, 0o600, rsyslog::render(host, settings).as_bytes())?;
+        account::prepare(host, &host.path(LOG_DIRECTORY))?;
+        let path = host.path(account::RUNTIME).join("rsyslog.conf");
+        files::write(&path, 0o644, rsyslog::render(host, settings).as_bytes())?;
         firewall::fill(host, "log_ports", settings.port).unwrap_or_else(log);
-        let program = Program::new("rsyslogd")
+        let program = account::rsyslogd(settings.port)
             .args(["-n", "-iNONE", "-f"])
             .arg(path);
         Ok(Self(
@@ -80,6 +82,7 @@ pub(crate) fn serve(host: &Host) -> Result {
             }
             let changed = rotation::enforce(&directory, limit, &jiff::Zoned::now());
             if changed.map_err(log).unwrap_or(true) {
+                account::create_shared_logs(&directory).unwrap_or_else(log);
                 receiver.signal(Signal::HUP);
             }
         }

@@ -1,8 +1,9 @@
 //! The configuration of rsyslog.
 
+use super::account::RUNTIME;
 use super::{ERROR_LOG, LOG_DIRECTORY, OTHER_LOG, SERVICES};
 use crate::config::Logs;
-use crate::host::{Host, TLS_AUTHORITY, TLS_CERTIFICATE, TLS_KEY, short_name};
+use crate::host::{Host, short_name};
 
 const TIME: &str = "%timegenerated:::date-year%/%timegenerated:::date-month%/%timegenerated:::date-day% \
     %timegenerated:::date-hour%:%timegenerated:::date-minute%:%timegenerated:::date-second%";
@@ -51,9 +52,9 @@ pub fn render(host: &Host, settings: &Logs) -> String {
     });
     format!(
         include_str!("rsyslog.conf"),
-        authority = path(TLS_AUTHORITY),
-        certificate = path(TLS_CERTIFICATE),
-        key = path(TLS_KEY),
+        authority = path(&format!("{RUNTIME}/authority.pem")),
+        certificate = path(&format!("{RUNTIME}/server-certificate.pem")),
+        key = path(&format!("{RUNTIME}/server-key.pem")),
         peers = array(host.peers.iter().map(|peer| peer.host.clone())),
         hosts = array(aliases.chain(["localhost".to_owned()])),
         directory = log(&format!("{SERVICES}/")),

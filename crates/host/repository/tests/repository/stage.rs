@@ -170,6 +170,12 @@ impl Host {
         put("etc/hive/tls/authority.pem", &identity.authority);
         put("etc/hive/tls/certificate.pem", &identity.certificate);
         put("etc/hive/tls/key.pem", &identity.key);
+        let (certificate, key) = match identity.policy().server {
+            Some(server) => (server.certificate, server.key),
+            None => (identity.certificate.clone(), identity.key.clone()),
+        };
+        put("etc/hive/tls/server-certificate.pem", &certificate);
+        put("etc/hive/tls/server-key.pem", &key);
         put(
             &format!("etc/docker/certs.d/{}:5000/ca.crt", seed.peers[2].host),
             &identity.authority,

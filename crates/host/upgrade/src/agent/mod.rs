@@ -2,6 +2,7 @@
 
 mod probe;
 mod seed;
+mod seed_keys;
 mod trial;
 
 use std::fs::{self, File};
@@ -68,9 +69,15 @@ impl Agent {
     /// Runs a subcommand of `hived upgrade`.
     pub fn run(&self, arguments: &[&str]) -> Result<()> {
         match *arguments {
-            ["supports", protocol::VERSION | protocol::ROLLOUT_VERSION] => Ok(()),
+            [
+                "supports",
+                protocol::VERSION | protocol::ROLLOUT_VERSION | "keys",
+            ] => Ok(()),
             ["probe", "container"] => self.probe_container(),
             ["probe", "overlay"] => self.probe_overlay(),
+            ["keys"] => protocol::send(&mut io::stdout(), &self.key_state()?),
+            ["add-seed-key", key] => self.add_seed_key(key),
+            ["keep-seed-key", key] => self.keep_seed_key(key),
             ["serve"] => self.serve(&mut BufReader::new(Input), &mut io::stdout().lock()),
             ["supervise"] => self.supervise(),
             ["revert-seed"] => self.lock().and_then(|_lock| self.revert_seed()),

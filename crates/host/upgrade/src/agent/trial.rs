@@ -60,6 +60,7 @@ pub fn check_signer(
 }
 
 fn check_installed(state: &HostState, esp: &mut Esp<'_>, version: &str) -> Result<()> {
+    super::seed_keys::check_image(esp, version)?;
     let running = uki::describe(&esp.uki(&state.image)?)?;
     check_signer(
         state,

@@ -114,7 +114,8 @@ impl Remote {
         }
     }
 
-    pub(super) fn script(&self, script: &str) -> Program {
+    /// A shell script to run as root. It contains no single quote.
+    pub fn script(&self, script: &str) -> Program {
         as_root(&self.logins[0], script)
     }
 

@@ -8,7 +8,7 @@ use hive_inventory::disk::RUN_SEED;
 use hive_inventory::seed::Seed;
 
 use super::Remote;
-use crate::protocol::{PREVIOUS_SEED, Request, SEED_TIMEOUT, TRIAL, Trial};
+use crate::protocol::{KeyState, PREVIOUS_SEED, Request, SEED_TIMEOUT, TRIAL, Trial};
 
 /// networkd reconfigures interfaces in the background, so an earlier login would prove nothing.
 const NETWORK_DELAY: Duration = Duration::from_secs(15);
@@ -38,6 +38,15 @@ impl Remote {
                 .next()
                 .and_then(|line| serde_json::from_str(line).ok()),
         })
+    }
+
+    /// `None` if the host's image cannot rotate keys.
+    pub fn key_state(&self) -> Result<Option<KeyState>> {
+        let script = "hived upgrade supports keys 2>/dev/null || exit 0; hived upgrade keys";
+        match self.script(script).text()?.trim() {
+            "" => Ok(None),
+            text => Ok(Some(serde_json::from_str(text)?)),
+        }
     }
 
     /// Applies a signed seed, and confirms it over a new connection.

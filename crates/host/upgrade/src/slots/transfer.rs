@@ -34,6 +34,7 @@ pub struct Transfer<'a> {
     spool: &'a File,
     manifest: Manifest,
     running: Description,
+    seed_keys: VerifyingKey,
     /// The slot to write; `None` if one already holds the root.
     slot: Option<Partition>,
     /// The installed UKIs and boot loaders, concatenated.
@@ -58,7 +59,9 @@ impl<'a> Transfer<'a> {
             .settings
             .get(ETC_SEED_KEY)
             .context("the running image has no seed key")?;
-        let manifest = signed.verify(&VerifyingKey::from_text(key)?, &description.image)?;
+        let seed_keys = hive_firstboot::seed_keys::installed(disk)
+            .map_or_else(|| VerifyingKey::from_text(key), Ok)?;
+        let manifest = signed.verify(&seed_keys, &description.image)?;
         ensure!(
             manifest.image.image_version != running,
             "the host already runs image {running}"
@@ -73,6 +76,7 @@ impl<'a> Transfer<'a> {
             spool,
             manifest,
             running: description,
+            seed_keys,
             slot: None,
             boot_files: Vec::new(),
             sources: HashMap::new(),
@@ -252,9 +256,10 @@ impl<'a> Transfer<'a> {
             self.assemble(&self.manifest.uki)?,
             self.assemble(&self.manifest.loader)?,
         );
+        let settings = uki::describe(&uki)?.settings;
+        let baked = settings.get(ETC_SEED_KEY).map_or("", |key| key.trim());
         ensure!(
-            uki::describe(&uki)?.settings.get(ETC_SEED_KEY)
-                == self.running.settings.get(ETC_SEED_KEY),
+            self.seed_keys.to_text().lines().any(|key| key == baked),
             "the image has another seed key and would reject this host's seed; run `hive bake`"
         );
         let version = &self.manifest.image.image_version;

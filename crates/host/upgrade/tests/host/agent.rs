@@ -310,3 +310,45 @@ fn a_seed_is_stored_only_when_confirmed() {
         assert_eq!(stored().unwrap(), signed(seed).as_bytes());
     }
 }
+
+#[test]
+fn upgrades_and_rollbacks_follow_a_new_seed_key() {
+    let mut host = Host::new();
+    host.write("etc/machine-id", "1");
+    let stale = host.site.bake("stale", 2);
+    host.site.stage(&host.disk, "a", &stale).unwrap();
+    let old = std::mem::replace(&mut host.site.key, Site::new().key);
+    let (key, b) = (
+        host.site.key.verifying_key().to_text(),
+        host.site.bake("b", 3),
+    );
+    let refusal = |host: &Host, image| {
+        host.site
+            .stage(&host.disk, "a", image)
+            .unwrap_err()
+            .to_string()
+    };
+    assert!(refusal(&host, &b).contains("hive keys rotate seed"));
+
+    host.agent.run(&["add-seed-key", &key]).unwrap();
+    assert!(host.agent.run(&["keep-seed-key", &key]).is_err());
+    let signed = json!(host.site.key.sign(&seed(&[1], true)).unwrap()).to_string();
+    volume(&host.disk, "HIVE-SEED")
+        .write_atomically("seed.json", signed.as_bytes())
+        .unwrap();
+    host.agent.run(&["keep-seed-key", &key]).unwrap();
+
+    assert!(
+        host.try_image("stale", false)
+            .unwrap_err()
+            .contains("seed key that was replaced")
+    );
+    assert!(refusal(&host, &stale).contains("another seed key"));
+    let new = std::mem::replace(&mut host.site.key, old);
+    assert!(refusal(&host, &b).contains("signature is invalid"));
+    host.site.key = new;
+    host.site.stage(&host.disk, "a", &b).unwrap();
+    host.try_image("b", false).unwrap();
+    assert_eq!(host.boot(true), "b");
+    host.try_image("a", true).unwrap();
+}

@@ -6,6 +6,7 @@
 pub mod document;
 pub mod logins;
 mod network;
+mod policy;
 
 use anyhow::Context;
 use hive_inventory::seed::{KnownSwarm, SignedSeed};
@@ -61,6 +62,11 @@ impl<'a> Seeder<'a> {
             && matches!(AdminKey::find(context), Ok(Some(_)))
     }
 
+    /// The public half of the key that signs the seeds.
+    pub fn seed_key(&self) -> String {
+        self.keys.seed.verifying_key().to_text()
+    }
+
     /// The signed seed of a host. As long as nothing changes, it is the same every time.
     ///
     /// # Errors
@@ -73,7 +79,8 @@ impl<'a> Seeder<'a> {
             identity: self.keys.identity(self.context, host)?,
         };
         let known = self.known.clone();
-        let seed = document::seed(self.stage, host, self.machines, keys, known)?;
+        let mut seed = document::seed(self.stage, host, self.machines, keys, known)?;
+        policy::add(&mut seed, self.context, self.stage, &self.keys)?;
         Ok(self.keys.seed.sign(&seed)?)
     }
 

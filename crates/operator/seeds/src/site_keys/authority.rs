@@ -155,6 +155,33 @@ impl Authority {
         })
     }
 
+    /// A CA to replace this one, with the same kind of key: its key, its certificate, and the same certificate signed
+    /// by this CA. `revision` keeps their names apart.
+    pub(crate) fn successor(&self, site: &str, revision: u64) -> anyhow::Result<[String; 3]> {
+        let (signer, key) = match self.signer.is_ecdsa() {
+            true => Signer::generate()?,
+            false => Signer::generate_rsa()?,
+        };
+        let domain: Vec<&str> = site.split('.').rev().collect();
+        let (subject, public) = (
+            name(&domain, &format!("ca{revision}.{site}")),
+            signer.public(),
+        );
+        let until = now() + LIFE * DAY;
+        let certificate = Request {
+            subject: &subject,
+            issuer: &subject,
+            public: &public,
+            issuer_key: Some(&key_id(&public)),
+            from: FROM,
+            until,
+            purpose: Purpose::Authority,
+        }
+        .sign(&signer)?;
+        let cross_signed = self.certify(&subject, &public, until, Purpose::Authority)?;
+        Ok([key, certificate, cross_signed])
+    }
+
     /// Makes a certificate for a host, valid until then at most; its PEM block.
     pub(super) fn certify(
         &self,

@@ -30,6 +30,8 @@ pub enum Purpose {
         name: String,
         /// IP addresses.
         addresses: Vec<IpAddr>,
+        /// Whether it is for a server only.
+        is_server_only: bool,
     },
 }
 
@@ -95,13 +97,20 @@ impl Request<'_> {
                 // digitalSignature, keyCertSign, cRLSign
                 out.extend(extension(15, true, &der::bits(&[0b1000_0110], 1)));
             }
-            Purpose::Host { name, addresses } => {
+            Purpose::Host {
+                name,
+                addresses,
+                is_server_only,
+            } => {
                 out.extend(extension(19, true, &der::sequence([])));
                 // digitalSignature
                 out.extend(extension(15, true, &der::bits(&[0b1000_0000], 7)));
                 let usage = |last| der::oid(&[1, 3, 6, 1, 5, 5, 7, 3, last]);
-                let both = der::sequence([&usage(1), &usage(2)]);
-                out.extend(extension(37, false, &both));
+                let usages = match is_server_only {
+                    true => der::sequence([&usage(1)]),
+                    false => der::sequence([&usage(1), &usage(2)]),
+                };
+                out.extend(extension(37, false, &usages));
                 let mut names = der::tlv(0x82, name.as_bytes());
                 for address in addresses {
                     names.extend(match address {

@@ -3,14 +3,14 @@
 //! A certificate lasts ten years. It lies in a seed, and a host has nobody to renew it with: the
 //! authority's key is on no machine of the site. A short life would be a date on which the swarm
 //! stops. It is renewed once less than a third of that is left, so a seed that is written today is
-//! good for more than three years. Who is no longer to be believed goes with the authority: another
-//! one, new images, new seeds.
+//! good for more than three years.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
 
 use anyhow::Context;
-use hive_inventory::seed::Identity;
+use hive_inventory::seed::{Identity, ServerIdentity, fingerprint};
 use hive_site::Host;
 
 use super::authority::{Authority, now};
@@ -31,24 +31,54 @@ const LONGEST_NAME: usize = 64;
 /// # Errors
 /// The files can't be read or written.
 pub fn of_host(context: &ContextFolder, authority: &Authority, host: &Host) -> Result<Identity> {
-    let folder = context.host(host.short_name());
-    let (key_file, file) = (folder.join("key.pem"), folder.join("certificate.pem"));
-    let (signer, key) = match private_file::read_text(&key_file)? {
-        Some(text) => {
-            let signer = Signer::from_pem(&text).with_context(|| {
-                format!(
-                    "reading the host's private key {}; remove the file to generate a new one",
-                    key_file.display()
-                )
-            })?;
-            (signer, text)
-        }
-        None => {
-            let (signer, text) = Signer::generate()?;
-            write(&key_file, 0o600, text.as_bytes())?;
-            (signer, text)
-        }
+    issue(context, authority, host, false)
+}
+
+/// The same for the registry and the log receiver, with a key of their own.
+pub(crate) fn of_servers(
+    context: &ContextFolder,
+    authority: &Authority,
+    host: &Host,
+) -> Result<ServerIdentity> {
+    let Identity {
+        certificate, key, ..
+    } = issue(context, authority, host, true)?;
+    Ok(ServerIdentity { certificate, key })
+}
+
+/// The fingerprint of a host's key, which is generated if necessary.
+pub(crate) fn key_fingerprint(context: &ContextFolder, short_name: &str) -> Result<String> {
+    let (signer, _) = private_key(&context.host(short_name).join("key.pem"))?;
+    Ok(fingerprint(&signer.public()))
+}
+
+fn private_key(file: &Path) -> Result<(Signer, String)> {
+    let Some(text) = private_file::read_text(file)? else {
+        let (signer, text) = Signer::generate()?;
+        write(file, 0o600, text.as_bytes())?;
+        return Ok((signer, text));
     };
+    let signer = Signer::from_pem(&text).with_context(|| {
+        format!(
+            "reading the host's private key {}; remove the file to generate a new one",
+            file.display()
+        )
+    })?;
+    Ok((signer, text))
+}
+
+fn issue(
+    context: &ContextFolder,
+    authority: &Authority,
+    host: &Host,
+    is_server_only: bool,
+) -> Result<Identity> {
+    let (folder, prefix) = (
+        context.host(host.short_name()),
+        if is_server_only { "server-" } else { "" },
+    );
+    let (signer, key) = private_key(&folder.join(format!("{prefix}key.pem")))?;
+    let file = folder.join(format!("{prefix}certificate.pem"));
     let public = signer.public();
     let addresses = vec![host.private_ip.into(), Ipv4Addr::LOCALHOST.into()];
     let there = fs::read_to_string(&file)
@@ -66,6 +96,7 @@ pub fn of_host(context: &ContextFolder, authority: &Authority, host: &Host) -> R
             let purpose = Purpose::Host {
                 name: host.name.clone(),
                 addresses,
+                is_server_only,
             };
             let text = authority.certify(&name(&[], common), &public, now() + LIFE, purpose)?;
             write(&file, 0o644, text.as_bytes())?;

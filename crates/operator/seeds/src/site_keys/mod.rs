@@ -4,12 +4,12 @@
 //! which goes into that host's seed. An image carries [`PublicKeys`] and nothing else of them.
 
 pub mod authority;
-mod certificate;
+pub(crate) mod certificate;
 mod der;
 pub mod host_certificate;
 mod private_file;
-mod seed_key;
-mod signer;
+pub(crate) mod seed_key;
+pub(crate) mod signer;
 
 use hive_builder::site_layer::PublicKeys;
 use hive_inventory::seed::{Identity, SigningKey, VerifyingKey};
@@ -77,6 +77,12 @@ pub fn find_or_make_public(context: &ContextFolder, site: &str) -> Result<Public
         _ => seed_key::find_or_make(context)?.verifying_key(),
     };
     Ok(public_keys(&seed, authority.pem))
+}
+
+/// When the certificate in a file expires, in Unix time.
+pub fn expiry(file: &std::path::Path) -> Option<i64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    Some(certificate::Certificate::from_pem(&text).ok()?.until)
 }
 
 fn public_keys(seed: &VerifyingKey, authority: String) -> PublicKeys {

@@ -7,6 +7,7 @@
 
 mod machine;
 mod network;
+mod policy;
 mod signed;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use machine::{Machine, MachineMatch};
 pub use network::{Bond, Interface};
+pub use policy::{KeyPolicy, PeerKeys, ServerIdentity, fingerprint};
 pub use signed::{SignatureError, SignedSeed, SigningKey, VerifyingKey};
 
 /// The seed version that this release writes and reads.
@@ -93,9 +95,9 @@ pub struct Identity {
     /// Certificate of the host, signed by the stage's authority: DNS name the full host name, IP
     /// addresses the private one and 127.0.0.1.
     pub certificate: String,
-    /// Private key of the certificate, PKCS #8.
+    /// Private key of the certificate, PKCS #8, followed by the [`KeyPolicy`].
     pub key: String,
-    /// Certificate of the stage's authority.
+    /// Certificate of the stage's authority; two during a rotation.
     pub authority: String,
 }
 

@@ -60,8 +60,10 @@ pub enum SignatureError {
 }
 
 /// The public half of a site's seed key. Its text form is base64 of the 32 bytes.
+///
+/// During a rotation the text has one line per key, and a signature by any of them is valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VerifyingKey([u8; 32]);
+pub struct VerifyingKey(Vec<[u8; 32]>);
 
 impl VerifyingKey {
     /// Reads the text form.
@@ -69,25 +71,31 @@ impl VerifyingKey {
     /// # Errors
     /// It is none.
     pub fn from_text(text: &str) -> Result<Self, SignatureError> {
-        let bytes = STANDARD.decode(text.trim()).ok();
-        bytes
-            .and_then(|bytes| bytes.try_into().ok())
+        let key = |line: &str| STANDARD.decode(line.trim()).ok()?.try_into().ok();
+        let keys: Option<Vec<[u8; 32]>> = text.trim().lines().map(key).collect();
+        keys.filter(|keys| !keys.is_empty())
             .map(Self)
             .ok_or_else(|| SignatureError::Key(text.trim().to_owned()))
     }
 
     /// The text form.
     pub fn to_text(&self) -> String {
-        STANDARD.encode(self.0)
+        Vec::from_iter(self.0.iter().map(|key| STANDARD.encode(key))).join("\n")
+    }
+
+    fn verifies(&self, message: &[u8], signature: &str) -> bool {
+        STANDARD.decode(signature).is_ok_and(|signature| {
+            let mut keys = self
+                .0
+                .iter()
+                .map(|key| UnparsedPublicKey::new(&ED25519, key));
+            keys.any(|key| key.verify(message, &signature).is_ok())
+        })
     }
 
     /// Whether `signature` is this key's [signature](SigningKey::sign_manifest) of a manifest.
     pub fn verifies_manifest(&self, text: &str, signature: &str) -> bool {
-        let message = [MANIFEST_DOMAIN, text.as_bytes()].concat();
-        let key = UnparsedPublicKey::new(&ED25519, self.0);
-        STANDARD
-            .decode(signature)
-            .is_ok_and(|signature| key.verify(&message, &signature).is_ok())
+        self.verifies(&[MANIFEST_DOMAIN, text.as_bytes()].concat(), signature)
     }
 
     /// Opens an envelope: checks version, signature and names, in this order.
@@ -105,12 +113,9 @@ impl VerifyingKey {
             return Err(SeedError::Version { found }.into());
         }
         let envelope: SignedSeed = serde_json::from_str(text).map_err(SeedError::Shape)?;
-        let signature = STANDARD
-            .decode(&envelope.signature)
-            .map_err(|_| SignatureError::Signature)?;
-        UnparsedPublicKey::new(&ED25519, self.0)
-            .verify(&message(&envelope.seed), &signature)
-            .map_err(|_| SignatureError::Signature)?;
+        if !self.verifies(&message(&envelope.seed), &envelope.signature) {
+            return Err(SignatureError::Signature);
+        }
         let seed = Seed::from_json(&envelope.seed)?;
         if seed.host != envelope.host {
             return Err(SignatureError::Name {
@@ -151,7 +156,7 @@ impl SigningKey {
     pub fn verifying_key(&self) -> VerifyingKey {
         let mut bytes = [0; 32];
         bytes.copy_from_slice(self.0.public_key().as_ref());
-        VerifyingKey(bytes)
+        VerifyingKey(vec![bytes])
     }
 
     /// Signs the manifest of an upgrade, and returns the signature in base64.

@@ -7,10 +7,8 @@ storage:
   filesystem:
     rootdirectory: /var/lib/docker-registry
 http:
-  addr: :5000
-  tls:
-    certificate: /run/credentials/hive-registry.service/certificate.pem
-    key: /run/credentials/hive-registry.service/key.pem
+  net: unix
+  addr: /run/hive-registry/socket
 auth:
   htpasswd:
     realm: hive

@@ -28,7 +28,11 @@ fi
 # User IDs can differ between images, and process IDs repeat in a container.
 chown -R postgres: /data/postgresql
 rm -f /data/postgresql/postmaster.pid
-"${as_postgres[@]}" postgres -D /data/postgresql -c listen_addresses= -c jit=off -c max_wal_size=256MB &
+# The front end runs as www-data and must not become the superuser.
+echo 'local all all peer map=hive' >/run/postgresql/hba.conf
+printf 'hive %s\n' 'root postgres' 'postgres postgres' {root,zabbix,www-data}' zabbix' >/run/postgresql/ident.conf
+"${as_postgres[@]}" postgres -D /data/postgresql -c hba_file=/run/postgresql/hba.conf \
+    -c ident_file=/run/postgresql/ident.conf -c listen_addresses= -c jit=off -c max_wal_size=256MB &
 until pg_isready -q -U postgres; do
     kill -0 $!
     sleep 1

@@ -1,0 +1,265 @@
+//! A site whose three hosts are namespaces with real daemons, managed with the CLI that `HIVE` names.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use hive_firstboot::blockdev::{FileDisk, Window};
+use hive_firstboot::etc_layer::{SiteLayer, render};
+use hive_firstboot::gpt::{self, Partition, Table};
+use hive_firstboot::state::{random_guid, write_lasting};
+use hive_inventory::seed::{Seed, SignedSeed};
+use hive_testkit::{Namespace, Switch, wait, with_dockerd};
+use serde_json::json;
+use tempfile::TempDir;
+
+const DEFINITION: &str = "plugin: hive_inventory
+name: test
+stages:
+  private: {provider: qemu, cidr: 10.77.0.0/24, number_of_hosts: 3, number_of_managers: 1, separate_repository: false}
+";
+const TREE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../images/node/tree");
+const IMAGE_FILES: &str = "usr/lib/hive etc/hive/*.yml etc/systemd/system/hive*";
+
+pub struct Stage {
+    /// A manager, a worker, and a worker that is the repository host.
+    pub hosts: Vec<Namespace>,
+    switch: Switch,
+    directory: TempDir,
+}
+
+#[track_caller]
+pub fn stdout(output: Output) -> String {
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success(),
+        "{text}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    text.trim().to_owned()
+}
+
+fn write(path: &Path, content: impl AsRef<[u8]>) {
+    let mode = if content.as_ref().starts_with(b"#!") {
+        0o755
+    } else {
+        0o644
+    };
+    write_lasting(path, mode, content.as_ref()).unwrap();
+}
+
+/// A disk with an ESP and an empty seed partition.
+fn create_disk(path: &Path) {
+    File::create(path).unwrap().set_len(20 << 20).unwrap();
+    let disk = FileDisk::read_write(path).unwrap();
+    let partitions = [(1, "esp", 1), (2, "HIVE-SEED", 9)].map(|(number, name, mib)| Partition {
+        number,
+        kind: random_guid(),
+        guid: random_guid(),
+        first: mib * 2048,
+        last: (mib + 8) * 2048 - 1,
+        attributes: 0,
+        name: name.into(),
+    });
+    for part in &partitions {
+        let mut window = Window::new(&disk, part.offset(), part.bytes());
+        hive_fat::format(&mut window, part.bytes(), 1, &part.name).unwrap();
+        let mut volume = hive_fat::Volume::open(window).unwrap();
+        volume.add_file("loader/loader.conf", &b"\n"[..]).unwrap();
+        volume.finish().unwrap();
+    }
+    let last = 20 * 2048 - 1;
+    let table = Table {
+        disk: random_guid(),
+        first_usable: 34,
+        last_usable: last - 33,
+        backup_at: last,
+        partitions: partitions.into(),
+    };
+    gpt::write(&disk, &table).unwrap();
+}
+
+impl Stage {
+    pub fn start() -> Self {
+        // The hosts replace /var and /home, where TMPDIR may be.
+        let directory = tempfile::tempdir_in("/tmp").unwrap();
+        let mut stage = Self {
+            hosts: Vec::new(),
+            switch: Switch::new(),
+            directory,
+        };
+        write(&stage.path("inventory/hive.yml"), DEFINITION);
+        stage.hive("set zabbix false");
+        let (mut config, mut known) = (String::new(), String::new());
+        let root = stage.path("").display().to_string();
+        write(
+            &stage.path("sshd_config"),
+            "HostKey /etc/ssh/ssh_host_ed25519_key\nAuthorizedKeysFile /etc/ssh/authorized_keys.d/admin\nStrictModes no\nUsePAM no\n",
+        );
+        for index in 0..3 {
+            let name = format!("p-hive{index}");
+            let host = stage.boot(&name);
+            config += &format!(
+                "Host {name}.test {name}\n  User root\n  IdentityFile {root}.hive/private/id_ed25519\n  IdentitiesOnly yes\n  \
+                 UserKnownHostsFile {root}.hive/private/known_hosts\n  HostKeyAlias {name}.test\n  StrictHostKeyChecking yes\n  \
+                 KexAlgorithms curve25519-sha256\n  ProxyCommand sh -c 'test ! -e {root}{name}/off && exec nsenter -t {} -m -n -p -u /usr/sbin/sshd -i -f {root}sshd_config'\n",
+                host.pid(),
+            );
+            known += &format!(
+                "{name}.test {}",
+                stage.read(&format!("hosts/{name}/ssh_host_ed25519_key.pub"))
+            );
+            stage.hosts.push(host);
+        }
+        write(&stage.path(".hive/private/ssh_config"), config);
+        write(&stage.path(".hive/private/known_hosts"), known);
+        stage.hive("setup-hosts --timeout 300");
+        stage
+    }
+
+    fn boot(&self, name: &str) -> Namespace {
+        let signed: SignedSeed =
+            serde_json::from_str(&self.hive(&format!("seed {name} --stdout"))).unwrap();
+        let (seed, root) = (Seed::from_json(&signed.seed).unwrap(), self.path(name));
+        let site = SiteLayer {
+            admin: "admin".into(),
+            ..SiteLayer::default()
+        };
+        for file in render(Some(&seed), &site).unwrap() {
+            write_lasting(&root.join("etc").join(file.path), file.mode, &file.content).unwrap();
+        }
+        let image = json!({"version": 1, "site": "test", "stage": "private", "image_version": "a", "kernel": "6", "root_hash": "", "drbd": ""});
+        let boot = json!({"version": 2, "image": image, "disk": root.join("disk"), "slot": "", "seed_source": "disk", "first_boot": false, "notices": []});
+        for (path, content) in [
+            ("seed.json", signed.seed.as_str()),
+            ("boot.json", &boot.to_string()),
+            ("etc/hive/admin", "admin\n"),
+            ("etc/hive/seed-key.pub", &self.read("seed-key.pub")),
+            ("etc/machine-id", name),
+            ("etc/resolv.conf", ""),
+            ("usr/bin/hived", include_str!("hived.sh")),
+            ("usr/bin/hived.real", ""),
+            ("usr/bin/systemctl", include_str!("systemctl.sh")),
+            ("usr/bin/systemd-run", "#!/bin/sh\n"),
+            (
+                "usr/bin/sudo",
+                "#!/bin/sh\n[ \"$1\" != -n ] || shift\nexec \"$@\"\n",
+            ),
+        ] {
+            write(&root.join(path), content);
+        }
+        create_disk(&root.join("disk"));
+        let copy = format!("cp -r --parents {IMAGE_FILES} \"$0\" && chmod -R +x \"$0/usr\"");
+        stdout(
+            Command::new("sh")
+                .current_dir(TREE)
+                .args(["-c", &copy])
+                .arg(&root)
+                .output()
+                .unwrap(),
+        );
+        let (script, address) = (
+            with_dockerd(include_str!("host.sh")),
+            seed.me().unwrap().address.to_string(),
+        );
+        let host = Namespace::start(
+            &["-m", "-n", "-u", "-p", "--mount-proc"],
+            &[
+                "sh",
+                "-c",
+                &script,
+                "host",
+                root.to_str().unwrap(),
+                name,
+                &address,
+                env!("CARGO_BIN_EXE_hived"),
+            ],
+        );
+        self.switch.connect(name, &host);
+        // Nothing may run in the namespace while it still sees the machine's /run and /etc.
+        wait("the host's mounts", || {
+            root.join("dockerd.log").exists().then_some(())
+        });
+        host
+    }
+
+    /// Makes a host unreachable for the operator and its peers, or undoes that.
+    pub fn set_reachable(&self, name: &str, is_reachable: bool) {
+        let marker = self.path(name).join("off");
+        match is_reachable {
+            true => fs::remove_file(marker).unwrap(),
+            false => write(&marker, ""),
+        }
+        self.switch.ip(&[
+            "link",
+            "set",
+            name,
+            if is_reachable { "up" } else { "down" },
+        ]);
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// A file of the stage directory.
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(".hive/private").join(name)).unwrap()
+    }
+
+    pub fn command(&self, arguments: &str) -> Command {
+        println!("hive {arguments}");
+        let mut command =
+            Command::new(std::env::var_os("HIVE").expect("`cargo xtask e2e keys` sets HIVE"));
+        command
+            .current_dir(self.path(""))
+            .args(arguments.split(' '));
+        command
+    }
+
+    #[track_caller]
+    pub fn hive(&self, arguments: &str) -> String {
+        stdout(self.command(arguments).output().unwrap())
+    }
+
+    /// The error output of a command that has to fail.
+    #[track_caller]
+    pub fn refused(&self, arguments: &str) -> String {
+        let output = self.command(arguments).output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success(), "{errors}");
+        errors
+    }
+
+    /// Runs a script on a host, in the site directory.
+    pub fn output(&self, host: usize, script: &str) -> Output {
+        let mut shell = self.hosts[host].command("sh");
+        shell
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap());
+        let script = format!("cd {}; {script}", self.path("").display());
+        shell.args(["-ec", &script]).output().unwrap()
+    }
+
+    #[track_caller]
+    pub fn sh(&self, host: usize, script: &str) -> String {
+        stdout(self.output(host, script))
+    }
+
+    pub fn wait_until(&self, host: usize, script: &str) {
+        wait(script, || {
+            self.output(host, script).status.success().then_some(())
+        });
+    }
+}
+
+impl Drop for Stage {
+    fn drop(&mut self) {
+        for host in (0..self.hosts.len()).filter(|_| std::thread::panicking()) {
+            let logs = self
+                .output(host, "tail -n 8 /var/log/*.out; hived status")
+                .stdout;
+            println!("p-hive{host}:\n{}", String::from_utf8_lossy(&logs));
+        }
+    }
+}
