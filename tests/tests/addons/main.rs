@@ -21,7 +21,7 @@ const ADDON2: &str = r#"
 const CLIENT: &str = "ip netns add client; ip link add client type veth peer name eth0 netns client; ip link set client up; \
     ip -n client link set eth0 up; ip -n client route add default dev eth0; \
     for a in 192.168.77.200 198.51.100.1; do ip -n client address add $a dev eth0; ip route add $a dev client; done";
-const PING: &str = "ip netns exec client curl -sS --connect-timeout 15 --noproxy '*' --cacert /etc/hive/tls/authority.pem https://192.168.77.4:2376/_ping";
+const PING: &str = "ip netns exec client curl -sS --connect-timeout 15 --noproxy 192.168.77.4 --cacert /etc/hive/tls/authority.pem https://192.168.77.4:2376/_ping";
 const IDENTITY: &str = "--cert /etc/hive/tls/certificate.pem --key /etc/hive/tls/key.pem";
 
 /// A baked site whose host is not started yet.
@@ -121,9 +121,10 @@ fn layers_survive_a_power_cut_and_can_be_removed() {
         "p-hive0\n640"
     );
     host.sh(CLIENT);
-    // Right after a boot, an emulated host may need more than curl's timeout for the handshake.
-    let allowed = format!("{PING} --interface 192.168.77.200 {IDENTITY}");
-    assert_eq!(wait("the Docker API", || host.try_sh(&allowed).ok()), "OK");
+    assert_eq!(
+        host.sh(&format!("{PING} --interface 192.168.77.200 {IDENTITY}")),
+        "OK"
+    );
     assert!(
         host.try_sh(&format!("{PING} --interface 192.168.77.200"))
             .is_err()
