@@ -1,0 +1,21 @@
+//! Tests of the CLI that need no Docker engine.
+
+mod examples;
+mod folders;
+mod init;
+mod input_files;
+mod inputs;
+mod installation;
+mod lock_outdated;
+mod names;
+mod phases;
+mod preflight;
+mod reference;
+mod seed;
+mod site;
+mod ssh;
+mod test_copy;
+mod variables;
+mod vault;
+mod wrong_input;
+mod wrong_site;

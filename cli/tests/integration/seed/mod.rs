@@ -1,0 +1,10 @@
+//! `hive seed`, run as a person would.
+
+#![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
+
+mod device;
+mod disk;
+mod document;
+mod image;
+use crate::site;
+mod support;

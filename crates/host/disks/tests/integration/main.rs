@@ -1,0 +1,7 @@
+//! The crate's integration tests, in one binary to save link time.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod foreign_disks;
+mod preparing;
+mod site;

@@ -1,0 +1,4 @@
+//! The crate's integration tests, in one binary to save link time.
+
+mod lease;
+mod upkeep;
