@@ -373,8 +373,8 @@ fn the_overlay_probe_works_on_a_drained_node_and_notices_blocked_vxlan() {
         return hive_testkit::skip(reason);
     }
     let (directory, switch) = (tempfile::tempdir().unwrap(), Switch::new());
-    let machines = two(directory.path(), &switch, &Authority::new("engines CA"));
-    let all: Vec<&Machine> = machines.iter().collect();
+    let authority = Authority::new("engines CA");
+    let mut machines = two(directory.path(), &switch, &authority);
     let worker = having(SwarmRole::Worker, &machines).unwrap();
     let name = format!("e{}", worker + 1);
     let root = directory.path().join(&name);
@@ -383,12 +383,11 @@ fn the_overlay_probe_works_on_a_drained_node_and_notices_blocked_vxlan() {
         env!("CARGO_BIN_EXE_hived"),
         root.display()
     );
-    let probe = || all[worker].within(&["sh", "-c", &probe]);
     let socket = directory
         .path()
         .join(format!("e{}/run/docker.sock", 2 - worker));
     let host = format!("--host=unix://{}", socket.display());
-    let drained = all[1 - worker].within(&[
+    let drained = machines[1 - worker].within(&[
         "docker",
         &host,
         "node",
@@ -397,8 +396,11 @@ fn the_overlay_probe_works_on_a_drained_node_and_notices_blocked_vxlan() {
         &name,
     ]);
     assert_eq!(drained.trim(), name);
-    machines[worker].signal_dockerd(rustix::process::Signal::TERM);
-    std::thread::sleep(Duration::from_secs(15));
+    machines[worker].off();
+    let number = u8::try_from(worker).unwrap() + 1;
+    machines[worker].on(&switch, &seed(&authority, number, &[1, 2]));
+    let all: Vec<&Machine> = machines.iter().collect();
+    let probe = || all[worker].within(&["sh", "-c", &probe]);
     wait("overlay traffic", &all, || probe() == "passes\n");
     let rule = "add table ip test { chain input { type filter hook input priority 0; udp dport 8472 drop; }; }";
     all[worker].within(&["nft", rule]);
