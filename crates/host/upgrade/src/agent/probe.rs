@@ -209,7 +209,8 @@ impl Agent {
             self.probe_overlay()
                 .context("overlay traffic does not pass")?;
         } else if status.swarm.is_some() && nodes().next().is_some() {
-            unchecked.push("overlay traffic, for lack of a responding node".into());
+            unchecked
+                .push("overlay traffic: no node responds, or the probe failed before too".into());
         }
 
         match before.starts_containers {
