@@ -167,3 +167,19 @@ pub enum Command {
     #[command(hide = true)]
     Reference,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_long_option_of_stack_still_sets_the_context_directory() {
+        for line in [
+            "hive stack deploy --context-dir d -c f s",
+            "hive -c d stack deploy -c f s",
+        ] {
+            let args = Args::parse_from(line.split(' '));
+            assert_eq!(args.global.context_dir, Some("d".into()), "{line}");
+        }
+    }
+}

@@ -1,45 +1,25 @@
 //! The `hive` CLI. `command_line.rs` lists the subcommands, and `commands/` implements them.
 
-mod args;
-mod cloud;
-mod cluster;
 mod command_line;
 mod commands;
-mod confirmation;
-mod deployment;
-mod desired;
 #[cfg(test)]
 mod docs_tests;
-mod exports;
 mod help;
-mod images;
-mod install_media;
-mod keys;
-mod machines;
 mod mirrored;
-mod moment;
-mod names;
-mod outside;
-mod phases;
-mod progress;
-mod random;
 mod reference;
-mod repository;
-mod roles;
-mod service_names;
-mod site_folder;
 mod site_status;
 #[cfg(test)]
+#[allow(dead_code, reason = "the library's tests use the rest")]
+#[path = "../../crates/operator/operations/src/test_stages.rs"]
 mod test_stages;
-mod upgrade;
-mod variables;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory;
 use hive_builder::namespace;
-use hive_context::{calendar, context_folder, error, output};
-use hive_seeds::{admin_key, known_swarm, seed_target, seeds, site_keys};
+use hive_context::{context_folder, error, output};
+use hive_operations::*;
+use hive_seeds::{admin_key, seed_target, seeds, site_keys};
 use hive_ssh::{remote, ssh_files};
 
 fn main() -> ExitCode {

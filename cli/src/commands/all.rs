@@ -5,11 +5,13 @@ use std::process::ExitCode;
 use clap::builder::PossibleValuesParser;
 
 use crate::args::Global;
+use crate::commands::build_volumes::BuildVolumes;
+use crate::deployment::waiting::PATIENCE;
 use crate::error::Result;
 use crate::site_folder::SiteFolder;
 use crate::variables::Source;
 use crate::variables::definition::PHASES;
-use crate::{output, phases};
+use crate::{output, sequence};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -24,6 +26,9 @@ pub struct All {
     /// Start at this phase [default: where the last run stopped]
     #[arg(short = 'S', long, alias = "start_phase", value_name = "PHASE", value_parser = PossibleValuesParser::new(PHASES))]
     start_phase: Option<String>,
+    /// Stop waiting for services after this many seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
+    timeout: u64,
 }
 
 impl All {
@@ -49,7 +54,7 @@ impl All {
             }
             (None, None) => PHASES[0].to_owned(),
         };
-        phases::table::run_from(global, &folder, &first)?;
+        sequence::run_from(global, &folder, &first, self.timeout, BuildVolumes::phase)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -4,27 +4,23 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Context;
-use hive_builder::bake::{self, BakeReport, BakeRequest, Format, StepPlan};
+use hive_builder::bake::{self, BakeReport, Format, StepPlan};
 use hive_builder::cache::Cache;
 use hive_builder::media::{self, Media, MediaFormat};
+use hive_builder::verify;
 use hive_builder::vm_image::VmFormat;
-use hive_builder::{site_layer, verify};
-use hive_site::Stage;
 
-use crate::admin_key::AdminKey;
 use crate::args::Global;
-use crate::context_folder::make_folder;
+use crate::baking;
 use crate::error::Result;
 use crate::exports::{self, Export, ExportFormat};
 use crate::install_media;
 use crate::output;
-use crate::progress::{Reporter, seconds};
+use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
-use crate::site_keys;
 
 /// Arguments.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 #[command(
     after_help = "Images are written to .hive/STAGE/images; hive.raw is a bootable disk image \
      and sbom.cdx.json lists its packages. \
@@ -53,9 +49,6 @@ pub struct Bake {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
-    /// Standard output belongs to the command that needs the image.
-    #[arg(skip)]
-    implied: bool,
 }
 
 /// A value of `--format`.
@@ -95,16 +88,6 @@ fn format(word: &str) -> Result<Output, String> {
 }
 
 impl Bake {
-    /// Bakes with the default options, for another command that needs an image.
-    pub fn implied(global: &Global) -> Result<()> {
-        let bake = Self {
-            format: vec![Output::Disk(Format::Raw)],
-            implied: true,
-            ..Self::default()
-        };
-        bake.run(global).map(drop)
-    }
-
     /// Bakes, plans or compares.
     ///
     /// # Errors
@@ -125,16 +108,11 @@ impl Bake {
             }
         }
         exports::check(&exported, stage, self.offline)?;
-        let mut request = request(&folder, stage, disks)?;
+        let mut request = baking::request(&folder, stage, disks)?;
         request.locked = self.locked;
         request.offline = self.offline;
         if self.plan {
-            let context = folder.context();
-            if let Some(key) = AdminKey::public(&context)?.filter(|_| !self.no_admin_key) {
-                request.settings.admin_keys = vec![key];
-            }
-            request.keys = site_keys::find_public(&context)?;
-            let mut plan = bake::plan_with(&request, &layer(stage)?, &cache)?;
+            let mut plan = baking::plan(&folder, stage, &mut request, !self.no_admin_key, &cache)?;
             let baked = plan.last().is_some_and(|step| step.cached);
             plan.extend(exports::plan(&exported, &folder, stage, baked));
             for format in installers {
@@ -152,20 +130,7 @@ impl Bake {
             }
             return Ok(ExitCode::SUCCESS);
         }
-        let context = folder.context().made()?;
-        let comment = format!("{}@{}", stage.settings.admin, stage.site);
-        let key = AdminKey::find_or_make_public(&context, &comment)?;
-        if !self.no_admin_key {
-            request.settings.admin_keys = vec![key];
-        }
-        request.keys = Some(site_keys::find_or_make_public(&context, &stage.site)?);
-        if folder.variables.is_true("verbose") {
-            output::say(&format!("cache: {}", cache.root().display()));
-        }
-        let program = std::env::current_exe().context("finding the path of this program")?;
-        make_folder(&request.out).with_context(|| format!("making {}", request.out.display()))?;
-        let mut report =
-            bake::bake_with(&request, &layer(stage)?, &cache, &program, &Reporter::new())?;
+        let mut report = baking::run(&folder, stage, &mut request, !self.no_admin_key, &cache)?;
         let media = installers
             .into_iter()
             .map(|format| {
@@ -173,9 +138,7 @@ impl Bake {
             })
             .collect::<Result<Vec<_>>>()?;
         let exports = exports::create(&exported, &folder, stage, &request, &cache)?;
-        if self.implied {
-            output::say(&summary(&report, stage));
-        } else if self.json {
+        if self.json {
             let report = &report;
             output::json(
                 "bake",
@@ -186,7 +149,7 @@ impl Bake {
                 },
             )?;
         } else {
-            output::say(&summary(&report, stage));
+            output::say(&baking::summary(&report, stage));
             let certificate = request
                 .out
                 .join(hive_builder::secure_boot::CERTIFICATE_FILE);
@@ -207,43 +170,6 @@ impl Bake {
         }
         Ok(ExitCode::SUCCESS)
     }
-}
-
-/// What the builder is to bake for a stage.
-///
-/// # Errors
-/// What is persisted for the stage can't be read.
-pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Result<BakeRequest> {
-    Ok(BakeRequest {
-        site: folder.root.clone(),
-        name: folder.site.name.clone(),
-        stage: stage.name.name().to_owned(),
-        image: crate::repository::config::image(folder, stage)?,
-        drbd: stage.drbd.clone(),
-        settings: stage.settings.clone(),
-        keys: None,
-        out: folder.context_of(stage.name)?.images(),
-        formats,
-        locked: false,
-        offline: false,
-    })
-}
-
-/// The site layer files that do not come from [`BakeRequest::settings`].
-pub fn layer(stage: &Stage) -> Result<Vec<site_layer::LayerFile>> {
-    Ok(site_layer::options::render(&stage.options))
-}
-
-fn summary(report: &BakeReport, stage: &Stage) -> String {
-    let took = seconds(std::time::Duration::from_secs_f64(report.seconds));
-    let image = &report.image_version;
-    if report.rebuilt.is_empty() {
-        return format!("stage {}: image {image} is up to date ({took})", stage.name);
-    }
-    format!(
-        "stage {}: image {image} baked in {took}\n  root {}\n  drbd {}",
-        stage.name, report.root_hash, report.drbd
-    )
 }
 
 fn files_text(report: &BakeReport) -> String {

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use super::phase_options::{Check, HostLimit};
 use crate::args::Global;
 use crate::error::Result;
-use crate::phases::{self, Options, infrastructure};
+use crate::infrastructure;
+use crate::phases::{self, Options};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -49,7 +50,7 @@ impl BuildInfra {
         };
         phases::run(global, "build-infra", options, |context| {
             match self.takeover {
-                true => phases::takeover::run(context),
+                true => infrastructure::takeover::run(context),
                 false => infrastructure::build_confirmed(context, self.yes),
             }
         })

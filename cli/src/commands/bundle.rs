@@ -12,8 +12,8 @@ use hive_builder::lock::Lock;
 use hive_builder::oci::{self, Digest};
 use hive_builder::{fetch, namespace};
 
-use super::bake;
 use crate::args::Global;
+use crate::baking;
 use crate::error::{CommandError, Result};
 use crate::images::sources::Sources;
 use crate::progress::Reporter;
@@ -122,7 +122,7 @@ fn create(global: &Global, file: &Path, sources: &Sources) -> Result<()> {
     let folder = SiteFolder::open(global)?;
     let context = images::context(global, &folder, folder.stage(global)?)?;
     let (cache, reporter) = (Cache::open(global.cache.as_deref())?, Reporter::new());
-    let request = bake::request(&folder, context.stage, Vec::new())?;
+    let request = baking::request(&folder, context.stage, Vec::new())?;
     let services = images::services(&context)?;
     let scratch = cache.scratch("images")?;
     let pulled = sources.for_bundle(&context, &services, scratch.path())?;

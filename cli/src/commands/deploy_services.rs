@@ -1,27 +1,14 @@
 //! `hive deploy-services`: the services as the inventory wants them: plan, show, apply, wait.
 
 use std::process::ExitCode;
-use std::time::Instant;
-
-use hive_deploy::apply::{Ended, Inputs};
-use hive_deploy::convergence::ServiceState;
-use hive_deploy::desired::DesiredService;
-use hive_deploy::plan::{self, Images, Kind, Plan, Request};
-use serde::Serialize;
 
 use super::phase_options::ServiceLimit;
 use crate::args::Global;
-use crate::cluster::{Cluster, session};
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::Connected;
-use crate::deployment::missing::Needs;
 use crate::deployment::reveal::Reveal;
-use crate::deployment::waiting::{self, Waiting};
-use crate::deployment::{carrying_out, plan_text, pulls};
-use crate::desired::{self, Purpose, Wanted};
-use crate::error::{Result, Usage};
-use crate::phases::{self, Context, Options};
-use crate::{confirmation, output, repository};
+use crate::deployment::services::{How, deploy};
+use crate::deployment::waiting::Waiting;
+use crate::error::Result;
+use crate::phases::{self, Options};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -51,35 +38,13 @@ pub struct DeployServices {
     yes: bool,
 }
 
-/// How a deployment went, for programs.
-#[derive(Debug, Default, Serialize)]
-struct Report {
-    stage: String,
-    /// Time until all hosts were connected to.
-    connected_ms: u128,
-    /// Time from there until the plan was made, pulls among it.
-    planned_ms: u128,
-    /// The pulls' part of that.
-    pulled_ms: u128,
-    plan: Option<Plan>,
-    /// What was done.
-    steps: Vec<Ended>,
-    /// What was waited for.
-    services: Vec<ServiceState>,
-}
-
 impl DeployServices {
     /// Runs the phase.
     ///
     /// # Errors
     /// The inventory has mistakes, something is in the way, or a service does not come to run.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let options = Options {
-            check: self.plan,
-            destroy: self.destroy,
-            limit: self.limit.names,
-            ..Options::default()
-        };
+        let options = Options::new(self.plan, self.destroy, self.limit.names);
         let how = How {
             waiting: self.waiting,
             reveal: self.reveal,
@@ -90,159 +55,4 @@ impl DeployServices {
             deploy(context, &how)
         })
     }
-
-    /// What `hive all` does.
-    ///
-    /// # Errors
-    /// As [`Self::run`].
-    pub fn phase(context: &Context<'_>) -> Result<()> {
-        deploy(context, &How::default())
-    }
-}
-
-#[derive(Default)]
-struct How {
-    waiting: Waiting,
-    reveal: Reveal,
-    json: bool,
-    yes: bool,
-}
-
-fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
-    let options = &context.options;
-    let purpose = match (options.destroy, options.check) {
-        (true, _) => Purpose::WithoutContents,
-        (false, true) => Purpose::Look,
-        (false, false) => Purpose::Make,
-    };
-    let wanted = desired::of(context, purpose)?;
-    if !options.destroy {
-        crate::deployment::reachability::check(&wanted.desired.services, context)?;
-        desired::limited(context, "service", wanted.services.services.keys())?;
-        crate::roles::preflight::warn_of_docker_api(context)?;
-    }
-    let _tunnels = crate::roles::proxy::forward(context)?;
-    let account = Account::default();
-    let mut report = Report {
-        stage: context.stage.name.to_string(),
-        ..Report::default()
-    };
-    let work = in_swarm(context, how, wanted, &account, &mut report);
-    let outcome = session::run_part(work, || account.words());
-    if how.json {
-        report.steps = how.reveal.steps(report.steps);
-        output::json("deployment", &report)?;
-    }
-    outcome
-}
-
-async fn in_swarm(
-    context: &Context<'_>,
-    how: &How,
-    mut wanted: Wanted,
-    account: &Account,
-    report: &mut Report,
-) -> Result<()> {
-    let options = &context.options;
-    let repository_config = (!options.destroy)
-        .then(|| repository::config::of(context, &wanted.services))
-        .transpose()?;
-    let start = Instant::now();
-    let cluster = Cluster::connect(&context.private, context.stage).await?;
-    let mut connected = match options.destroy {
-        true => Connected::to_swarm(&cluster).await,
-        false => Connected::to_all(&cluster, "skipping its images and volumes").await,
-    };
-    report.connected_ms = start.elapsed().as_millis();
-
-    let start = Instant::now();
-    let all = std::mem::take(&mut wanted.desired.services);
-    let is_picked = |service: &&DesiredService| {
-        options.limit.is_empty() || options.limit.contains(&service.name)
-    };
-    let picked: Vec<&DesiredService> = all.iter().filter(is_picked).collect();
-    let needs = Needs::of(&picked);
-    let mut images = Images::default();
-    if !options.destroy {
-        let mut pulled = Vec::new();
-        if !options.check {
-            account.is(State::Pulling);
-            let pulling = Instant::now();
-            pulled = pulls::pull(&connected.engines, &picked, &wanted.credentials).await?;
-            report.pulled_ms = pulling.elapsed().as_millis();
-            account.is(State::Looking);
-        }
-        images = pulls::survey(&mut connected, &all, &pulled).await?;
-    }
-    drop(picked);
-    wanted.desired.services = all;
-    let has_volumes = !options.destroy && needs.has_volumes(&wanted.desired);
-    let actual = connected.actual(has_volumes).await?;
-    let mut request = Request::services();
-    if !options.limit.is_empty() {
-        request = request.only(options.limit.iter().cloned());
-    }
-    request = match options.destroy {
-        true => request.removing(),
-        false => needs.narrow(&mut wanted.desired, &actual, request),
-    };
-    let mut plan = plan::plan(&wanted.desired, &actual, &images, &request)
-        .map_err(|error| Usage(error.to_string()))?;
-    // What is left of networks is build-networks' business.
-    plan.leftovers.retain(|left| left.kind != Kind::Network);
-    report.planned_ms = start.elapsed().as_millis();
-    let shown = report.plan.insert(how.reveal.plan(&plan));
-    if !how.json {
-        output::data(&plan_text::text_as_is(shown))?;
-    }
-    if !options.destroy {
-        needs.check_volumes(&wanted.services, &actual)?;
-    }
-    carrying_out::refuse_blocked(&plan)?;
-    if options.check {
-        return Ok(());
-    }
-    if options.destroy && !plan.is_empty() {
-        confirm(context, how, &plan).await?;
-    }
-    if let Some(config) = &repository_config {
-        repository::config::deploy(context, config, &wanted.services)?;
-    }
-    let inputs = Inputs {
-        desired: &wanted.desired,
-        images: &images,
-        request: &request,
-        credentials: &wanted.credentials,
-        hosts: &connected.engines,
-    };
-    let done = &mut report.steps;
-    carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
-    let awaited = waiting::awaited(&plan, &actual);
-    if how.waiting.detach {
-        if !awaited.is_empty() {
-            output::say("not waiting; `hive ps` shows progress");
-        }
-        return Ok(());
-    }
-    let swarm = &mut connected.swarm;
-    let timeout = how.waiting.timeout;
-    let new = waiting::new_services(&plan, &actual);
-    report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-    waiting::judge(&report.services)
-}
-
-/// Asks, while Ctrl-C still works.
-async fn confirm(context: &Context<'_>, how: &How, plan: &Plan) -> Result<()> {
-    if how.json {
-        // What is asked about has to be seen.
-        output::say(plan_text::text_as_is(&how.reveal.plan(plan)).trim_end());
-    }
-    let count = plan.counts().get("remove").copied().unwrap_or_default();
-    let stage = context.stage.name.to_string();
-    let what = format!(
-        "{count} objects of stage {stage} will be removed, as listed above; volumes and networks are kept."
-    );
-    let yes = how.yes;
-    let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
-    asked.await?
 }

@@ -7,7 +7,6 @@ use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_runner::fault;
 
-use super::run;
 use crate::args::Global;
 use crate::error::{CommandError, Result};
 use crate::site_folder::SiteFolder;
@@ -44,7 +43,7 @@ impl Fault {
         let folder = SiteFolder::open(global)?;
         let (stage, context) = (folder.stage(global)?, &folder.context());
         let (Self::PowerCut(hosts) | Self::Partition(hosts) | Self::Restore { hosts, .. }) = &self;
-        let mut hosts = run::chosen(stage, &hosts.names)?;
+        let mut hosts = machines::chosen(stage, &hosts.names)?;
         hosts.sort_by_key(|host| host.index);
         hosts.dedup();
         let names = hosts.iter().map(|host| host.short_name());
@@ -72,7 +71,7 @@ impl Fault {
         if let Self::Restore { no_wait, .. } = self {
             let how = How {
                 fresh: false,
-                accelerator: run::default_accelerator()?,
+                accelerator: machines::default_accelerator()?,
             };
             let running = Qemu {
                 context,
@@ -81,7 +80,7 @@ impl Fault {
             }
             .start(&hosts)?;
             if !no_wait {
-                return run::wait_until_ready(context, stage, running, false);
+                return machines::wait_until_ready(context, stage, running, false);
             }
         }
         Ok(ExitCode::SUCCESS)

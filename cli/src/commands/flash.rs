@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow};
 use hive_builder::media::drives::{self, Drive};
 
-use super::run::chosen;
 use crate::args::Global;
 use crate::error::{CommandError, Result};
+use crate::machines::chosen;
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
 use crate::{install_media, output};

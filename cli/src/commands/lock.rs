@@ -13,8 +13,8 @@ use hive_inventory::options::SecureBoot;
 use hive_site::Stage;
 use serde::Serialize;
 
-use super::bake;
 use crate::args::Global;
+use crate::baking;
 use crate::error::{CommandError, Result};
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
@@ -84,7 +84,7 @@ impl Lock {
             );
         }
         for stage in &stages {
-            let request = bake::request(&folder, stage, Vec::new())?;
+            let request = baking::request(&folder, stage, Vec::new())?;
             let step = format!("lock {}", stage.name);
             reporter.begin(&step, "fetching package indexes");
             let resolved = relock::relock(&request, &cache, self.update.as_deref(), &reporter);
@@ -150,7 +150,7 @@ impl Lock {
     ) -> Result<ExitCode> {
         let requests = stages
             .iter()
-            .map(|stage| bake::request(folder, stage, Vec::new()))
+            .map(|stage| baking::request(folder, stage, Vec::new()))
             .collect::<Result<Vec<_>>>()?;
         for request in requests.iter().filter(|_| self.security) {
             if packages::archives(request)?

@@ -31,7 +31,6 @@ pub mod listing;
 pub mod lock;
 pub mod logs;
 pub mod manual;
-pub mod phase_options;
 pub mod proxy;
 pub mod ps;
 pub mod publish;
@@ -54,6 +53,8 @@ pub mod vips;
 pub mod volumes;
 
 use std::process::ExitCode;
+
+use hive_operations::phase_options;
 
 use crate::command_line::{Args, Command};
 use crate::error::Result;

@@ -8,7 +8,7 @@ use crate::args::Global;
 use crate::error::{CommandError, Result};
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
-use crate::{output, roles};
+use crate::{output, proxy};
 
 /// Forwards until interrupted.
 ///
@@ -16,7 +16,7 @@ use crate::{output, roles};
 /// `http_proxy` is not set, or every connection is lost.
 pub fn run(global: &Global) -> Result<ExitCode> {
     let folder = SiteFolder::open(global)?;
-    let Some(tunnels) = roles::proxy::forward(&Context::outside_phase(global, &folder)?)? else {
+    let Some(tunnels) = proxy::forward(&Context::outside_phase(global, &folder)?)? else {
         let error = CommandError::from(anyhow!("the variable http_proxy is not set"));
         return Err(error.hint("run `hive set http_proxy HOST:PORT`, then `hive setup-hosts`"));
     };

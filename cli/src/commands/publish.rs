@@ -5,12 +5,11 @@ use std::process::ExitCode;
 use clap::builder::RangedU64ValueParser;
 use hive_providers::cloud::DEFAULT_JOBS;
 
-use super::bake::Bake;
 use super::phase_options::Check;
 use crate::args::Global;
 use crate::error::Result;
 use crate::site_folder::SiteFolder;
-use crate::{cloud, output};
+use crate::{baking, cloud, output};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -43,7 +42,7 @@ impl Publish {
             &folder,
             folder.stage(global)?,
             &[],
-            &|| Bake::implied(global),
+            &|| baking::implied(global),
             |cloud| {
                 if self.check.check {
                     let plan = cloud.plan_publish(self.prune)?;

@@ -9,10 +9,10 @@ use hive_seeds::machines::wiring::{self, Cable};
 use hive_site::{Host, Provider, Stage};
 use serde::Serialize;
 
-use super::run::chosen;
 use crate::args::Global;
 use crate::context_folder::write;
 use crate::error::{Result, Usage};
+use crate::machines::chosen;
 use crate::seeds::{Machines, Seeder, document, logins};
 use crate::site_folder::SiteFolder;
 use crate::{output, seed_target};

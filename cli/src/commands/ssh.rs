@@ -98,7 +98,7 @@ impl Ssh {
         for forward in self.forwards(variables, &name) {
             if forward.ends_with(&format!(":{ZABBIX}"))
                 && forward.starts_with("localhost:")
-                && let Some(hint) = crate::repository::zabbix::login_hint(&context, &forward)
+                && let Some(hint) = crate::zabbix::login_hint(&context, &forward)
             {
                 output::say(&hint);
             }

@@ -1,7 +1,7 @@
 //! `hive status`: how the hosts are, as they say themselves, and since when one is silent.
 
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hive_site::Stage;
 
@@ -10,19 +10,22 @@ use crate::error::Result;
 use crate::mirrored::reports;
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
-use crate::site_status::{self, HostStatus, volumes};
+use crate::site_status::{self, HostStatus, services, volumes};
 use crate::upgrade::outdated::Notices;
 use crate::{output, roles};
 
 /// How long `--watch` listens before it judges again though no host said anything.
 const PAUSE: Duration = Duration::from_secs(2);
+/// How long `--watch` reuses the state of the services, since it costs a login.
+const SERVICES_MAX_AGE: Duration = Duration::from_secs(10);
 /// What clears a terminal and puts the cursor in its corner (ECMA-48).
 const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Exits with status 1 if a host is not ready or unreachable, or if the nodes are not in one swarm."
+    after_help = "Exits with status 1 if a host is not ready or unreachable, or if the nodes are not in one swarm. \
+     Services that lack replicas are listed as problems, and do not change the exit status."
 )]
 pub struct Status {
     /// Print the status as JSON
@@ -45,6 +48,7 @@ impl Status {
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
         let mut outdated = Notices::default();
+        let mut checked: Option<(Instant, services::Report)> = None;
         loop {
             let mut hosts = match &mut following {
                 Some(following) => following.hosts(),
@@ -57,9 +61,17 @@ impl Status {
             if content {
                 site_status::remember_swarm(&context, stage, &hosts)?;
             }
+            checked.take_if(|(time, _)| time.elapsed() > SERVICES_MAX_AGE);
+            let (_, services) = checked.get_or_insert_with(|| {
+                let report = services::Report::query(&context, &hosts);
+                (Instant::now(), report)
+            });
             let text = match self.json {
-                true => output::json_text("hosts", &site_status::reports(&hosts))?,
-                false => overview(stage, &hosts),
+                true => output::json_members([
+                    ("hosts", serde_json::to_value(site_status::reports(&hosts))?),
+                    ("services", serde_json::to_value(&*services)?),
+                ])?,
+                false => overview(stage, &hosts, services),
             };
             let Some(following) = &mut following else {
                 output::data(&text)?;
@@ -77,7 +89,7 @@ impl Status {
 }
 
 /// Table and notes, and in one line whether the stage is what it is to be.
-fn overview(stage: &Stage, hosts: &[HostStatus]) -> String {
+fn overview(stage: &Stage, hosts: &[HostStatus], services: &services::Report) -> String {
     let mut text = site_status::text(hosts);
     let vips = site_status::vips_text(&site_status::vips(hosts));
     if !vips.is_empty() {
@@ -87,6 +99,10 @@ fn overview(stage: &Stage, hosts: &[HostStatus]) -> String {
     let volumes = volumes::text(&volumes::volumes(&reports, None));
     if !volumes.is_empty() {
         text.push_str(&format!("\n{volumes}"));
+    }
+    let problems = services.text();
+    if !problems.is_empty() {
+        text.push_str(&format!("\n{problems}"));
     }
     let together = site_status::missing(stage, hosts);
     let content = hosts

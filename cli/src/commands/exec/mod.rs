@@ -1,6 +1,5 @@
 //! `hive exec`: a command in a container of a service, wherever it runs.
 
-mod frames;
 mod terminal;
 
 use std::io::{self, IsTerminal, Read, Write};
@@ -8,6 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use bollard::exec::{CreateExecOptions, ResizeExecOptions};
+use hive_ssh::cluster::frames::{Frames, Output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -15,7 +15,6 @@ use crate::args::Global;
 use crate::cluster::tasks::{Running, container};
 use crate::cluster::{self, Cluster, Hijacked, Link, session};
 use crate::error::{Result, Usage};
-use frames::{Frames, Output};
 use terminal::Raw;
 
 /// Arguments.

@@ -21,11 +21,11 @@ use crate::deployment::connected::Connected;
 use crate::deployment::reveal::Reveal;
 use crate::deployment::waiting::{self, Waiting};
 use crate::deployment::{carrying_out, plan_text, pulls};
-use crate::desired::vault::Vault;
-use crate::desired::{self, credentials, hive_wide};
 use crate::error::{Result, Usage};
 use crate::phases::{Context, Options};
 use crate::site_folder::SiteFolder;
+use crate::vault::Vault;
+use crate::{credentials, desired, hive_wide};
 use crate::{output, outside};
 
 /// Arguments.

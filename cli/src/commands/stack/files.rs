@@ -37,19 +37,3 @@ impl Files {
         (files, global)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    #[test]
-    fn the_long_option_still_sets_the_context_directory() {
-        for line in [
-            "hive stack deploy --context-dir d -c f s",
-            "hive -c d stack deploy -c f s",
-        ] {
-            let args = crate::command_line::Args::parse_from(line.split(' '));
-            assert_eq!(args.global.context_dir, Some("d".into()), "{line}");
-        }
-    }
-}

@@ -7,12 +7,12 @@ use hive_site::StageName;
 
 use crate::args::Global;
 use crate::context_folder::ContextFolder;
-use crate::desired::vault::Vault;
 use crate::error::Result;
 use crate::site_folder::SiteFolder;
 use crate::variables::definition::{Definition, Scope, TABLE};
 use crate::variables::store::Store;
 use crate::variables::{GLOBAL, Source, Variables};
+use crate::vault::Vault;
 
 /// Variables that describe the real hosts or the operator's connections to them.
 const STATE: [&str; 7] = [

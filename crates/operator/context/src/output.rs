@@ -37,9 +37,17 @@ pub fn json(name: &str, value: &impl Serialize) -> Result<()> {
 /// # Errors
 /// The value has a form that JSON has not.
 pub fn json_text(name: &str, value: &impl Serialize) -> Result<String> {
+    json_members([(name, serde_json::to_value(value)?)])
+}
+
+/// Like [`json_text`], with several members.
+///
+/// # Errors
+/// As [`json_text`].
+pub fn json_members<const N: usize>(members: [(&str, serde_json::Value); N]) -> Result<String> {
     let mut document = serde_json::Map::new();
     document.insert("version".into(), JSON_VERSION.into());
-    document.insert(name.into(), serde_json::to_value(value)?);
+    document.extend(members.map(|(name, value)| (name.to_owned(), value)));
     let mut text = serde_json::to_string_pretty(&document)?;
     text.push('\n');
     Ok(text)

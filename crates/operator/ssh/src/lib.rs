@@ -1,7 +1,8 @@
 //! Connections to a stage's hosts: [`ssh_files`] writes the client configuration, [`remote`] runs
-//! commands, and [`cluster`] forwards Docker sockets.
+//! commands, [`cluster`] forwards Docker sockets, and [`copy`] transfers files.
 
 pub mod cluster;
+pub mod copy;
 pub mod remote;
 pub mod ssh_files;
 

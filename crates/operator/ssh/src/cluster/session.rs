@@ -3,9 +3,10 @@
 
 use std::future::Future;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::error::{Interrupted, Result};
 use crate::output;
@@ -55,6 +56,54 @@ pub fn run_part<T>(
     }
 }
 
+/// Whether a session handles signals, or has been ended by one.
+static HANDLES_SIGNALS: AtomicBool = AtomicBool::new(false);
+
+/// Makes signals end the process between sessions, after printing `message`. Without this they are ignored there,
+/// because the first session replaces their default action for good.
+///
+/// # Errors
+/// The handlers cannot be installed.
+pub fn exit_on_signal_between_parts(message: &'static str) -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let mut signals = runtime.block_on(async { Signals::install() })?;
+    std::thread::spawn(move || {
+        loop {
+            let number = runtime.block_on(signals.next());
+            if !HANDLES_SIGNALS.load(Ordering::SeqCst) {
+                output::say(message);
+                std::process::exit(128 + i32::from(number));
+            }
+        }
+    });
+    Ok(())
+}
+
+/// SIGINT, SIGTERM and SIGHUP.
+struct Signals([Signal; 3]);
+
+impl Signals {
+    fn install() -> std::io::Result<Self> {
+        Ok(Self([
+            signal(SignalKind::interrupt())?,
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::hangup())?,
+        ]))
+    }
+
+    /// Waits for one, and returns its number.
+    async fn next(&mut self) -> u8 {
+        let [interrupt, terminate, hangup] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => 2,
+            _ = terminate.recv() => 15,
+            _ = hangup.recv() => 1,
+        }
+    }
+}
+
 /// How work ended.
 enum Ended<T> {
     Done(T),
@@ -67,17 +116,17 @@ fn until_signal<T>(work: impl Future<Output = Result<T>>) -> Result<Ended<T>> {
         .build()
         .context("preparing to connect to the hosts")?;
     let outcome = runtime.block_on(async {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut hangup = signal(SignalKind::hangup())?;
+        let mut signals = Signals::install()?;
+        HANDLES_SIGNALS.store(true, Ordering::SeqCst);
         // Whichever comes first; the work, and all that it holds, is dropped with this block.
         tokio::select! {
             done = work => done.map(Ended::Done),
-            _ = interrupt.recv() => Ok(Ended::Signal(2)),
-            _ = terminate.recv() => Ok(Ended::Signal(15)),
-            _ = hangup.recv() => Ok(Ended::Signal(1)),
+            number = signals.next() => Ok(Ended::Signal(number)),
         }
     });
+    if !matches!(outcome, Ok(Ended::Signal(_))) {
+        HANDLES_SIGNALS.store(false, Ordering::SeqCst);
+    }
     // A thread that still waits for the person's next key stops nobody.
     runtime.shutdown_background();
     outcome

@@ -1,0 +1,147 @@
+//! What a stage's files want of its swarm. Everything is read and judged here, before any host is
+//! asked for anything.
+
+mod contents;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bollard::auth::DockerCredentials;
+use hive_deploy::desired::Desired;
+use hive_deploy::from_site;
+use hive_deploy::from_site::mirrored::{self, Reach};
+use hive_inventory::image::DrbdModule;
+use hive_site::service::model::{Services, VolumeKind};
+use hive_site::service::{Kept, Reading};
+use hive_site::{Evaluation, Stage};
+
+use crate::error::{Bug, CommandError, Result, Usage};
+pub use crate::hive_wide;
+use crate::phases::Context;
+use crate::{credentials, output, outside};
+
+/// What the files are read for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// A plan that is only shown: nothing is written down.
+    Look,
+    /// Something is made: new numbers are kept, new secrets are generated.
+    Make,
+    /// Something is removed, or has nothing to do with secrets: nobody asks what they hold.
+    WithoutContents,
+    /// As that, and new numbers are kept.
+    Numbers,
+}
+
+/// What a stage's files want.
+pub struct Wanted {
+    /// As the files say it.
+    pub services: Services,
+    /// As the swarm is told.
+    pub desired: Desired,
+    /// Logins by registry.
+    pub credentials: BTreeMap<String, DockerCredentials>,
+}
+
+impl Wanted {
+    /// Leaves of the volumes only some.
+    pub fn limit_volumes(&mut self, keep: impl Fn(&String) -> bool) {
+        self.desired.volumes.retain(|volume| keep(&volume.name));
+        self.services.volumes.retain(|name, _| keep(name));
+    }
+}
+
+/// Reads what the stage wants.
+///
+/// # Errors
+/// The files have mistakes, or a secret's content can't be had.
+pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
+    let (reading, evaluation, registry) = reading(context, purpose)?;
+    for warning in &reading.warnings {
+        output::say(warning.to_string().trim_end());
+    }
+    let credentials = credentials::for_services(context, &evaluation, &registry)?;
+    let contents = contents::of(context, &reading, purpose)?;
+    let mut desired = from_site::desired(&reading.services, &contents)
+        .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
+    let is_mirrored = |name: &str| {
+        let volume = reading.services.volumes.get(name);
+        volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }))
+    };
+    mirrored::complete(&mut desired, is_mirrored, reach(context.stage));
+    Ok(Wanted {
+        services: reading.services,
+        desired,
+        credentials,
+    })
+}
+
+/// The services, with only the attributes that machines and firewalls depend on.
+///
+/// # Errors
+/// One of these attributes is invalid.
+pub fn for_infrastructure(context: &Context<'_>) -> Result<Services> {
+    let site = &context.folder.site;
+    let evaluation = outside::evaluation(site, &context.variables)?;
+    let hive = hive_wide::of(context, &evaluation)?;
+    Ok(site.services_for_infrastructure(context.stage, &evaluation, &hive)?)
+}
+
+/// Where the stage's mirrored volumes can be used.
+pub fn reach(stage: &Stage) -> Reach {
+    match stage.drbd.module {
+        DrbdModule::Kernel => Reach::WithCopies,
+        DrbdModule::Deb | DrbdModule::Linbit => Reach::Everywhere,
+    }
+}
+
+fn reading(context: &Context<'_>, purpose: Purpose) -> Result<(Reading, Evaluation, String)> {
+    let site = &context.folder.site;
+    let read = |evaluation: Evaluation| {
+        let mut hive = hive_wide::of(context, &evaluation)?;
+        crate::images::redirect(context, &mut hive)?;
+        let none = || Bug(format!("stage {} no longer exists", context.stage.name));
+        let reading = site.services(&evaluation, &hive).ok_or_else(none)??;
+        Ok::<_, CommandError>((reading, evaluation, hive.registry))
+    };
+    if !matches!(purpose, Purpose::Make | Purpose::Numbers) {
+        return read(outside::evaluation(site, &context.variables)?);
+    }
+    let outside = outside::of(&context.variables)?;
+    context.variables.clone().update_maps(|maps| {
+        let kept = Kept {
+            device_ids: maps.devices.clone(),
+            published_ports: maps.ports.clone(),
+        };
+        let injected = outside.injected.with_kept(kept);
+        let all = read(site.evaluate(context.stage.name, outside.surroundings, injected))?;
+        maps.devices = all.0.kept.device_ids.clone();
+        maps.ports = all.0.kept.published_ports.clone();
+        Ok(all)
+    })
+}
+
+/// The names of `-l`, all of which have to be known; `None` when nobody named any.
+///
+/// # Errors
+/// A name that is not known.
+pub fn limited<'n>(
+    context: &Context<'_>,
+    kind: &str,
+    known: impl Iterator<Item = &'n String>,
+) -> Result<Option<BTreeSet<String>>> {
+    let limit = &context.options.limit;
+    if limit.is_empty() {
+        return Ok(None);
+    }
+    let known: Vec<&str> = known.map(String::as_str).collect();
+    if let Some(name) = limit.iter().find(|name| !known.contains(&name.as_str())) {
+        let stage = context.stage.name;
+        let has = match known.as_slice() {
+            [] => "it has none".to_owned(),
+            names => format!("it has {}", names.join(", ")),
+        };
+        let unknown = format!("stage {stage} has no {kind} `{name}`; {has}");
+        return Err(Usage(unknown).into());
+    }
+    Ok(Some(limit.iter().cloned().collect()))
+}

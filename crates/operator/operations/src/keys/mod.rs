@@ -1,0 +1,131 @@
+//! Replaces the keys of a running stage. `docs/security.md` describes each of them.
+
+mod fleet;
+mod listing;
+pub mod replaced;
+mod steps;
+mod swarm;
+
+use std::collections::BTreeSet;
+use std::fs::File;
+
+use anyhow::anyhow;
+use hive_seeds::rotation::{self, Key, Rotation};
+use hive_site::Provider;
+
+use crate::context_folder::make_folder;
+use crate::error::{CommandError, Result};
+use crate::phases::Context;
+use crate::vault::Vault;
+use crate::{machines, output};
+use fleet::Fleet;
+pub use listing::list;
+
+/// What to replace.
+#[derive(Debug, Default)]
+pub struct Request {
+    /// Keys that hosts get through their seeds.
+    pub keys: BTreeSet<Key>,
+    /// `secrets.key`.
+    pub secrets: bool,
+    /// DRBD's shared secret.
+    pub drbd: bool,
+    /// The swarm's join tokens.
+    pub join_tokens: bool,
+    /// Short names of hosts to leave out.
+    pub without: BTreeSet<String>,
+    /// Whether to drop a CA that containers may still use.
+    pub finish: bool,
+}
+
+/// Whether local VMs run in place of the stage's real hosts, with the same keys.
+fn has_stand_ins(context: &Context<'_>) -> bool {
+    machines::are_here(&context.private, context.stage)
+        && !matches!(context.stage.provider, Provider::Qemu | Provider::Vagrant)
+}
+
+/// Starts or continues the rotations.
+pub fn rotate(context: &Context<'_>, request: &Request) -> Result<()> {
+    let (private, stage) = (&context.private, context.stage);
+    if !private.path("").exists() {
+        return Err(anyhow!("stage {} has no keys yet", stage.name).into());
+    }
+    make_folder(&private.path(rotation::DIRECTORY))?;
+    let lock = File::open(private.path(rotation::DIRECTORY))?;
+    lock.try_lock()
+        .map_err(|_| anyhow!("another `hive keys rotate` is running for this stage"))?;
+    let mut rotations = Vec::new();
+    if !request.keys.is_empty() || request.drbd || request.join_tokens {
+        if has_stand_ins(context) {
+            let error = anyhow!(
+                "local VMs stand in for the hosts of stage {}, which would not get the new keys",
+                stage.name
+            );
+            return Err(CommandError::from(error).hint("stop them with `hive run --stop`"));
+        }
+        // The last run may have stopped with the ssh files half changed.
+        for key in &request.keys {
+            if let Some(mut rotation) = Rotation::load(private, key)? {
+                rotation.enter(private, stage, rotation.step)?;
+                rotations.push(rotation);
+            }
+        }
+        let mut fleet = Fleet::connect(context, &request.without, &request.keys)?;
+        for key in &request.keys {
+            if rotations.iter().all(|rotation| rotation.key != *key) {
+                rotations.push(Rotation::start(private, stage, key.clone())?);
+            }
+        }
+        // A host's disk may hold the tokens.
+        if request.join_tokens || request.keys.iter().any(|key| matches!(key, Key::Host(_))) {
+            swarm::schedule_join_tokens(private)?;
+        }
+        let waiting = steps::run(&mut fleet, rotations, request.finish)?;
+        for host in &request.without {
+            if request.keys.contains(&Key::Host(host.clone())) {
+                replaced::forget_machine(private, host)?;
+            }
+        }
+        swarm::rotate_join_tokens(&fleet)?;
+        if request.drbd {
+            swarm::rotate_drbd_secret(&fleet)?;
+        }
+        rotate_secrets(context, request)?;
+        advise(context, request);
+        return waiting.map_or(Ok(()), Err);
+    }
+    rotate_secrets(context, request)
+}
+
+fn rotate_secrets(context: &Context<'_>, request: &Request) -> Result<()> {
+    if request.secrets {
+        let directory = format!("secrets/{}", context.stage.name);
+        let count = Vault::rotate(&context.private, context.folder.root.join(&directory))?;
+        output::say(&format!(
+            "secrets: replaced; commit the {count} re-encrypted files in {directory}. \
+             The next deployment restarts the services that have secrets or configs"
+        ));
+    }
+    Ok(())
+}
+
+fn advise(context: &Context<'_>, request: &Request) {
+    if request.keys.is_empty() {
+        return;
+    }
+    for host in &request.without {
+        output::warn(&match request.keys.contains(&Key::Host(host.clone())) {
+            true => format!("{host} has its old keys and is refused everywhere; reinstall it"),
+            false => format!("{host} has the old keys; run `hive setup-hosts` when it is back"),
+        });
+    }
+    if request.keys.contains(&Key::Seed) || request.keys.contains(&Key::Admin) {
+        output::say(
+            "Run `hive bake` before you install another host: the baked image has the old public key.",
+        );
+    }
+    output::say(&format!(
+        "Back up .hive/{}, and give it to the other operators.",
+        context.stage.name
+    ));
+}

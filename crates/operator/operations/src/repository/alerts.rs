@@ -1,0 +1,59 @@
+//! Delivers `hive_alerts` to the hosts that may send alerts.
+
+use anyhow::Context as _;
+use hive_inventory::seed::Member;
+use hive_repository::alerts::Settings;
+use hive_repository::request::Request;
+use hive_site::{Host, Stage};
+
+use super::{RequestError, call_each};
+use crate::error::Result;
+use crate::hive_variables::Variables;
+use crate::phases::Context;
+use crate::{context_folder, output, outside};
+
+/// In the context directory; exists once hosts have settings, so that removing the variable reaches them.
+const MARKER: &str = "alerts_configured";
+
+/// Reads and validates the settings without contacting a host.
+pub fn of(context: &Context<'_>) -> Result<Option<Settings>> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    read(&Variables::new(context, &evaluation))
+}
+
+pub(super) fn read(variables: &Variables<'_>) -> Result<Option<Settings>> {
+    let settings = variables.value("hive_alerts")?.map(Settings::from_variable);
+    let settings = settings.transpose().map_err(|error| match error {
+        hive_repository::Error::Json(error) => {
+            anyhow::anyhow!(hive_site::redact::json_error(&error))
+        }
+        other => other.into(),
+    });
+    Ok(settings.context("the variable `hive_alerts` is invalid")?)
+}
+
+/// The managers and the repository host.
+pub fn senders(stage: &Stage) -> impl Iterator<Item = &Host> {
+    let may_send = |host: &&Host| host.member() == Some(Member::Manager) || host.is_repository();
+    stage.hosts().iter().filter(may_send)
+}
+
+/// Services must remain deployable while a host is down, so a failure is only a warning.
+pub fn deploy(context: &Context<'_>, settings: Option<&Settings>) -> Result<()> {
+    let marker = context.private.path(MARKER);
+    if settings.is_none() && !marker.exists() {
+        return Ok(());
+    }
+    context_folder::write(&marker, 0o600, b"")?;
+    let request = Request::ConfigureAlerts(settings.cloned().map(Box::new));
+    let outcomes = call_each(&context.private, senders(context.stage), &request);
+    let mut errors: Vec<RequestError> = outcomes.into_iter().filter_map(Result::err).collect();
+    errors.retain(|error| settings.is_some() || !error.is_unsupported());
+    for error in &errors {
+        output::warn(&format!("hive_alerts was not delivered: {error}"));
+    }
+    if settings.is_none() && errors.is_empty() {
+        std::fs::remove_file(marker)?;
+    }
+    Ok(())
+}

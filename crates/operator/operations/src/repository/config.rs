@@ -1,0 +1,301 @@
+//! Derives the repository host's configuration from the inventory and delivers it.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use anyhow::{Context as _, anyhow};
+use hive_inventory::image::ImageSettings;
+use hive_repository::alerts::Settings;
+use hive_repository::config::{Config, Patterns, Policy, Script};
+use hive_repository::request::Request;
+use hive_site::service::model::{BackupScript, Services, VolumeKind};
+use hive_site::service::{HiveWide, TlsLogging};
+use hive_site::{Host, Stage};
+use serde::de::DeserializeOwned;
+
+use super::unheeded::unheeded;
+use super::{Remote, RequestError, alerts, call_each, own_repository};
+use crate::error::Result;
+use crate::hive_variables::Variables;
+use crate::phases::Context;
+use crate::site_folder::SiteFolder;
+use crate::{context_folder, output, outside};
+
+/// The configuration of the last deployment. Absent while a stage has only used the defaults.
+const DEPLOYED: &str = "repository.json";
+/// Records that the repository host accepts logs over TLS, so that an outage does not switch services to UDP.
+const TLS_MARKER: &str = "tls_logging_supported";
+/// The same for the relay on all swarm nodes.
+const RELAY_MARKER: &str = "log_relay_supported";
+/// The policy of the last deployment, if it ever differed from the default.
+const DEPLOYED_POLICY: &str = "backup-policy.json";
+const RESTIC: &str = "hive_backup_restic";
+
+/// What the inventory requests for backups, logs and alerts.
+pub struct Desired {
+    config: Config,
+    policy: Policy,
+    alerts: Option<Settings>,
+}
+
+/// The stage's image settings, with restic if the stage has an off-site copy.
+pub fn image(folder: &SiteFolder, stage: &Stage) -> Result<ImageSettings> {
+    let variables = match stage.name == folder.variables.stage() {
+        true => folder.variables.clone(),
+        false => crate::variables::Variables::load(&folder.root, stage.name)?,
+    };
+    let evaluation = outside::evaluation(&folder.site, &variables)?;
+    let hosts = stage.hosts();
+    let first = hosts
+        .iter()
+        .find(|host| host.is_first_hive())
+        .or(hosts.first());
+    let value = Variables::of_host(&evaluation, first.map_or("", |host| &host.name)).value(RESTIC);
+    let mut image = stage.image.clone();
+    // A value that cannot be evaluated here, for lack of a vault password, is still set.
+    if !matches!(value, Ok(None)) && !image.packages.iter().any(|name| name == "restic") {
+        image.packages.push("restic".into());
+    }
+    Ok(image)
+}
+
+/// Reads a variable. A number may be quoted, as templates often leave it.
+pub(super) fn setting<T: DeserializeOwned>(
+    variables: &Variables<'_>,
+    name: &str,
+) -> Result<Option<T>> {
+    let Some(value) = variables.value(name)? else {
+        return Ok(None);
+    };
+    let number = value
+        .as_str()
+        .and_then(|text| text.trim().parse::<u64>().ok());
+    let parsed = serde_json::from_value(number.map_or(value, Into::into))
+        .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)));
+    Ok(Some(parsed.with_context(|| {
+        format!("the variable `{name}` is invalid")
+    })?))
+}
+
+fn script(script: &BackupScript) -> Script {
+    let script = script.clone();
+    Script {
+        name: script.name,
+        ext: script.ext,
+        directory: script.directory,
+        backup_command: script.backup_command,
+        backup_file: script.backup_file,
+        restore_command: script.restore_command,
+        restore_file: script.restore_file,
+        keep_days: script.cleanup_days_before,
+        batch_scripts: script.batch_scripts,
+    }
+}
+
+fn volumes(variables: &Variables<'_>, services: &Services) -> Result<BTreeSet<String>> {
+    const NAME: &str = "hive_backup_volumes";
+    match variables.value(NAME)? {
+        Some(value) if value == "all" => {
+            let mirrored = services
+                .volumes
+                .iter()
+                .filter(|(_, volume)| matches!(volume.kind, VolumeKind::Drbd { .. }));
+            Ok(mirrored.map(|(name, _)| name.clone()).collect())
+        }
+        Some(value) if !value.is_array() => Err(anyhow!(
+            "the variable `{NAME}` is {value}; write `all` or a list of mirrored volumes"
+        )
+        .into()),
+        _ => Ok(setting(variables, NAME)?.unwrap_or_default()),
+    }
+}
+
+/// Reads and validates the configuration without contacting a host.
+pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let variables = Variables::new(context, &evaluation);
+    let mut config = Config {
+        volumes: volumes(&variables, services)?,
+        restic: setting(&variables, RESTIC)?,
+        ..Config::default()
+    };
+    for (name, days) in [
+        (
+            "hive_volume_backup_cleanup_days_before",
+            &mut config.volume_keep_days,
+        ),
+        (
+            "hive_registry_backup_cleanup_days_before",
+            &mut config.registry_keep_days,
+        ),
+        (
+            "hive_zabbix_backup_cleanup_days_before",
+            &mut config.zabbix_keep_days,
+        ),
+    ] {
+        *days = setting(&variables, name)?.unwrap_or(*days);
+    }
+    config.logs.port = setting(&variables, "hive_syslog_port")?.unwrap_or(config.logs.port);
+    config.logs.max_megabytes = setting(&variables, "hive_log_max_megabytes")?;
+    for (name, service) in &services.services {
+        if !service.backup_scripts.is_empty() {
+            config.scripts.insert(
+                name.clone(),
+                service.backup_scripts.iter().map(script).collect(),
+            );
+        }
+        if !service.monitor_error.is_empty() {
+            let patterns = Patterns {
+                monitor: service.monitor_error.clone(),
+                ignore: service.ignore_error.clone(),
+            };
+            config.logs.alerts.insert(name.clone(), patterns);
+        }
+    }
+    config.validate()?;
+    let mut policy = Policy::default();
+    let all = variables
+        .value("hive_backup_volumes")?
+        .map(|value| value == "all");
+    policy.all_volumes = all.filter(|all| *all != config.volumes.is_empty());
+    policy.ignored = setting(&variables, "hive_backup_ignore")?.unwrap_or_default();
+    policy.max_megabytes = setting(&variables, "hive_backup_max_megabytes")?;
+    setting::<Vec<String>>(&variables, "hive_backup_site_exclude")?;
+    Ok(Desired {
+        config,
+        policy,
+        alerts: alerts::read(&variables)?,
+    })
+}
+
+/// Sends the configuration. A stage that has only ever used the defaults needs no connection.
+pub fn deploy(context: &Context<'_>, desired: &Desired, services: &Services) -> Result<()> {
+    let Desired { config, policy, .. } = desired;
+    alerts::deploy(context, desired.alerts.as_ref())?;
+    let (path, policy_path) = (
+        context.private.path(DEPLOYED),
+        context.private.path(DEPLOYED_POLICY),
+    );
+    if *policy != Policy::default() || policy_path.exists() {
+        context_folder::write(&policy_path, 0o600, &serde_json::to_vec(policy)?)?;
+    } else if *config == Config::default() && !path.exists() {
+        return Ok(());
+    }
+    let supported = match own_repository(context.stage) {
+        Some(host) => send(context, host, config)?,
+        None => false,
+    };
+    if !supported && let Some(warning) = unheeded(services, &context.options.limit) {
+        output::warn(&warning);
+    }
+    context_folder::write(&path, 0o600, &serde_json::to_vec(config)?)?;
+    super::update_kit(context);
+    Ok(())
+}
+
+fn stored<T: DeserializeOwned>(context: &Context<'_>, name: &str) -> Result<Option<T>> {
+    let path = context.private.path(name);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let reading = || {
+        format!(
+            "reading {}; `hive deploy-services` rewrites it",
+            path.display()
+        )
+    };
+    let parsed = serde_json::from_slice(&fs::read(&path)?)
+        .map_err(|error| anyhow!(hive_site::redact::json_error(&error)));
+    Ok(parsed.with_context(reading)?)
+}
+
+/// The configuration of the last deployment.
+pub(super) fn deployed(context: &Context<'_>) -> Result<Option<Config>> {
+    stored(context, DEPLOYED)
+}
+
+/// Sends the configuration of the last deployment again.
+pub(crate) fn resend(context: &Context<'_>, host: &Host) -> Result<()> {
+    if let Some(config) = deployed(context)? {
+        send(context, host, &config)?;
+    }
+    Ok(())
+}
+
+fn send_policy(context: &Context<'_>, remote: &Remote) -> Result<()> {
+    let Some(policy) = stored::<Policy>(context, DEPLOYED_POLICY)? else {
+        return Ok(());
+    };
+    let needs_new_image = policy.max_megabytes.is_some() || !policy.ignored.is_empty();
+    match remote.call(&Request::ConfigurePolicy(policy)) {
+        Err(error) if !error.is_unsupported() => return Err(error.into()),
+        Err(error) if needs_new_image => output::warn(&format!(
+            "hive_backup_max_megabytes and hive_backup_ignore have no effect: {error}, then `hive setup-hosts`"
+        )),
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Returns false if the host's image is too old. Services must remain deployable while the host is down.
+fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
+    let remote = Remote::new(&context.private, host);
+    match remote.call(&Request::Configure(Box::new(config.clone()))) {
+        Ok(_) => send_policy(context, &remote).map(|()| true),
+        Err(error @ RequestError::Failed(..)) => Err(error.into()),
+        Err(error) => {
+            output::warn(&format!(
+                "backups and log alerts were not updated: {error}. Run `hive setup-hosts` afterwards"
+            ));
+            Ok(matches!(error, RequestError::Unreachable(..)))
+        }
+    }
+}
+
+/// Directs logs to the TLS relay on each node, or over TLS to the repository host while a node has no relay.
+pub fn use_tls_logging(context: &Context<'_>, hive: &mut HiveWide) -> Result<()> {
+    let Some(files) = tls_logging(context)? else {
+        return Ok(());
+    };
+    let marker = context.private.path(RELAY_MARKER);
+    if !marker.exists() {
+        let nodes = context
+            .stage
+            .hosts()
+            .iter()
+            .filter(|host| host.member().is_some());
+        let outcomes = call_each(&context.private, nodes, &Request::Capabilities);
+        if let Some(error) = outcomes.into_iter().find_map(Result::err) {
+            output::warn(&format!(
+                "with tls_logging, containers cannot start while the repository host is down, until all nodes can relay logs: {error}"
+            ));
+            hive.tls_logging = Some(files);
+            return Ok(());
+        }
+        context_folder::write(&marker, 0o600, b"")?;
+    }
+    hive.repository = Some("127.0.0.1".into());
+    hive.syslog_port = hive_repository::logs::RELAY_PORT;
+    Ok(())
+}
+
+/// The log driver's TLS files, once the receiver is known to exist. Without it, no container could start.
+fn tls_logging(context: &Context<'_>) -> Result<Option<TlsLogging>> {
+    let marker = context.private.path(TLS_MARKER);
+    if !marker.exists() {
+        let remote = Remote::repository(&context.private, context.stage);
+        if let Err(error) = remote.and_then(|remote| Ok(remote.call(&Request::CheckTlsLogging)?)) {
+            output::warn(&format!(
+                "tls_logging is not in effect, and logs are sent over UDP: {}",
+                error.last_cause()
+            ));
+            return Ok(None);
+        }
+        context_folder::write(&marker, 0o600, b"")?;
+    }
+    Ok(Some(TlsLogging {
+        ca_cert: hive_repository::TLS_AUTHORITY.into(),
+        cert: hive_repository::TLS_CERTIFICATE.into(),
+        key: hive_repository::TLS_KEY.into(),
+    }))
+}

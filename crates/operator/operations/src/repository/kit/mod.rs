@@ -1,0 +1,264 @@
+//! The encrypted copy of the site directory that goes off site, and recreating the directory from it.
+
+mod archive;
+pub mod secret;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hive_repository::backup::{KIT_FILE, Kit, OffsiteSnapshot, offsite_snapshots};
+use hive_repository::request::Request;
+use hive_system::Program;
+
+use super::Remote;
+use super::config::setting;
+use crate::context_folder::{self, ContextFolder};
+use crate::error::{CommandError, Result};
+use crate::hive_variables::Variables;
+use crate::phases::Context;
+use crate::variables::store::Store;
+use crate::{output, outside, ssh_files};
+use archive::Archive;
+use secret::Secret;
+
+/// In the context directory; exists once the secret has been printed.
+const SHOWN: &str = "recovery_secret_shown";
+/// What the context directory holds besides keys and settings: it is large and can be built again, or it describes
+/// the lost machines. New hosts would wait forever for the swarm in `swarm.json`.
+const NOT_NEEDED: [&str; 9] = [
+    "clock.json",
+    "reboot.json",
+    "images",
+    "run",
+    "seeds",
+    "bundle",
+    "payload",
+    "collections",
+    "swarm.json",
+];
+/// Generated with absolute paths.
+const SSH_FILES: [&str; 2] = ["ssh_config", "known_hosts"];
+/// Where the kit has the variable `vault_password_file`.
+const VAULT_PASSWORD: &str = ".hive/vault_password";
+/// In the kit only; holds the name of its stage.
+const STAGE_FILE: &str = ".hive/recovered_stage";
+
+fn pack(context: &Context<'_>) -> Result<Vec<u8>> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let variables = Variables::new(context, &evaluation);
+    let excluded: Vec<PathBuf> =
+        setting(&variables, "hive_backup_site_exclude")?.unwrap_or_default();
+    let (root, stage) = (&context.folder.root, context.stage.name.name());
+    let private: PathBuf = context.private.path("").components().collect();
+    let stored = Path::new(".hive").join(stage);
+    let is_custom = ssh_files::is_custom(&context.private);
+    let is_excluded = |name: &Path| {
+        name.ends_with(".git")
+            || excluded
+                .iter()
+                .any(|path| Path::new(".").join(name) == Path::new(".").join(path))
+    };
+    let mut archive = Archive::new(root)?;
+    archive.add(&private, &stored, &|_, name| {
+        let top = name
+            .strip_prefix(&stored)
+            .ok()
+            .and_then(Path::to_str)
+            .unwrap_or_default();
+        let is_generated = SSH_FILES.contains(&top) && !is_custom;
+        is_excluded(name) || NOT_NEEDED.contains(&top) || is_generated || top.starts_with('.')
+    })?;
+    let mut add = |source: &Path, name: &str| {
+        archive.add(source, name.as_ref(), &|_, name| is_excluded(name))
+    };
+    for name in [".hive/persistents.yml", ".hive/persistent_values.yml"] {
+        if root.join(name).exists() {
+            add(&root.join(name), name)?;
+        }
+    }
+    if let Some(file) = context.variables.text("vault_password_file") {
+        add(&root.join(file), VAULT_PASSWORD)?;
+    }
+    let inventory = context.variables.directory("inventory_path");
+    if let Some(path) = inventory.filter(|path| *path != root.join("inventory")) {
+        // A single file is read with the variables beside it.
+        match path.parent().filter(|_| path.is_file()) {
+            None => add(&path, "inventory")?,
+            Some(parent) => {
+                add(&path, "inventory/hive.yml")?;
+                for name in ["group_vars", "host_vars"]
+                    .into_iter()
+                    .filter(|n| parent.join(n).exists())
+                {
+                    add(&parent.join(name), &format!("inventory/{name}"))?;
+                }
+            }
+        }
+    }
+    let name = tempfile::NamedTempFile::new()?;
+    fs::write(&name, stage)?;
+    add(name.path(), STAGE_FILE)?;
+    // Other stages' keys must not be recoverable with this stage's secret.
+    let mut contexts = vec![root.join(".hive"), private];
+    for stage in context.folder.site.stages.keys() {
+        contexts.push(context.folder.context_of(*stage)?.path(""));
+    }
+    archive.add(root, Path::new(""), &|source, name| {
+        is_excluded(name) || contexts.iter().any(|directory| directory == source)
+    })?;
+    Ok(archive.pack()?)
+}
+
+/// Sends the site directory to the repository host, unless it has the current one.
+pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
+    let stored = remote.capabilities()?.kit;
+    let path = context.private.path(secret::FILE);
+    if stored.is_some() && !path.exists() {
+        return Err(anyhow!(
+            "the stage has a recovery secret, but {} is missing; put the secret there, or generate another with `hive backup secret`",
+            path.display()
+        )
+        .into());
+    }
+    let secret = Secret::of(&context.private)?;
+    if !context.private.path(SHOWN).exists() {
+        output::warn(
+            "rebuilding this stage from its off-site copy needs the recovery secret; print it with `hive backup secret` and store it away from this machine",
+        );
+    }
+    let archive = pack(context)?;
+    let kit = Kit {
+        digest: secret.digest(&archive),
+        password: secret.restic_password(),
+    };
+    if stored.as_ref() != Some(&kit.digest) {
+        remote.call(&Request::StoreKit(
+            kit,
+            STANDARD.encode(secret.seal(archive)?),
+        ))?;
+    }
+    Ok(())
+}
+
+/// Prints the stage's recovery secret.
+pub fn show_secret(private: &ContextFolder) -> Result<()> {
+    output::data(&format!("{}\n", Secret::of(private)?.reveal()))?;
+    context_folder::write(&private.path(SHOWN), 0o600, b"")
+}
+
+/// The newest kit that the secret opens. Several stages may share a repository.
+fn download(
+    restic: &Program,
+    secret: &Secret,
+    id: Option<&str>,
+) -> Result<(OffsiteSnapshot, Vec<u8>)> {
+    let mut all = offsite_snapshots(restic)
+        .context("opening the off-site repository with the recovery secret")?;
+    all.retain(|snapshot| id.is_none_or(|id| id.starts_with(&snapshot.short_id)));
+    let by_host: BTreeMap<_, _> = all.into_iter().map(|s| (s.hostname.clone(), s)).collect();
+    let mut newest = Vec::from_iter(by_host.into_values());
+    newest.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.time));
+    let mut reasons = String::new();
+    for snapshot in newest {
+        let dump = [
+            "--no-lock",
+            "dump",
+            &snapshot.short_id,
+            &format!("/{KIT_FILE}"),
+        ];
+        let kit = restic
+            .clone()
+            .args(dump)
+            .output()
+            .map_err(anyhow::Error::from);
+        match kit.and_then(|kit| secret.open(&kit.stdout)) {
+            Ok(archive) => return Ok((snapshot, archive)),
+            Err(error) => {
+                reasons += &format!(
+                    "\n  {} of {}: {error}",
+                    snapshot.short_id, snapshot.hostname
+                )
+            }
+        }
+    }
+    let error =
+        anyhow!("no matching snapshot has a site directory that this secret opens{reasons}");
+    Err(CommandError::from(error).hint("choose an earlier snapshot with --snapshot"))
+}
+
+/// Recreates a site directory, which appears only when it is complete. The storage's credentials are in the environment.
+pub fn recover(
+    directory: &Path,
+    repository: &str,
+    secret: &Secret,
+    id: Option<&str>,
+) -> Result<()> {
+    if directory.symlink_metadata().is_ok() {
+        let error = anyhow!(
+            "{} already exists; nothing was written",
+            directory.display()
+        );
+        return Err(CommandError::from(error).hint("name a new directory"));
+    }
+    let restic = Program::new("env")
+        .args([
+            "-u",
+            "RESTIC_PASSWORD_FILE",
+            "-u",
+            "RESTIC_PASSWORD_COMMAND",
+            "-u",
+            "RESTIC_REPOSITORY_FILE",
+        ])
+        .args(["restic", "--no-cache"])
+        .env("RESTIC_REPOSITORY", repository)
+        .env("RESTIC_PASSWORD", secret.restic_password());
+    Program::new("restic")
+        .package("restic")
+        .arg("version")
+        .output()?;
+    let (snapshot, archive) = download(&restic, secret, id)?;
+    let directory = std::path::absolute(directory)?;
+    let parent = directory.parent().context("the directory has no parent")?;
+    fs::create_dir_all(parent)?;
+    let scratch = tempfile::Builder::new()
+        .prefix(".hive-recover-")
+        .tempdir_in(parent)?;
+    let root = scratch.path().join("site");
+    fs::create_dir(&root)?;
+    archive::unpack(&archive, &root).context("extracting the site directory")?;
+    let stage = fs::read_to_string(root.join(STAGE_FILE))?;
+    fs::remove_file(root.join(STAGE_FILE))?;
+    Store::update(&root, |store| {
+        for scope in [stage.as_str(), "global"] {
+            for name in [
+                "start_phase",
+                "context_dir",
+                "inventory_path",
+                "root_dir",
+                "temp_dir",
+            ] {
+                store.unset(name, scope)?;
+            }
+        }
+        if root.join(VAULT_PASSWORD).exists() {
+            let path = directory.join(VAULT_PASSWORD).display().to_string();
+            store.set("vault_password_file", "global", &path.into())?;
+        }
+        store.set("stage", "global", &stage.as_str().into())
+    })?;
+    context_folder::write(&root.join(".hive").join(&stage).join(SHOWN), 0o600, b"")?;
+    fs::rename(&root, &directory).with_context(|| format!("creating {}", directory.display()))?;
+    let chosen = id.map(|id| format!(" --snapshot {id}")).unwrap_or_default();
+    output::say(&format!(
+        "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive all\n  \
+         hive backup restore --offsite{chosen}\n  hive backup accept --offsite",
+        directory.display(),
+        snapshot.short_id,
+        snapshot.time
+    ));
+    Ok(())
+}

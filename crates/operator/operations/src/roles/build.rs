@@ -1,0 +1,155 @@
+//! The `build-images` phase.
+
+use std::fs::File;
+
+use anyhow::{Context as _, anyhow};
+use hive_builder::oci;
+use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
+use hive_site::service::model::ImageBuild;
+use hive_site::service::{HiveWide, ImageBase, built_name};
+
+use crate::cluster::{Link, session};
+use crate::credentials;
+use crate::error::{Bug, CommandError, Result};
+use crate::phases::Context;
+use crate::{images, output, outside, service_names, ssh_files};
+
+/// The phase as `hive all` runs it.
+pub fn phase(context: &Context<'_>) -> Result<()> {
+    run(context, false)
+}
+
+/// Builds and pushes the selected images; with `force`, also those whose inputs are unchanged.
+pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
+    let (services, hive) = super::selected(context)?;
+    let stage = context.stage.name;
+    for service in service_names::of_stage(&context.folder.site, stage)? {
+        if service.built && !service.is_built_on(stage) {
+            output::say(&format!(
+                "{}: not built, because pull_on lists {stage}",
+                service.name
+            ));
+        }
+    }
+    let published = images::publish(context, &services)?;
+    let remaining = services
+        .services
+        .values()
+        .filter(|service| !published.contains(&service.name));
+    let builds: Vec<_> = remaining
+        .filter_map(|service| Some((service.name.as_str(), service.build_on(stage)?)))
+        .collect();
+    if builds.is_empty() {
+        if published.is_empty() {
+            output::say("No image is built by roles: nothing to do.");
+        }
+        return Ok(());
+    }
+    let names = Vec::from_iter(builds.iter().map(|(name, _)| *name)).join(", ");
+    build(context, &builds, &hive, force)
+        .map_err(|error| error.about(&format!("building images for {names}")))
+}
+
+fn build(
+    context: &Context<'_>,
+    builds: &[(&str, &ImageBuild)],
+    hive: &HiveWide,
+    force: bool,
+) -> Result<()> {
+    let stage = context.stage;
+    let known = ssh_files::hosts(&context.private)?;
+    let Some(repository) = stage
+        .hosts()
+        .iter()
+        .find(|host| host.is_repository() && known.contains(&host.name))
+    else {
+        let error = anyhow!(
+            "the ssh_config of stage {} has no repository host",
+            stage.name
+        );
+        return Err(CommandError::from(error).hint("run `hive build-infra` first"));
+    };
+    let lock = File::create(context.private.path("build-images.lock"))?;
+    lock.try_lock()
+        .context("another `hive build-images` is running for this stage")?;
+    let ansible = super::prepare(context)?;
+    let mut jobs = Vec::new();
+    for &(service, build) in builds {
+        let name = built_name(service);
+        jobs.push(Job {
+            repository: format!("{}/{name}", hive.registry),
+            name,
+            source: source(context, service, build)?,
+            build: build.clone(),
+        });
+    }
+    let outside = outside::of(&context.variables)?;
+    let evaluate = || {
+        context.folder.site.evaluate(
+            stage.name,
+            outside.surroundings.clone(),
+            outside.injected.clone(),
+        )
+    };
+    let logins = credentials::of(context, &evaluate(), &hive.registry)?;
+    let mut environment = hive.proxies.clone();
+    if let Some(proxy) = crate::proxy::of(context, &evaluate())? {
+        environment.extend(proxy.environment(repository.private_ip, &[]));
+    }
+    let _tunnels = crate::proxy::forward(context)?;
+    let sockets = tempfile::tempdir()?;
+    let work = async {
+        let config = ssh_files::config_file(&context.private);
+        let link = Link::open(&config, &repository.name, sockets.path().join("docker")).await;
+        let link = link.with_context(|| format!("connecting to {}", repository.name))?;
+        let builder = Builder {
+            engine: Engine::new(link.docker(), logins),
+            socket: link.socket(),
+            ansible: &ansible,
+            evaluate: &evaluate,
+            environment,
+            hosts: stage
+                .hosts()
+                .iter()
+                .map(|host| format!("{}:{}", host.name, host.private_ip))
+                .collect(),
+            force,
+            check: context.options.check,
+        };
+        Ok(builder.run(&jobs).await?)
+    };
+    session::run_part(work, || {
+        "interrupted; unfinished images were not pushed".into()
+    })
+}
+
+fn source(context: &Context<'_>, service: &str, build: &ImageBuild) -> Result<Source> {
+    let scratch = context.private.path("");
+    Ok(match build.base() {
+        ImageBase::Reference(reference) => Source::Reference(reference),
+        ImageBase::Dockerfile(directory) => Source::Dockerfile(BuildContext::pack(
+            &context.folder.root.join(directory),
+            &scratch,
+        )?),
+        ImageBase::Packages(_) => {
+            let mut spec = images::spec(service, build)
+                .ok_or_else(|| Bug(format!("{service} has no package list")))?;
+            // Roles run as root; the commit sets the user.
+            spec.config.user = None;
+            let image = images::from_lock(context, &spec)?;
+            let name = format!("hive-base/{}:latest", built_name(service));
+            let id = image.id().to_string();
+            let content = [(name.clone(), image)];
+            let open = move || {
+                let file = tempfile::tempfile_in(&scratch)?;
+                oci::archive::write(&content, &file)?;
+                Ok(file)
+            };
+            Source::Archive {
+                id,
+                name,
+                open: Box::new(open),
+            }
+        }
+    })
+}

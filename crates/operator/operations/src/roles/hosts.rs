@@ -1,0 +1,124 @@
+//! The steps of `setup-hosts` that change `/etc`: settings and addon roles.
+
+use hive_layers::Name;
+use hive_roles::hosts::settings::Settings;
+use hive_roles::hosts::{Remote, addons};
+use hive_site::Host;
+
+use crate::error::Result;
+use crate::hive_variables::Variables;
+use crate::phases::Context;
+use crate::site_status::HostStatus;
+use crate::{output, outside, ssh_files};
+
+/// The hosts that `-l` selects.
+pub fn selected<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
+    let (stage, limit) = (context.stage, &context.options.limit);
+    if limit.is_empty() {
+        return Ok(stage.hosts().iter().collect());
+    }
+    let unknown = |name| crate::error::Usage(format!("stage {} has no host `{name}`", stage.name));
+    limit
+        .iter()
+        .map(|name| stage.host(name).ok_or_else(|| unknown(name).into()))
+        .collect()
+}
+
+fn settings(context: &Context<'_>, host: &Host) -> Result<Settings> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let proxy = crate::proxy::of(context, &evaluation)?;
+    let docker_api = Variables::of_host(&evaluation, &host.name).truth("hive_docker_api")?;
+    Ok(Settings::new(
+        context.stage,
+        host,
+        proxy.as_ref(),
+        docker_api == Some(true),
+    ))
+}
+
+/// Applies the settings, one host at a time, and then the addon roles.
+pub fn apply(context: &Context<'_>, statuses: &[HostStatus]) -> Result<()> {
+    let options = &context.options;
+    let ansible = super::ansible(context.folder, &context.variables);
+    let mut roles = addons::present(&ansible);
+    roles.retain(|role| options.tags.is_empty() || options.tags.contains(role));
+    let config = ssh_files::config_file(&context.private);
+    let mut targets = Vec::new();
+    for host in selected(context)? {
+        let settings = settings(context, host)?;
+        let status = statuses
+            .iter()
+            .find(|status| status.host == host.name)
+            .and_then(|host| host.status.as_ref());
+        let configured = status.is_some_and(|status| Name::Settings.is_reported(&status.notices));
+        if roles.is_empty() && settings.revision().is_none() && !configured {
+            continue;
+        }
+        let remote = Remote {
+            config: &config,
+            host: &host.name,
+        };
+        let Some(layers) = remote.layers()? else {
+            output::warn(&format!(
+                "{} runs an image without support for addon roles, proxies and hive_docker_api; run `hive bake` and `hive upgrade`",
+                host.name
+            ));
+            continue;
+        };
+        targets.push(remote);
+        let applied = layers
+            .into_iter()
+            .find(|layer| layer.name == Name::Settings);
+        if !options.tags.is_empty()
+            || applied.map(|layer| layer.revision) == settings.revision().map(Some)
+        {
+            continue;
+        }
+        if options.check {
+            output::say(&format!(
+                "{}: would apply changed settings and restart Docker",
+                host.name
+            ));
+        } else {
+            output::say(&format!(
+                "{}: applying changed settings and restarting Docker",
+                host.name
+            ));
+            settings.apply(remote)?;
+        }
+    }
+    if roles.is_empty() || targets.is_empty() {
+        return Ok(());
+    }
+    ansible.require()?;
+    if options.check {
+        output::say(&format!("Would apply the roles: {}", roles.join(", ")));
+        return Ok(());
+    }
+    let _tunnels = crate::proxy::forward(context)?;
+    addons::apply(&super::prepare(context)?, &targets, &roles)
+}
+
+/// Adds a notice to each host that lacks a layer which the site calls for.
+pub fn note_pending(context: &Context<'_>, statuses: &mut [HostStatus]) {
+    let has_addons =
+        !addons::present(&super::ansible(context.folder, &context.variables)).is_empty();
+    for host in statuses {
+        let (Some(status), Some(host)) = (&mut host.status, context.stage.host(&host.host)) else {
+            continue;
+        };
+        // `setup-hosts` reports invalid settings.
+        let has_settings =
+            settings(context, host).map_or(true, |settings| settings.revision().is_some());
+        for (wanted, layer, what) in [
+            (has_settings, Name::Settings, "proxy or Docker API settings"),
+            (has_addons, Name::Addon, "addon roles"),
+        ] {
+            if wanted && !layer.is_reported(&status.notices) {
+                status
+                    .notices
+                    .push(format!("{what} are pending; run `hive setup-hosts`"));
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Runs the phases in order, for `hive all`.
+
+use crate::args::Global;
+use crate::deployment::waiting::NotStarted;
+use crate::deployment::{networks, services};
+use crate::error::{Bug, Interrupted, Result};
+use crate::phases::{Context, Options, go_on, index, run_in};
+use crate::site_folder::SiteFolder;
+use crate::variables::definition::PHASES;
+use crate::{infrastructure, output, roles, setup};
+
+/// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
+pub fn run_from(
+    global: &Global,
+    folder: &SiteFolder,
+    first: &str,
+    timeout: u64,
+    volumes: fn(&Context<'_>) -> Result<()>,
+) -> Result<()> {
+    for &phase in &PHASES[index(first)?..] {
+        let work = |context: &Context<'_>| match phase {
+            "build-infra" => infrastructure::build(context),
+            "setup-hosts" => setup::phase(context),
+            "build-images" => roles::build::phase(context),
+            "build-volumes" => volumes(context),
+            "build-networks" => networks::build(context, false),
+            "deploy-services" => {
+                let mut how = services::How::default();
+                how.waiting.timeout = timeout;
+                services::deploy(context, &how)
+            }
+            "initialize-services" => roles::initialize::phase(context),
+            other => Err(Bug(format!("there is no phase `{other}`")).into()),
+        };
+        if let Err(error) = run_in(folder, global, phase, Options::default(), work) {
+            if let Some(NotStarted { failed, .. }) = error.downcast_ref()
+                && let Err(also) = initialize_except(global, folder, failed)
+            {
+                if also.downcast_ref::<Interrupted>().is_some() {
+                    return Err(also);
+                }
+                output::say(also.text().trim_end());
+            }
+            return Err(error.hint(go_on(folder, phase)));
+        }
+    }
+    Ok(())
+}
+
+/// Initializes the services that run. The run is limited, so the stage still resumes at `deploy-services`.
+fn initialize_except(global: &Global, folder: &SiteFolder, failed: &[String]) -> Result<()> {
+    let context = Context::outside_phase(global, folder)?;
+    let services = roles::initialize::services(&context)?.into_iter();
+    let mut limit: Vec<String> = services.map(|service| service.name).collect();
+    limit.retain(|name| !failed.contains(name));
+    if limit.is_empty() {
+        return Ok(());
+    }
+    let options = Options {
+        limit,
+        ..Options::default()
+    };
+    run_in(
+        folder,
+        global,
+        "initialize-services",
+        options,
+        roles::initialize::phase,
+    )
+}
