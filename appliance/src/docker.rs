@@ -1,12 +1,10 @@
 //! Asks Docker Engine how it is, over its unix socket.
-//!
-//! Questions without an answer in parts do not need an HTTP library: HTTP/1.0 has no chunked answers, and the engine
-//! closes the connection after one (RFC 1945).
 
-use std::io::{self, Read, Write};
-use std::os::unix::net::UnixStream;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
+
+use hive_system::docker_http;
 
 /// How long one question may take. An engine that is only busy (an election, a large image) is not
 /// called dead for it.
@@ -73,38 +71,19 @@ fn get(socket: &Path, path: &'static str) -> Result<String, DockerError> {
 
 /// Head and body of an answer with status 200.
 fn answer(socket: &Path, path: &'static str) -> Result<(String, String), DockerError> {
-    let answer = ask(socket, path).map_err(|source| DockerError::Silent {
-        socket: socket.display().to_string(),
-        source,
+    let answer = docker_http::get(socket, path, PATIENCE, LONGEST_ANSWER).map_err(|source| {
+        DockerError::Silent {
+            socket: socket.display().to_string(),
+            source,
+        }
     })?;
-    success(&answer).ok_or_else(|| DockerError::Unwell {
-        path,
-        answer: start(&answer),
-    })
-}
-
-fn ask(socket: &Path, path: &str) -> io::Result<String> {
-    let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: docker\r\n\r\n").as_bytes())?;
-    let mut answer = Vec::new();
-    match stream.take(LONGEST_ANSWER).read_to_end(&mut answer) {
-        Err(e) if e.kind() == io::ErrorKind::WouldBlock => Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no answer within {} s", PATIENCE.as_secs()),
-        )),
-        Err(e) => Err(e),
-        Ok(_) => Ok(String::from_utf8_lossy(&answer).into_owned()),
+    match docker_http::parse(&answer) {
+        Some((200, head, body)) => Ok((head.to_owned(), body.to_owned())),
+        _ => Err(DockerError::Unwell {
+            path,
+            answer: start(&answer),
+        }),
     }
-}
-
-/// Head and body of an answer, if its status is 200.
-fn success(answer: &str) -> Option<(String, String)> {
-    let (head, body) = answer.split_once("\r\n\r\n")?;
-    let mut status = head.lines().next()?.split(' ');
-    (status.next()?.starts_with("HTTP/1.") && status.next()? == "200")
-        .then(|| (head.to_owned(), body.to_owned()))
 }
 
 /// The first line of a text, 80 characters at the most.
@@ -120,6 +99,7 @@ fn start(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::{Read, Write};
     use std::os::unix::net::UnixListener;
 
     /// An engine that gives these answers, one a connection, and then is gone.

@@ -1,9 +1,9 @@
 //! Documents on disk that survive a power cut, or at least are never seen half written.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::Path;
+
+use hive_system::atomic::{self, Durability};
 
 /// For everybody to read.
 const OPEN: u32 = 0o644;
@@ -15,7 +15,7 @@ const SECRET: u32 = 0o600;
 /// # Errors
 /// The folder can't be made or written.
 pub fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
-    put(path, text, OPEN, false).map_err(|e| named(path, &e))
+    put(path, text, OPEN, Durability::Buffered).map_err(|e| named(path, &e))
 }
 
 /// As [`replace`], for root's eyes only.
@@ -23,7 +23,7 @@ pub fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
 /// # Errors
 /// As [`replace`].
 pub fn replace_secret(path: &Path, text: &[u8]) -> io::Result<()> {
-    put(path, text, SECRET, false).map_err(|e| named(path, &e))
+    put(path, text, SECRET, Durability::Buffered).map_err(|e| named(path, &e))
 }
 
 /// Replaces a document, and returns when the new one survives a power cut: its bytes are on the disk
@@ -32,7 +32,7 @@ pub fn replace_secret(path: &Path, text: &[u8]) -> io::Result<()> {
 /// # Errors
 /// The folder can't be made or written. Then either of the two may be there after a power cut.
 pub fn store(path: &Path, text: &[u8]) -> io::Result<()> {
-    put(path, text, OPEN, true).map_err(|e| named(path, &e))
+    put(path, text, OPEN, Durability::Synced).map_err(|e| named(path, &e))
 }
 
 /// As [`store`], for root's eyes only.
@@ -40,38 +40,11 @@ pub fn store(path: &Path, text: &[u8]) -> io::Result<()> {
 /// # Errors
 /// As [`store`].
 pub fn store_secret(path: &Path, text: &[u8]) -> io::Result<()> {
-    put(path, text, SECRET, true).map_err(|e| named(path, &e))
+    put(path, text, SECRET, Durability::Synced).map_err(|e| named(path, &e))
 }
 
-fn put(path: &Path, text: &[u8], mode: u32, sync: bool) -> io::Result<()> {
-    let folder = path.parent().unwrap_or(Path::new("/"));
-    let new_folder = !folder.exists();
-    fs::create_dir_all(folder)?;
-    let aside = path.with_extension("new");
-    // One that was left by a crash would keep its mode.
-    match fs::remove_file(&aside) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-        _ => {}
-    }
-    let mut options = File::options();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(&aside)?;
-    file.write_all(text)?;
-    if sync {
-        file.sync_all()?;
-    }
-    drop(file);
-    fs::rename(&aside, path)?;
-    if sync {
-        File::open(folder)?.sync_all()?;
-        if let Some(above) = folder.parent().filter(|_| new_folder) {
-            File::open(above)?.sync_all()?;
-        }
-    }
-    Ok(())
+fn put(path: &Path, text: &[u8], mode: u32, durability: Durability) -> io::Result<()> {
+    atomic::replace(path, &path.with_extension("new"), mode, text, durability)
 }
 
 fn named(path: &Path, error: &io::Error) -> io::Error {
@@ -80,6 +53,8 @@ fn named(path: &Path, error: &io::Error) -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

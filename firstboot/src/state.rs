@@ -1,10 +1,11 @@
 //! The state partition: made once, checked and mounted at every boot.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use hive_inventory::disk::{FACTORY_VAR, STATE_LABEL};
+use hive_system::atomic::{self, Durability};
 use rustix::mount::{MountFlags, mount};
 
 use crate::cmdline::hex;
@@ -240,23 +241,8 @@ const FULL: &str = "if /var is full, start with another slot or a rescue system 
 
 /// Writes a file so that after a power cut it is either the old one or the new one.
 pub fn write_lasting(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
-    use std::os::unix::fs::OpenOptionsExt;
-    let folder = path.parent().unwrap_or(Path::new("/"));
-    fs::create_dir_all(folder)?;
     let temporary = path.with_extension("hive-new");
-    match fs::remove_file(&temporary) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-        _ => {}
-    }
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(&temporary)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    File::open(folder)?.sync_all()
+    atomic::replace(path, &temporary, mode, content, Durability::Synced)
 }
 
 /// A fresh identity from the kernel's random numbers; waits until the kernel has some.

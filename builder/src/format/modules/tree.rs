@@ -184,7 +184,7 @@ impl ModuleTree {
         self.paths
             .keys()
             .chain(&self.builtin)
-            .map(|known| (distance(&name, known), known))
+            .map(|known| (strsim::levenshtein(&name, known), known))
             .filter(|(distance, _)| *distance <= limit)
             .min()
             .map(|(_, known)| known.clone())
@@ -200,20 +200,4 @@ fn name_of(path: &str) -> String {
 /// To the kernel `-` and `_` are the same in a module's name.
 fn folded(name: &str) -> String {
     name.trim().replace('-', "_")
-}
-
-/// How many letters to insert, delete or change to make `b` of `a`.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let change = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }

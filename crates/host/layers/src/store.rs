@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use hive_system::atomic::{self, Durability};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{self, Entry, Tree, optional};
@@ -231,18 +231,8 @@ fn damaged(name: Name) -> io::Error {
 
 /// Replaces a private file atomically and durably.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    fs::create_dir_all(path.with_file_name(""))?;
-    let draft = path.with_extension("new");
-    let mut file = File::options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&draft)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(draft, path)?;
-    sync_parent(path)
+    let temporary = path.with_extension("new");
+    atomic::replace(path, &temporary, 0o600, text.as_bytes(), Durability::Synced)
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {

@@ -1,13 +1,12 @@
 //! What each host knows, gathered from the whole stage.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
-use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
+use hive_system::docker_http;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
@@ -197,15 +196,10 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
         .collect())
 }
 
-/// With HTTP/1.0 the body is not chunked and ends with the connection.
 fn docker_get<T: DeserializeOwned>(host: &Host, path: &str) -> Result<T> {
-    let mut socket = UnixStream::connect(host.path(DOCKER_SOCKET))?;
-    socket.set_read_timeout(Some(DOCKER_TIMEOUT))?;
-    write!(socket, "GET {path} HTTP/1.0\r\n\r\n")?;
-    match io::read_to_string(socket)?.split_once("\r\n\r\n") {
-        Some((head, body)) if head.split(' ').nth(1) == Some("200") => {
-            Ok(serde_json::from_str(body)?)
-        }
+    let response = docker_http::get(&host.path(DOCKER_SOCKET), path, DOCKER_TIMEOUT, u64::MAX)?;
+    match docker_http::parse(&response) {
+        Some((200, _, body)) => Ok(serde_json::from_str(body)?),
         _ => fail!("Docker refused GET {path}"),
     }
 }

@@ -1,5 +1,8 @@
 //! The GUID partition table (UEFI 2.10, chapter 5) as bytes. Callers do the I/O, because the
 //! order of writes and flushes decides what survives a power failure.
+//!
+//! Use this crate to read or change an existing table. The third-party crate `gpt` only lays out the new table of the raw
+//! image, in the builder.
 
 mod entry;
 mod guid;

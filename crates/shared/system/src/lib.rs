@@ -4,6 +4,8 @@
 //! tells a program that is missing from one that failed. Beside it there is a module for each tool whose
 //! words are used in more than one place, or are worth a test of their own.
 
+pub mod atomic;
+pub mod docker_http;
 pub mod drbd;
 pub mod file_system;
 pub mod lvm;

@@ -335,7 +335,7 @@ pub fn find(name: &str) -> Result<&'static Definition, UnknownVariable> {
     TABLE.iter().find(|d| d.name == plain).ok_or_else(|| {
         let near = TABLE
             .iter()
-            .map(|d| (distance(&plain, d.name), d.name))
+            .map(|d| (strsim::levenshtein(&plain, d.name), d.name))
             .filter(|(far, known)| *far <= known.len().max(3) / 3)
             .min();
         UnknownVariable {
@@ -343,22 +343,6 @@ pub fn find(name: &str) -> Result<&'static Definition, UnknownVariable> {
             nearest: near.map(|(_, known)| known),
         }
     })
-}
-
-/// How many letters must be put in, taken out or changed to make one word the other (Levenshtein).
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let change = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bollard::errors::Error;
+use hive_system::docker_http;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -18,12 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// # Errors
 /// It does not answer, or refuses.
 pub async fn ask(socket: &Path, question: &str, body: &str) -> Result<Value, Error> {
-    // An answer to HTTP/1.0 comes in one piece, and ends with the connection.
-    let question = format!(
-        "{question} HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
+    let question = docker_http::request(question, body);
     let exchange = async {
         let mut stream = UnixStream::connect(socket).await?;
         stream.write_all(question.as_bytes()).await?;
@@ -33,13 +29,12 @@ pub async fn ask(socket: &Path, question: &str, body: &str) -> Result<Value, Err
     };
     let answer = timeout(PATIENCE, exchange).await;
     let answer = answer.map_err(|_| Error::RequestTimeoutError)??;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
-    let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
+    let (status, _, body) = docker_http::parse(&answer).unwrap_or_default();
     let read = serde_json::from_str::<Value>(body);
     match status {
-        Some(200..=299) => Ok(read?),
+        200..=299 => Ok(read?),
         status => Err(Error::DockerResponseServerError {
-            status_code: status.unwrap_or_default(),
+            status_code: status,
             message: match read.as_ref().map(|said| &said["message"]) {
                 Ok(Value::String(message)) => message.clone(),
                 _ => answer,
