@@ -12,7 +12,7 @@ use crate::admin_key::AdminKey;
 use crate::args::Global;
 use crate::context_folder::make_folder;
 use crate::error::Result;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::progress::{Reporter, seconds};
 use crate::site_folder::SiteFolder;
 use crate::{output, site_keys};

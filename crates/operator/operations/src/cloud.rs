@@ -8,7 +8,7 @@ use crate::baking;
 use crate::desired;
 use crate::error::{CommandError, Result, Usage};
 use crate::outside;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
 

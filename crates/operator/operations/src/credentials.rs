@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::error::{CommandError, Result};
 use crate::hive_variables::Variables;
 use crate::output;
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// The password of the site's own registry, in the stage's private folder.
 const OWN: &str = "registry_password";

@@ -4,7 +4,7 @@ use hive_site::Evaluation;
 use serde_json::Value;
 
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// Variables of the first hive.
 pub struct Variables<'e> {

@@ -12,7 +12,7 @@ use hive_site::service::HiveWide;
 use crate::error::Result;
 pub use crate::hive_variables::Variables;
 use crate::output;
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// Image references, and what is taken in their place.
 const TAG_MAPPING: &str = "tag-mapping.json";
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use crate::args::Global;
     use crate::outside;
-    use crate::phases::Options;
+    use crate::phase_context::Options;
     use crate::site_folder::SiteFolder;
     use hive_site::{StageName, sample};
 

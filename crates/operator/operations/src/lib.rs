@@ -1,4 +1,4 @@
-//! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phases::Context`] to:
+//! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phase_context::Context`] to:
 //!
 //! | module | operation |
 //! |---|---|
@@ -30,6 +30,7 @@ pub mod machines;
 pub mod moment;
 pub mod names;
 pub mod outside;
+pub mod phase_context;
 pub mod phase_options;
 pub mod phases;
 pub mod progress;

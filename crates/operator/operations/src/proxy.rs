@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{outside, service_names, ssh_files};
 
 /// The stage's proxy, if it has one.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::error::{CommandError, Result, Usage};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::repository::{self, alerts};
 use crate::site_status::{self, HostStatus};
 use crate::upgrade::seeds::Delivery;

@@ -13,7 +13,7 @@ use hive_site::Host;
 use crate::context_folder::{self, ContextFolder};
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::repository::{Remote, is_selected, own_repository};
 use crate::{baking, output, outside, random};
 

@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// Plans the networks, prints the plan and applies it.
 pub fn build(context: &Context<'_>, json: bool) -> Result<()> {

@@ -17,7 +17,7 @@ use super::{carrying_out, plan_text, pulls};
 use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{confirmation, output, repository};
 
 /// How a deployment went, for programs.

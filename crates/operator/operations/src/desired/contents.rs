@@ -10,7 +10,7 @@ use hive_site::service::model::Material;
 
 use super::Purpose;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::vault::Vault;
 
 /// The most that docker takes of a secret, and of a config.

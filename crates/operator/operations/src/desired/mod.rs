@@ -16,7 +16,7 @@ use hive_site::{Evaluation, Stage};
 
 use crate::error::{Bug, CommandError, Result, Usage};
 pub use crate::hive_wide;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{credentials, output, outside};
 
 /// What the files are read for.

@@ -19,7 +19,7 @@ pub use crate::baking::from_lock;
 use crate::error::Result;
 use crate::hive_wide;
 use crate::outside;
-use crate::phases::{Context, Options};
+use crate::phase_context::{Context, Options};
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
 use crate::variables::Variables;

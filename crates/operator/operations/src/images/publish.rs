@@ -8,7 +8,7 @@ use hive_site::service::model::Services;
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
 use crate::error::Result;
 use crate::output;
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// Pushes the images of an imported bundle and those that consist only of locked packages.
 /// Returns the services that need no further build.

@@ -14,7 +14,7 @@ use crate::context_folder::{self, ContextFolder};
 use crate::credentials::HAS_PULL_LOGIN;
 use crate::error::{CommandError, Result};
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::progress::Reporter;
 use crate::{output, outside, random, remote, site_keys, ssh_files};
 

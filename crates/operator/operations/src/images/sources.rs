@@ -15,7 +15,7 @@ use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
 use crate::credentials;
 use crate::error::{Result, Usage};
 use crate::outside;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::progress::Reporter;
 
 /// Where images come from, if not from their own registry.

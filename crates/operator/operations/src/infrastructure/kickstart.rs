@@ -8,7 +8,7 @@ use hive_builder::media::drives::Drive;
 use hive_site::Kickstart;
 
 use crate::error::{Bug, Result};
-use crate::phases::{Context, not_here};
+use crate::phase_context::{Context, not_here};
 use crate::progress::Reporter;
 use crate::{install_media, output};
 

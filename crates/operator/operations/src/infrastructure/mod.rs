@@ -11,7 +11,7 @@ use hive_site::service::model::Port;
 use hive_site::{Host, Provider};
 
 use crate::error::Result;
-use crate::phases::{Context, not_here};
+use crate::phase_context::{Context, not_here};
 use crate::{baking, cloud, confirmation, desired, machines, output, ssh_files};
 
 /// Runs the phase for `hive all`.

@@ -6,7 +6,7 @@ use hive_providers::prepared::Prepared;
 use hive_site::{Host, Provider};
 
 use crate::error::{Result, Usage};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{install_media, output};
 
 /// Checks the hosts, asks for their names, and installs hive over their systems.

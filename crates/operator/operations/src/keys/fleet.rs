@@ -11,7 +11,7 @@ use hive_upgrade::changes;
 use hive_upgrade::client::{Remote, in_parallel};
 
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::seeds::Seeder;
 use crate::upgrade;
 

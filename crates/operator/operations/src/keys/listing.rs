@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::swarm::{DRBD_SECRET, JOIN_TOKENS};
 use crate::admin_key::AdminKey;
 use crate::error::Result;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::site_keys;
 use crate::vault::NEXT_KEY;
 

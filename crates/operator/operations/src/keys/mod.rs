@@ -15,7 +15,7 @@ use hive_site::Provider;
 
 use crate::context_folder::make_folder;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::vault::Vault;
 use crate::{machines, output};
 use fleet::Fleet;

@@ -10,7 +10,7 @@ use super::fleet::Fleet;
 use super::{Request, swarm};
 use crate::context_folder::{ContextFolder, write};
 use crate::error::Result;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{output, upgrade};
 
 /// In a host's directory: the machine that has the host's keys.

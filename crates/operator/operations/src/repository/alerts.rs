@@ -9,7 +9,7 @@ use hive_site::{Host, Stage};
 use super::{RequestError, call_each};
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{context_folder, output, outside};
 
 /// In the context directory; exists once hosts have settings, so that removing the variable reaches them.

@@ -17,7 +17,7 @@ use super::unheeded::unheeded;
 use super::{Remote, RequestError, alerts, call_each, own_repository};
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::site_folder::SiteFolder;
 use crate::{context_folder, output, outside};
 

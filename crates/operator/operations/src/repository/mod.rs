@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::site_folder::SiteFolder;
 use crate::{output, remote, ssh_files};
 

@@ -11,7 +11,7 @@ use hive_site::service::{HiveWide, ImageBase, built_name};
 use crate::cluster::{Link, session};
 use crate::credentials;
 use crate::error::{Bug, CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{images, output, outside, service_names, ssh_files};
 
 /// The phase as `hive all` runs it.

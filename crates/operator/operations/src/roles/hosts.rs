@@ -7,7 +7,7 @@ use hive_site::Host;
 
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::site_status::HostStatus;
 use crate::{output, outside, ssh_files};
 

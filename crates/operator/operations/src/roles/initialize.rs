@@ -11,7 +11,7 @@ use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::phases::Context;
+use crate::phase_context::Context;
 
 /// The selected services that have `initialize_roles`, in order of definition.
 pub fn services(context: &Context<'_>) -> Result<Vec<Service>> {

@@ -11,7 +11,7 @@ use hive_site::service::model::Services;
 
 use crate::error::Result;
 use crate::hive_wide;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::site_folder::SiteFolder;
 use crate::variables::Variables;
 use crate::{output, outside};

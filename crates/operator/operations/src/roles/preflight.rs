@@ -8,7 +8,7 @@ use hive_roles::hosts::unsupported::{self, RPM_GUARD};
 
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{output, outside};
 
 /// Prints all warnings, before machines are created.

@@ -10,7 +10,7 @@ use hive_upgrade::client::Remote;
 
 use crate::admin_key::AdminKey;
 use crate::error::Result;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::seeds::logins;
 use crate::{machines, remote, ssh_files};
 

@@ -9,8 +9,8 @@ use hive_upgrade::rollout::{self, Goal, Observation, Target};
 
 use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
+use crate::phase_context::Context;
 use crate::phase_options::HostLimit;
-use crate::phases::Context;
 use crate::site_folder::SiteFolder;
 use crate::{confirmation, output, roles, ssh_files};
 

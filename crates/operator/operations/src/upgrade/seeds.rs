@@ -9,7 +9,7 @@ use hive_upgrade::changes;
 use hive_upgrade::client::{Remote, in_parallel};
 
 use crate::error::Result;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::seeds::{Machines, Seeder};
 use crate::site_status::HostStatus;
 use crate::{keys, machines, output, roles, ssh_files};

@@ -19,7 +19,7 @@ use super::config::setting;
 use crate::context_folder::{self, ContextFolder};
 use crate::error::{CommandError, Result};
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::variables::store::Store;
 use crate::{output, outside, ssh_files};
 use archive::Archive;
