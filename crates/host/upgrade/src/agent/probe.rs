@@ -1,7 +1,7 @@
 //! Checks that a host does its work: before a trial to learn what works, and in the trial to require it again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
+use std::fs::{self, DirEntry, File};
 use std::io::ErrorKind;
 use std::net::{IpAddr, TcpStream, UdpSocket};
 use std::os::fd::AsFd;
@@ -22,6 +22,8 @@ use crate::client::in_parallel;
 const NAME: &str = "hive-probe";
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const PARALLEL_PROBES: usize = 128;
+const NAMESPACES: &str = "/run/docker/netns";
 /// Every swarm node has this namespace on the ingress overlay network, even while it is drained.
 const INGRESS_NAMESPACE: &str = "/run/docker/netns/ingress_sbox";
 
@@ -37,49 +39,10 @@ pub(super) struct Baseline {
     attached_volumes: BTreeSet<String>,
 }
 
-/// `docker network inspect --verbose`.
+/// An entry of `ip -json neighbor`.
 #[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Network {
-    ingress: bool,
-    #[serde(default)]
-    containers: Option<BTreeMap<String, LocalEndpoint>>,
-    #[serde(default)]
-    services: BTreeMap<String, Endpoints>,
-}
-
-#[derive(Deserialize)]
-struct LocalEndpoint {
-    #[serde(rename = "IPv4Address")]
-    address: String,
-}
-
-#[derive(Deserialize)]
-struct Endpoints {
-    #[serde(rename = "Tasks", default)]
-    tasks: Option<Vec<Endpoint>>,
-}
-
-#[derive(Deserialize)]
-struct Endpoint {
-    #[serde(rename = "EndpointIP")]
-    address: String,
-}
-
-impl Network {
-    /// The other nodes' addresses. Their endpoints belong to the service without a name.
-    fn peers(&self) -> Vec<IpAddr> {
-        let is_local = |address: &str| {
-            let mut local = self.containers.iter().flat_map(BTreeMap::values);
-            local.any(|own| own.address.split('/').next() == Some(address))
-        };
-        let nodes = self.services.get("").and_then(|nodes| nodes.tasks.as_ref());
-        let addresses = nodes.into_iter().flatten().map(|node| &node.address);
-        addresses
-            .filter(|address| !is_local(address))
-            .filter_map(|address| address.parse().ok())
-            .collect()
-    }
+struct Neighbor {
+    dst: IpAddr,
 }
 
 /// A refusal proves the round trip too.
@@ -134,22 +97,44 @@ impl Agent {
         result.map(drop).context("Docker cannot start a container")
     }
 
+    /// The addresses of the other nodes and their tasks on the ingress network. Docker 26 lists them nowhere in its
+    /// API, but enters them in the neighbor table of the network's own namespace.
+    fn ingress_peers(&self) -> Result<Vec<IpAddr>> {
+        let overlays = self.docker(&["network", "ls", "--quiet", "--filter=driver=overlay"]);
+        let inspect = self.docker(&["network", "inspect", "--format={{if .Ingress}}{{.Id}}{{end}}"]);
+        let id = inspect.args(overlays.text()?.split_whitespace()).text()?;
+        // The name is a counter, a dash and the start of the network's ID.
+        let is_ingress = |entry: &DirEntry| {
+            let name = entry.file_name();
+            let parts = name.to_str().and_then(|name| name.split_once('-'));
+            parts.is_some_and(|(_, start)| id.trim().starts_with(start))
+        };
+        let namespace = fs::read_dir(self.path(NAMESPACES))?
+            .flatten()
+            .find(is_ingress)
+            .context("there is no ingress network")?;
+        let table = Program::new("nsenter")
+            .arg(format!("--net={}", namespace.path().display()))
+            .args(["ip", "-json", "-4", "neighbor", "show", "nud", "permanent"])
+            .text()?;
+        let neighbors: Vec<Neighbor> = serde_json::from_str(&table)?;
+        Ok(neighbors.into_iter().map(|entry| entry.dst).collect())
+    }
+
     /// Exchanges packets with another node over the ingress overlay network.
     pub(super) fn probe_overlay(&self) -> Result<()> {
-        let overlays = self.docker(&["network", "ls", "--quiet", "--filter=driver=overlay"]);
-        let inspect = self.docker(&["network", "inspect", "--verbose"]);
-        let networks = inspect.args(overlays.text()?.split_whitespace()).text()?;
-        let networks: Vec<Network> = serde_json::from_str(&networks)?;
-        let ingress = networks.iter().find(|network| network.ingress);
-        let peers = ingress.context("there is no ingress network")?.peers();
+        let peers = self.ingress_peers()?;
         let namespace = File::open(self.path(INGRESS_NAMESPACE))
             .with_context(|| format!("opening {INGRESS_NAMESPACE}"))?;
         // Each thread ends with its check, so none stays in the namespace.
-        let responses = in_parallel(peers, |peer| {
+        let check = |peer: &IpAddr| {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).is_ok()
-                && responds(peer)
-        });
-        ensure!(responses.contains(&true), "no other node responds");
+                && responds(*peer)
+        };
+        // Tasks drop the probe, so there may be many that do not respond.
+        let mut batches = peers.chunks(PARALLEL_PROBES);
+        let passes = batches.any(|batch| in_parallel(batch, check).contains(&true));
+        ensure!(passes, "no other node responds");
         Ok(())
     }
 
