@@ -58,6 +58,8 @@ pub enum Command {
     Status(commands::status::Status),
     /// Install the baked image on running hosts, with automatic rollback
     Upgrade(commands::upgrade::Upgrade),
+    /// Collect the state and journals of the hosts into one archive
+    Support(commands::support::Support),
     /// Drain and reboot hosts one at a time
     Reboot(commands::reboot::Reboot),
     /// List or replace the keys of a stage

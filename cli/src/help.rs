@@ -20,7 +20,10 @@ const GROUPS: [(&str, &str); 8] = [
         "run ssh status upgrade reboot keys volumes vips ui addons proxy",
     ),
     ("Services", "stack ps logs exec cp rollback rebalance"),
-    ("Recovery", "doctor alerts backup found recover rejoin"),
+    (
+        "Recovery",
+        "doctor support alerts backup found recover rejoin",
+    ),
     (
         "Inventory",
         "inventory list-hosts list-services list-volumes schema",

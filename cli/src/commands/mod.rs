@@ -44,6 +44,7 @@ pub mod setup_hosts;
 pub mod ssh;
 pub mod stack;
 pub mod status;
+pub mod support;
 pub mod test;
 pub mod ui;
 pub mod upgrade;
@@ -81,6 +82,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Status(status) => status.run(&global),
         Command::Upgrade(upgrade) => upgrade.run(&global),
         Command::Keys(keys) => keys.run(&global),
+        Command::Support(support) => support.run(&global),
         Command::Reboot(reboot) => reboot.run(&global),
         Command::Vips(vips) => vips.run(&global),
         Command::Addons(addons) => addons.run(&global),

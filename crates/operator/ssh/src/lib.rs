@@ -5,5 +5,6 @@ pub mod cluster;
 pub mod copy;
 pub mod remote;
 pub mod ssh_files;
+pub mod support;
 
 use hive_context::{context_folder, error, output};
