@@ -113,7 +113,15 @@ fn peer_words(peer: &PeerStatus) -> String {
 /// The lines above the login prompt: what is well is told shortly. A backslash would be an order to
 /// getty, so it is doubled.
 pub fn issue(status: &NodeStatus) -> String {
+    issue_with_interfaces(status, &[])
+}
+
+/// [`issue`] with a line for each network interface.
+pub(crate) fn issue_with_interfaces(status: &NodeStatus, interfaces: &[String]) -> String {
     let mut lines = headline(status) + "\n";
+    for interface in interfaces {
+        lines += &format!("  network: {interface}\n");
+    }
     if let Some(swarm) = &status.swarm {
         lines += &format!("  swarm: {}\n", swarm_words(swarm));
     }

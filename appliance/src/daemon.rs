@@ -106,6 +106,7 @@ async fn rounds(
     let (mut shown, mut written) = (String::new(), true);
     let mut engine = None;
     let clock = crate::time_sync::start(paths.clone());
+    let interfaces = crate::interfaces::start(paths.clone());
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
@@ -114,6 +115,7 @@ async fn rounds(
         engine = seen.docker.as_ref().ok().cloned();
         let root = paths.root().to_owned();
         let backups = spawn_blocking(move || hive_repository::backup::notices(&root)).await?;
+        let disks = hive_repository::smart_notices(paths.root());
         let next = Instant::now()
             + match memory.ready_since {
                 Some(_) => PAUSE,
@@ -129,16 +131,19 @@ async fn rounds(
             status.notices.extend(clock.borrow().clone());
             status.notices.extend_from_slice(&layers);
             status.notices.extend_from_slice(&backups);
+            status.notices.extend_from_slice(&disks);
+            let network = interfaces.borrow().clone();
+            status.notices.extend(network.notices);
             status.volumes = report;
+            let lines = console::issue_with_interfaces(&status, &network.lines);
+            if lines != shown {
+                if let Err(e) = console::show(&lines, paths) {
+                    eprintln!("hived: showing the state at the console: {e}");
+                }
+                shown = lines;
+            }
             if !written || told.borrow().as_ref() != Some(&status) {
                 written = write(&paths.status, &status, written);
-                let lines = console::issue(&status);
-                if lines != shown {
-                    if let Err(e) = console::show(&lines, paths) {
-                        eprintln!("hived: showing the state at the console: {e}");
-                    }
-                    shown = lines;
-                }
                 told.send_replace(Some(status));
             }
             tokio::select! {

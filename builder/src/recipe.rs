@@ -113,8 +113,11 @@ pub(crate) fn container_scrub() -> String {
 pub(crate) fn optional_packages(image: &ImageSettings) -> Vec<String> {
     let required: Vec<String> = names(&text("required-packages")).collect();
     let mut all = [packages(image), tool_packages(), boot_packages()].concat();
+    let mut firmware = image.firmware.clone();
+    let defaults = image.default_firmware();
+    firmware.retain(|name| !defaults.contains(name));
     all.retain(|name| {
-        ![&required, &image.packages, &image.firmware]
+        ![&required, &image.packages, &firmware]
             .iter()
             .any(|list| list.contains(name))
     });
@@ -191,6 +194,19 @@ mod tests {
             "{list:?}"
         );
         assert!(!list.iter().any(|n| n == "docker.io"));
+    }
+
+    #[test]
+    fn an_older_lock_may_lack_only_the_default_firmware() {
+        let mut image = ImageSettings {
+            kernel: KernelFlavour::Generic,
+            ..ImageSettings::default()
+        };
+        image.firmware = image.default_firmware();
+        image.firmware.push("firmware-netronome".into());
+        let optional = optional_packages(&image);
+        assert!(optional.contains(&"intel-microcode".into()));
+        assert!(!optional.contains(&"firmware-netronome".into()));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::path::Path;
 use hive_inventory::seed::Machine;
 
 /// Hardware type of Ethernet (include/uapi/linux/if_arp.h).
-const ETHERNET: &str = "1";
+pub(crate) const ETHERNET: &str = "1";
 
 /// Reads it from sysfs, mounted at `sys`.
 pub fn machine(sys: &Path) -> Machine {
@@ -34,7 +34,7 @@ fn macs(folder: &Path) -> Vec<String> {
     out
 }
 
-fn text(path: &Path) -> Option<String> {
+pub(crate) fn text(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?.trim().to_owned();
     (!text.is_empty()).then_some(text)
 }

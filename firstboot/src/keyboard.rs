@@ -16,7 +16,8 @@ const CONSOLES: &str = "/sys/class/tty/console/active";
 /// Everything that a person may type at.
 #[derive(Debug, Default)]
 pub struct Keyboards {
-    open: Vec<(File, Lines)>,
+    open: Vec<(String, File, Lines)>,
+    last: String,
 }
 
 impl Keyboards {
@@ -32,10 +33,18 @@ impl Keyboards {
                     .custom_flags(flags)
                     .open(format!("/dev/{name}"))
                     .ok()?;
-                Some((file, Lines::default()))
+                Some((name.to_owned(), file, Lines::default()))
             })
             .collect();
-        Self { open }
+        Self {
+            open,
+            last: String::new(),
+        }
+    }
+
+    /// The console that was typed at last, such as `ttyS0`.
+    pub(crate) fn last(&self) -> &str {
+        &self.last
     }
 
     /// Waits up to `patience` for lines; returns early when there are some.
@@ -54,7 +63,7 @@ impl Keyboards {
             let mut waited: Vec<PollFd<'_>> = self
                 .open
                 .iter()
-                .map(|(file, _)| PollFd::new(file, PollFlags::IN))
+                .map(|(_, file, _)| PollFd::new(file, PollFlags::IN))
                 .collect();
             let ready = poll(&mut waited, Some(&timeout));
             drop(waited);
@@ -70,12 +79,13 @@ impl Keyboards {
 
     fn read(&mut self) -> Vec<String> {
         let mut out = Vec::new();
-        self.open.retain_mut(|(file, lines)| {
+        self.open.retain_mut(|(name, file, lines)| {
             let mut buffer = [0u8; 256];
             match file.read(&mut buffer) {
                 // Hung up: asked again it would answer the same at once, for ever.
                 Ok(0) => false,
                 Ok(n) => {
+                    self.last.clone_from(name);
                     out.extend(lines.take(&buffer[..n]));
                     true
                 }
@@ -104,7 +114,8 @@ mod tests {
         let file = File::from(OwnedFd::from(reader));
         fcntl_setfl(&file, OFlags::NONBLOCK).unwrap();
         let mut keyboards = Keyboards {
-            open: vec![(file, Lines::default())],
+            open: vec![("ttyS0".into(), file, Lines::default())],
+            last: String::new(),
         };
         writer.write_all(b"p-hive").unwrap();
         assert!(keyboards.lines(Duration::ZERO).is_empty());

@@ -38,6 +38,7 @@ pub mod modalias;
 mod module_options;
 pub mod modules;
 pub mod mounts;
+pub mod network_cards;
 pub mod root_program;
 pub mod sealed_image;
 pub mod seed_choice;

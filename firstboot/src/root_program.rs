@@ -15,10 +15,10 @@ pub struct RootPrograms {
     root: &'static str,
 }
 
-const SHOWN: [&str; 2] = ["/dev", "/proc"];
+const SHOWN: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 impl RootPrograms {
-    /// Shows `/dev` and `/proc` below `root`.
+    /// Mounts `/dev`, `/proc` and `/sys` below `root`.
     pub fn new(root: &'static str) -> Result<Self, Failure> {
         for place in SHOWN {
             let target = format!("{root}{place}");
@@ -38,11 +38,16 @@ impl RootPrograms {
     }
 
     /// Runs a program, waits for it, and keeps what it says.
+    pub fn run(&self, program: &str, args: &[&str]) -> io::Result<Output> {
+        self.command(program, args).output()
+    }
+
+    /// A command that runs inside the root.
     #[allow(
         unsafe_code,
         reason = "changing the root of a child is only possible between fork and exec"
     )]
-    pub fn run(&self, program: &str, args: &[&str]) -> io::Result<Output> {
+    pub(crate) fn command(&self, program: &str, args: &[&str]) -> Command {
         let root = self.root;
         let mut command = Command::new(program);
         command
@@ -59,7 +64,7 @@ impl RootPrograms {
                 Ok(())
             });
         }
-        command.output()
+        command
     }
 }
 

@@ -86,7 +86,7 @@ fn owner_after_repair(
     };
     let mismatch = chosen.seed.me()?.machine.mismatch(&look.machine)?;
     chosen.notices = vec![format!(
-        "the hardware of {owner} has changed: {mismatch}; correct `machines` in the inventory and run `hive setup-hosts`"
+        "the hardware of {owner} has changed: {mismatch}; correct `machines` in the inventory and run `hive setup-hosts`. If the card needs firmware, it is not visible this early: use `serial` or `uuid`"
     )];
     Some(Verdict::Chosen(chosen))
 }

@@ -94,7 +94,7 @@ impl State {
                         said(&checked)
                     ),
                     format!(
-                        "start a rescue system, copy the disk if the data matters, and run `fsck.ext4 -f {name}`"
+                        "boot the install media and type `rescue`; copy the disk if the data matters, then run `fsck.ext4 -f {name}`"
                     ),
                 ));
             }

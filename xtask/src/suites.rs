@@ -69,7 +69,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
     ("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")]),
-    ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3", &[all("tests hardware")]),
+    ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")]),
     ("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),

@@ -23,7 +23,8 @@ hived layer list         print the persistent layers of /etc as JSON
 hived layer begin NAME | commit NAME [REVISION] | reset NAME
                          record or revert the layer `addon` or `settings`
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
-hived docker-mtu         write the network's MTU into Docker's configuration (docker.service)
+hived docker-mtu         write the network's MTU into Docker's configuration
+hived docker-prepare     the same, and keep the image store that is in use (docker.service)
 hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
 hived volumes down       unmount them and take them down, as the host goes down
 hived upgrade rollback   boot the previous image from the next reboot on
@@ -70,6 +71,9 @@ fn main() -> ExitCode {
         ["handover", "end"] => handover::end(&paths),
         ["disks"] => mirrored_disk::run(&paths),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
+        ["docker-prepare"] => hive_appliance::docker_storage::keep_store(&paths)
+            .map_err(|e| format!("updating /etc/docker/daemon.json: {e}"))
+            .and(hive_appliance::docker_network::configure_mtu(&paths)),
         ["volumes", "up"] => power::up(&paths),
         ["volumes", "down"] => power::down(&paths),
         ["help" | "--help" | "-h"] => say(USAGE),

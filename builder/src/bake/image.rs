@@ -37,7 +37,7 @@ pub const STEP: &str = "image";
 /// Consoles are slow, so informational messages go to the journal only.
 const CMDLINE: &str = "console=tty0 console=ttyS0,115200 panic=30 systemd.gpt_auto=no loglevel=6 systemd.show_status=error";
 /// Where modules lie in the initrd.
-const MODULES_FOLDER: &str = "/lib/modules";
+pub(crate) const MODULES_FOLDER: &str = "/lib/modules";
 /// The file name of images, without its ending.
 const NAME: &str = "hive";
 
@@ -256,9 +256,11 @@ pub(super) fn write_signed(
             sha256,
         });
     }
-    let packages = request.out.join("packages.txt");
-    fs::copy(parts.root.join("packages.txt"), &packages)
-        .with_context(|| format!("writing {}", packages.display()))?;
+    for name in ["packages.txt", crate::media::drivers::FILE] {
+        let copy = request.out.join(name);
+        fs::copy(parts.root.join(name), &copy)
+            .with_context(|| format!("writing {}", copy.display()))?;
+    }
     let record = Record {
         image,
         files,

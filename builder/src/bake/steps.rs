@@ -68,7 +68,11 @@ impl Steps {
             .text("hive itself", CODE)
             .text("tools", tools.key())
             .text("compression", compression(&request.image))
-            .text("locale", &request.image.locale);
+            .text("locale", &request.image.locale)
+            .text(
+                "initrd modules",
+                sha256_hex(recipe::initrd_modules(request.image.kernel).as_bytes()),
+            );
         for name in node_programs::IN_ROOT {
             let program = node_programs::get(name).unwrap_or_default();
             root = root.bytes(&format!("program {name}"), program);

@@ -22,6 +22,7 @@ pub struct Parts<'a> {
     pub raw: &'a Path,
     pub stub: &'a [u8],
     pub busybox: Vec<u8>,
+    pub drivers: Vec<u8>,
     pub hosts: BTreeMap<String, HostInstall>,
     pub payload: Vec<MediaFile>,
 }
@@ -78,7 +79,7 @@ pub fn write(tree: &Path, parts: Parts<'_>) -> Result<Vec<u8>> {
         cmdline: str::from_utf8(section(".cmdline")?)?,
         uname: str::from_utf8(section(".uname")?)?,
         linux: section(".linux")?,
-        initrd: &[section(".initrd")?, &archive.plain()?],
+        initrd: &[section(".initrd")?, &parts.drivers, &archive.plain()?],
     })?)
 }
 

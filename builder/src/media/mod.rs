@@ -4,6 +4,7 @@
 //! decides which drives may be overwritten.
 
 mod content;
+pub(crate) mod drivers;
 pub mod drives;
 pub mod flash;
 mod payload;
@@ -154,6 +155,9 @@ pub fn bake(
         raw: &raw.path,
         stub: &crate::bake::image::stub(&packages::files(cache, &lock, &boot))?,
         busybox: fs::read(tools.join("usr/bin/busybox")).context("reading busybox")?,
+        drivers: fs::read(bake.out.join(drivers::FILE)).context(
+            "reading the installer's drivers; remove the images directory and bake again",
+        )?,
         hosts: request.hosts.clone(),
         payload: payload.iter().map(|item| item.file.clone()).collect(),
     };

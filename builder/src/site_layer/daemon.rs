@@ -138,7 +138,8 @@ mod tests {
   },
   "registry-mirrors": [
     "https://mirror.example.com"
-  ]
+  ],
+  "storage-driver": "overlay2"
 }
 "#
         );

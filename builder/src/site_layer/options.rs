@@ -1,12 +1,16 @@
 //! The site layer files for [`HostOptions`].
 
-use hive_inventory::options::{ETC_NETWORK, HostOptions};
+use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_NETWORK, HostOptions};
 
 use super::{LayerFile, firewall};
 
 const DRBD_COMMON: &str = include_str!("../../../images/node/tree/etc/drbd.d/global_common.conf");
 /// The site's part of the kernel command line. As a layer file it is an input of the image step.
 const KERNEL_ARGUMENTS: &str = "hive/kernel-arguments";
+/// `/etc/shadow` is rebuilt at every boot. sshd accepts no passwords.
+const SET_PASSWORD: &str = r#"[Service]
+ExecStartPost=/bin/sh -c 'echo "$$(cat /etc/hive/admin):$$(cat /etc/hive/console-password)" | /usr/sbin/chpasswd --encrypted'
+"#;
 const DEFAULT_CONSOLE: &str = "console=ttyS0,115200";
 
 /// Renders the files, for [`crate::bake::bake_with`].
@@ -24,6 +28,11 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         .collect();
     if !arguments.is_empty() {
         files.push(LayerFile::text(KERNEL_ARGUMENTS, arguments.join(" ")));
+    }
+    if let Some(hash) = &options.console_password {
+        let drop_in = "systemd/system/systemd-sysusers.service.d/20-console-password.conf";
+        files.push(LayerFile::text(ETC_CONSOLE_PASSWORD, hash.as_str()).mode(0o600));
+        files.push(LayerFile::text(drop_in, SET_PASSWORD));
     }
     files.extend(super::host_devices::render(options));
     if let Some(rate) = options.resync_min_rate {

@@ -6,13 +6,18 @@ use std::time::{Duration, Instant};
 
 use hive_inventory::disk::{INITRD_SITE_ETC, NAME_ESP};
 use hive_inventory::image::BakedImage;
+use hive_inventory::install::Manifest;
 use hive_inventory::seed::{Machine, Seed};
+
+use rustix::system::{RebootCommand, reboot};
 
 use super::choice::{self, Request};
 use super::drives::{self, Drive, Holds};
 use super::layout::Layout;
 use super::media::Media;
-use super::{boot_entry, network};
+use super::rescue::{self, Access};
+use super::write::Writer;
+use super::{boot_entry, interfaces, network};
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::gpt::Partition;
@@ -30,6 +35,10 @@ const SETTLE: Duration = Duration::from_secs(5);
 const INSTALLED_DISK: Duration = Duration::from_secs(30);
 /// How long the operator has to ask for a reinstallation.
 const REINSTALL: Duration = Duration::from_secs(20);
+/// How long a final warning stays on the console.
+const WARNING: Duration = Duration::from_secs(300);
+/// Attempts to find the media for the rescue shell; a link may take some seconds to come up.
+const MEDIA_ATTEMPTS: usize = 15;
 
 /// The console and the devices seen so far.
 pub struct Dialog<'a> {
@@ -39,10 +48,21 @@ pub struct Dialog<'a> {
     names: Vec<String>,
     drives: Vec<Drive>,
     shown: String,
+    manifest: &'a Manifest,
+    /// The manifest as the media must have it.
+    manifest_text: &'a [u8],
+    url: Option<&'a str>,
+    media: Option<Media>,
 }
 
 impl<'a> Dialog<'a> {
-    pub fn new(console: &'a Console, drivers: Drivers) -> Self {
+    pub fn new(
+        console: &'a Console,
+        drivers: Drivers,
+        manifest: &'a Manifest,
+        manifest_text: &'a [u8],
+        url: Option<&'a str>,
+    ) -> Self {
         Self {
             console,
             drivers,
@@ -50,6 +70,10 @@ impl<'a> Dialog<'a> {
             names: Vec::new(),
             drives: Vec::new(),
             shown: String::new(),
+            manifest,
+            manifest_text,
+            url,
+            media: None,
         }
     }
 
@@ -80,7 +104,7 @@ impl<'a> Dialog<'a> {
     }
 
     /// Shows a prompt unless it is already on the screen, and polls for a line. Enter repeats the
-    /// prompt, for consoles that were attached late.
+    /// prompt, for consoles that were attached late. Every prompt accepts `rescue`.
     fn ask(&mut self, prompt: &str) -> Option<String> {
         if self.shown != prompt {
             self.console.warn(prompt);
@@ -90,7 +114,63 @@ impl<'a> Dialog<'a> {
         if !lines.is_empty() {
             self.shown.clear();
         }
-        lines.into_iter().find(|line| !line.trim().is_empty())
+        let line = lines.into_iter().find(|line| !line.trim().is_empty())?;
+        if line.trim() != "rescue" {
+            return Some(line);
+        }
+        if let Err(failure) = self.rescue() {
+            let (cause, next) = (failure.story(), failure.next());
+            self.console.warn(&format!("{cause}; {next}"));
+        }
+        None
+    }
+
+    /// Runs the rescue shell, then restarts, since it may have changed or mounted any disk.
+    fn rescue(&mut self) -> Result<(), Failure> {
+        let access = Access::of_image().ok_or_else(|| {
+            Failure::new(
+                "signed install media have no rescue shell without a password",
+                "set `image.console_password` and write the media again",
+            )
+        })?;
+        let mut media = self.find_media();
+        for _ in 1..MEDIA_ATTEMPTS {
+            if media.is_err() {
+                sleep(POLL);
+                media = self.find_media();
+            }
+        }
+        let writer = Writer {
+            media: &media.explain(
+                "cannot find the install media",
+                "attach them and type `rescue` again",
+            )?,
+            manifest: self.manifest,
+            console: self.console,
+        };
+        self.drivers
+            .load_alias("devname:loop-control", self.console);
+        rescue::shell(&writer, &access, self.keyboards.last())?;
+        rustix::fs::sync();
+        reboot(RebootCommand::Restart).explain("cannot restart", "reset the machine")
+    }
+
+    /// Lists the network cards.
+    pub fn show_cards(&mut self) {
+        self.drivers.load_for_devices(self.console);
+        interfaces::bring_up();
+        self.refresh();
+        interfaces::bring_up();
+        self.console
+            .warn(&interfaces::table(&interfaces::current()));
+    }
+
+    /// Keeps a warning on the console until Enter is pressed, or for some minutes.
+    pub fn acknowledge(&mut self, warning: &str) {
+        self.keyboards.lines(Duration::ZERO);
+        self.console
+            .warn(&format!("{warning}\npress Enter to continue"));
+        self.keyboards.lines(WARNING);
     }
 
     /// The name and ESP of a disk on which hive is installed.
@@ -123,7 +203,7 @@ impl<'a> Dialog<'a> {
 
     pub fn wants_reinstall(&mut self, disk: &str) -> bool {
         let prompt = format!(
-            "hive is already installed on {disk} and boots in {} s\nto install again, type `reinstall` and Enter",
+            "hive is already installed on {disk} and boots in {} s\nto install again, type `reinstall` and Enter; for a shell, type `rescue`",
             REINSTALL.as_secs()
         );
         let since = Instant::now();
@@ -138,11 +218,20 @@ impl<'a> Dialog<'a> {
         false
     }
 
-    /// Waits for the media that belong to this manifest.
-    pub fn media(&mut self, manifest: &[u8], url: Option<&str>) -> Media {
+    fn find_media(&mut self) -> std::io::Result<Media> {
+        self.refresh();
+        let known = self
+            .media
+            .take()
+            .or_else(|| Media::local(self.manifest_text));
+        let media = known.map_or_else(|| network::find(self.manifest_text, self.url), Ok)?;
+        Ok(self.media.insert(media).clone())
+    }
+
+    /// Waits for the media that belong to this installer.
+    pub fn media(&mut self) -> Media {
         loop {
-            self.refresh();
-            match Media::local(manifest).map_or_else(|| network::find(manifest, url), Ok) {
+            match self.find_media() {
                 Ok(media) => return media,
                 Err(error) => self.ask(&format!(
                     "waiting for the install media: no drive holds an intact copy; network: {error}"

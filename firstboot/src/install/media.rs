@@ -16,7 +16,7 @@ use crate::seed_source::{Document, seeds_on};
 const MOUNT_POINT: &str = "/run/media";
 
 /// Where the files of the manifest are.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Media {
     Mounted {
         directory: PathBuf,

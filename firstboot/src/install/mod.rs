@@ -3,14 +3,17 @@
 //! [`run`] lists the steps. `drives` inspects the disks, `choice` and `layout` decide without I/O,
 //! `dialog` asks the operator, `media` and `network` supply files, `write` and `state` fill the
 //! target, and `boot_entry` registers it with the firmware. `takeover` replaces the dialog after a kexec.
+//! `interfaces` lists the network cards, and `rescue` starts a shell.
 
 mod boot_entry;
 mod choice;
 mod dialog;
 mod drives;
+mod interfaces;
 mod layout;
 mod media;
 mod network;
+mod rescue;
 mod state;
 mod takeover;
 #[cfg(test)]
@@ -30,7 +33,8 @@ use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
-use crate::{cmdline, mounts, sealed_image};
+use crate::root_program::RootPrograms;
+use crate::{cmdline, disk_owner, mounts, network_cards, sealed_image};
 use choice::Request;
 use dialog::Dialog;
 use media::Media;
@@ -90,8 +94,10 @@ fn install(
     drivers.load_alias("fs-iso9660", console);
     mounts::efi_variables();
 
-    let mut dialog = Dialog::new(console, drivers);
+    let url = cmdline::value(cmdline, network::ARG_MEDIA);
+    let mut dialog = Dialog::new(console, drivers, &manifest, &text, url);
     let takeover = takeover::is_requested().then(takeover::read).transpose()?;
+    dialog.show_cards();
     let installed = dialog.installed().filter(|_| takeover.is_none());
     if let Some((name, esp)) = &installed
         && !dialog.wants_reinstall(name)
@@ -105,7 +111,7 @@ fn install(
     let ((chosen, is_unmatched), media) = match &takeover {
         Some(takeover) => ((takeover::host(takeover, &image)?, false), Media::Initrd),
         None => {
-            let media = dialog.media(&text, cmdline::value(cmdline, network::ARG_MEDIA));
+            let media = dialog.media();
             (dialog.host(&media, &image, cmdline)?, media)
         }
     };
@@ -145,6 +151,11 @@ fn install(
     writer.install(&disk, &layout, &chosen.text, || {
         state::create(name, &layout, &root, &writer, takeover.as_ref())
     })?;
+    // The system's initrd may lack the driver of the card that identified the machine.
+    if chosen.seed.me().is_some_and(|me| me.machine.mac.is_some()) {
+        disk_owner::write(&disk, &layout.table, host)
+            .explain("cannot write the seed", CHECK_DISK)?;
+    }
     let variables = Path::new(boot_entry::VARIABLES);
     let registered = match takeover {
         Some(_) => boot_entry::register_behind_network(variables, &layout.esp),
@@ -159,6 +170,13 @@ fn install(
     if takeover.is_some() {
         console.warn(&format!("{host} is installed on {name}; restarting"));
         return Ok(RebootCommand::Restart);
+    }
+    let cards = interfaces::installed(&RootPrograms::new(mounts::SYSROOT)?, &sealed);
+    console.warn(&interfaces::table(&cards));
+    let missing = network_cards::missing(&chosen.seed.interfaces, &cards);
+    if !missing.is_empty() {
+        let warnings = Vec::from_iter(missing.into_iter().map(network_cards::warning));
+        dialog.acknowledge(&warnings.join("\n"));
     }
     console.warn(&format!(
         "{host} is installed on {name}; powering off. Remove the media and power on"

@@ -20,7 +20,7 @@ const CLIENTS: [(&str, &str); 2] = [
     ("HTTPClient:Arch:00016:UNDI:003001", "0x5d:0010"),
 ];
 
-fn busybox(arguments: &[&str]) -> Command {
+pub fn busybox(arguments: &[&str]) -> Command {
     let mut command = Command::new(INITRD_BUSYBOX);
     command.args(arguments).stdin(Stdio::null());
     command

@@ -49,7 +49,13 @@ fn vm_images_are_reproducible_and_equal_to_the_raw_image() {
     site.ok(&["bake"]);
     assert_eq!(
         site.image_files(),
-        ["hive.json", "hive.raw", "packages.txt", "sbom.cdx.json"]
+        [
+            "hive.json",
+            "hive.raw",
+            "installer-drivers.cpio",
+            "packages.txt",
+            "sbom.cdx.json"
+        ]
     );
 }
 

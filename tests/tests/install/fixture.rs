@@ -94,6 +94,7 @@ pub fn seeds(disk: &Path) -> Vec<String> {
     let entries = volume.list("").unwrap();
     entries
         .iter()
+        .filter(|entry| entry.name != "OWNER")
         .map(|entry| {
             let seed: serde_json::Value =
                 serde_json::from_slice(&volume.read_file(&entry.name).unwrap()).unwrap();

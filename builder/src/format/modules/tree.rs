@@ -143,6 +143,15 @@ impl ModuleTree {
         }
     }
 
+    /// The names of the modules whose paths start with `prefix`.
+    pub fn names_below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+        let below = self
+            .paths
+            .iter()
+            .filter(move |(_, path)| path.starts_with(prefix));
+        below.map(|(name, _)| name.as_str())
+    }
+
     /// What the module at `path` needs, in the order of loading.
     pub fn dependencies(&self, path: &str) -> &[String] {
         self.needs.get(path).map(Vec::as_slice).unwrap_or_default()

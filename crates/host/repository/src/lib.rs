@@ -22,5 +22,7 @@ pub mod request;
 mod task_tools;
 pub mod zabbix;
 
+pub use machine::smart_notices;
+
 pub use error::{Error, Result};
 pub use host::{TLS_AUTHORITY, TLS_CERTIFICATE, TLS_KEY};

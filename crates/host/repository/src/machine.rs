@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use hive_inventory::node::NodeStatus;
@@ -71,6 +72,17 @@ fn was_rolled_back(host: &Host, status: Option<&NodeStatus>) -> Option<bool> {
     Some(trial.boot_id != boot_id.trim() && trial.image.version != *running)
 }
 
+/// A notice for each disk of the host below `root` that failed its last SMART check.
+pub fn smart_notices(root: &Path) -> Vec<String> {
+    let path = root.join(SMART.trim_start_matches('/'));
+    let results: BTreeMap<String, bool> =
+        files::read_json(&path).ok().flatten().unwrap_or_default();
+    let failing = results.into_iter().filter(|(_, has_passed)| !has_passed);
+    failing
+        .map(|(disk, _)| format!("disk {disk} fails its SMART self-assessment; replace it"))
+        .collect()
+}
+
 /// Records the SMART status of all disks that have one. Images for virtual machines have no smartctl.
 pub fn check_disks(host: &Host) -> Result {
     #[derive(Deserialize)]
@@ -107,4 +119,22 @@ pub fn check_disks(host: &Host) -> Result {
     };
     let results: BTreeMap<_, _> = scan.devices.into_iter().filter_map(check).collect();
     files::write(&host.path(SMART), 0o644, &serde_json::to_vec(&results)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failing_disk_is_reported() {
+        let root = tempfile::tempdir().unwrap();
+        assert!(smart_notices(root.path()).is_empty());
+        fs::create_dir_all(root.path().join("run/hive")).unwrap();
+        let results = r#"{"/dev/sda":true,"/dev/sdb":false}"#;
+        fs::write(root.path().join("run/hive/smart.json"), results).unwrap();
+        assert_eq!(
+            smart_notices(root.path()),
+            ["disk /dev/sdb fails its SMART self-assessment; replace it"]
+        );
+    }
 }

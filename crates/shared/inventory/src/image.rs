@@ -52,6 +52,29 @@ impl Default for ImageSettings {
     }
 }
 
+impl ImageSettings {
+    /// CPU microcode and the firmware of common server network cards. Virtual machines need neither.
+    pub fn default_firmware(&self) -> Vec<String> {
+        if self.kernel != KernelFlavour::Generic {
+            return Vec::new();
+        }
+        let common = [
+            "amd64-microcode",
+            "intel-microcode",
+            "firmware-bnx2",
+            "firmware-bnx2x",
+            "firmware-misc-nonfree",
+            "firmware-myricom",
+            "firmware-netxen",
+            "firmware-qlogic",
+            "firmware-realtek",
+        ];
+        // Intel E800 cards. In bookworm their firmware is in firmware-misc-nonfree.
+        let intel = (self.suite != "bookworm").then_some("firmware-intel-misc");
+        common.into_iter().chain(intel).map(str::to_owned).collect()
+    }
+}
+
 /// Which of Debian's kernels the image carries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -16,6 +16,9 @@ pub const ETC_VOLUME_GROUPS: &str = "hive/volume-groups.json";
 /// Below `/etc`: the certificate that the image is signed for. Absent from unsigned images.
 pub const ETC_SECURE_BOOT: &str = "hive/secure-boot.pem";
 
+/// Below `/etc`: [`HostOptions::console_password`].
+pub const ETC_CONSOLE_PASSWORD: &str = "hive/console-password";
+
 /// What a bake does for UEFI Secure Boot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -36,6 +39,10 @@ pub enum SecureBoot {
 pub struct HostOptions {
     /// `image.console`: the primary console, in the syntax of the kernel's `console=`.
     pub console: Option<String>,
+    /// `image.console_password`: a crypt(5) hash for the admin user at the console, and for the rescue shell.
+    pub console_password: Option<String>,
+    /// `interfaces` in `machines`: MAC addresses by short host name and interface name.
+    pub interface_macs: BTreeMap<String, BTreeMap<String, String>>,
     /// `image.kernel_arguments`.
     pub kernel_arguments: Vec<String>,
     /// `image.secure_boot`.

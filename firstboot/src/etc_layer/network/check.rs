@@ -19,7 +19,11 @@ pub(super) fn entry(interface: &Interface) -> Result<(), RenderError> {
         ));
     }
     let parts = interface.bond.iter().flat_map(|bond| &bond.interfaces);
-    for name in interface.name.iter().chain(parts) {
+    for name in interface
+        .name
+        .iter()
+        .chain(parts.filter(|part| !is_mac(part)))
+    {
         if !is_interface_name(name) {
             return Err(value("interface name", name, "a name the kernel allows"));
         }

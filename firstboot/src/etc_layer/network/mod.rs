@@ -12,6 +12,7 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use hive_inventory::seed::Interface;
+use hive_inventory::syntax::is_mac;
 
 use ipnet::IpNet;
 
@@ -50,13 +51,25 @@ fn of_base(index: usize, base: &Base<'_>, out: &mut Vec<EtcFile>) {
                 format!("10-hive-{index}.netdev"),
                 format!("[NetDev]\nName={name}\nKind=bond\n\n{BOND}"),
             ));
-            out.push(file(
-                format!("10-hive-{index}-parts.network"),
-                format!(
-                    "[Match]\nName={}\n\n[Network]\nBond={name}\n",
-                    parts.join(" ")
-                ),
-            ));
+            // The keys of one section must all match, so each kind of part needs its own file.
+            let (macs, names): (Vec<_>, Vec<_>) = parts
+                .iter()
+                .map(String::as_str)
+                .partition(|part| is_mac(part));
+            for (kind, key, parts) in [
+                ("parts", "Name", names),
+                ("macs", "PermanentMACAddress", macs),
+            ] {
+                if !parts.is_empty() {
+                    out.push(file(
+                        format!("10-hive-{index}-{kind}.network"),
+                        format!(
+                            "[Match]\n{key}={}\n\n[Network]\nBond={name}\n",
+                            parts.join(" ")
+                        ),
+                    ));
+                }
+            }
             format!("Name={name}\nKind=bond\n")
         }
     };

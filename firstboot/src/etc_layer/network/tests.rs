@@ -228,3 +228,25 @@ fn an_interface_is_not_two_things() {
     };
     assert_eq!(files(&[nameless]).unwrap_err(), RenderError::Unnamed(0));
 }
+
+#[test]
+fn the_parts_of_a_bond_may_be_given_by_name_and_by_mac() {
+    let bond = Interface {
+        name: Some("bond0".into()),
+        bond: Some(Bond {
+            interfaces: vec!["eno1".into(), "52:54:00:00:00:0a".into()],
+        }),
+        ..Interface::default()
+    };
+    let files = files(&[bond]).unwrap();
+    let parts = files
+        .iter()
+        .filter_map(|file| file.content.strip_suffix(b"\n\n[Network]\nBond=bond0\n"));
+    assert_eq!(
+        Vec::from_iter(parts.map(String::from_utf8_lossy)),
+        [
+            "[Match]\nName=eno1",
+            "[Match]\nPermanentMACAddress=52:54:00:00:00:0a"
+        ]
+    );
+}

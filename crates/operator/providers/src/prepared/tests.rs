@@ -240,8 +240,10 @@ fn a_default_route_that_cannot_be_kept_is_refused() {
 #[test]
 fn a_card_in_use_needs_its_firmware() {
     let used = [("interfaces", "eno1 bnx2x\neth1 igb\neth2 igb")];
-    let error = check(&used, "", "").unwrap_err().to_string();
+    let error = check(&used, "image: {firmware: []}", "")
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("add `firmware-bnx2x`"), "{error}");
-    check(&used, "image: {firmware: [firmware-bnx2x]}", "").unwrap();
+    check(&used, "", "").unwrap();
     check(&[("interfaces", "eno1 igb\neth1 igb\neth2 bnx2x")], "", "").unwrap();
 }

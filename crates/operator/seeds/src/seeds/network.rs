@@ -24,6 +24,15 @@ pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkE
         .iter()
         .map(|network| interface(network, host))
         .collect::<Result<_, _>>()?;
+    if let Some(macs) = stage.options.interface_macs.get(host.short_name()) {
+        for interface in &mut out {
+            let own = interface.name.as_ref().and_then(|name| macs.get(name));
+            interface.mac = own.cloned().or(interface.mac.take());
+            for part in interface.bond.iter_mut().flat_map(|b| &mut b.interfaces) {
+                *part = macs.get(part).unwrap_or(part).clone();
+            }
+        }
+    }
     let is_own = |network: &KickstartNetwork| network.ips.get(host.index) == Some(&host.private_ip);
     let additional = stage.options.host_networks.get(host.short_name());
     let is_assigned = networks.iter().any(is_own) || additional.is_some_and(|a| a.is_dedicated);
@@ -148,6 +157,19 @@ mod tests {
             ..Interface::default()
         };
         assert_eq!(found, [outside, vlan, idle]);
+    }
+
+    #[test]
+    fn a_host_may_name_its_interfaces_by_mac() {
+        let (part, idle) = ("52:54:00:00:00:0a", "52:54:00:00:00:0b");
+        let mut stage = stage(METAL);
+        let macs = [("eno2", part), ("eno5", idle)].map(|(name, mac)| (name.into(), mac.into()));
+        let host = stage.hosts()[2].short_name().to_owned();
+        stage.options.interface_macs.insert(host, macs.into());
+        let found = of(&stage, 2, Machines::OfProvider).interfaces;
+        assert_eq!(found[0].bond.as_ref().unwrap().interfaces, ["eno1", part]);
+        assert_eq!(found[2].mac.as_deref(), Some(idle));
+        assert_eq!(of(&stage, 1, Machines::OfProvider).interfaces[2].mac, None);
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! `machines`: how the machine of a host is recognised, and which of its disks is for mirrored volumes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hive_inventory::install::HostInstall;
 use hive_inventory::seed::MachineMatch;
 
 use super::host::Host;
+use super::kickstart::KickstartNetwork;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 
@@ -16,6 +17,7 @@ const KEYS: &[&str] = &[
     "mirrored_disk",
     "target",
     "overwrite",
+    "interfaces",
 ];
 
 /// A machine as a person describes it.
@@ -27,19 +29,22 @@ pub struct Hardware {
     pub mirrored_disk: Option<String>,
 }
 
-/// Reads the section and gives every host its entry; an entry for nobody is an error.
+/// Reads the section and gives every host its entry; an entry for nobody is an error. Returns each host's `interfaces`.
 pub(crate) fn read(
     fields: &Fields<'_>,
     hosts: &mut [Host],
     installs: &mut [HostInstall],
+    networks: &[KickstartNetwork],
     report: &mut Report<'_>,
-) {
+) -> BTreeMap<String, BTreeMap<String, String>> {
+    let mut macs = BTreeMap::new();
     let Some(entry) = fields.entry("machines") else {
-        return;
+        return macs;
     };
     let Some(machines) = Fields::open_any(&entry.node, entry.place, "`machines`", report) else {
-        return;
+        return macs;
     };
+    let mut seen = BTreeSet::new();
     let mut owners: BTreeMap<(&str, String), String> = BTreeMap::new();
     for entry in machines.entries() {
         let host = hosts
@@ -60,6 +65,10 @@ pub(crate) fn read(
         };
         host.hardware = read_machine(&keys, report);
         super::install::overlay(&mut installs[host.index], &keys, report);
+        macs.extend(
+            interfaces(&keys, networks, &mut seen, report)
+                .map(|interfaces| (host.short_name().to_owned(), interfaces)),
+        );
         let wanted = &host.hardware.recognised_by;
         for (key, value) in [
             ("mac", &wanted.mac),
@@ -77,6 +86,56 @@ pub(crate) fn read(
             }
         }
     }
+    macs
+}
+
+/// The MAC address that each interface name of `networks` stands for on one machine.
+fn interfaces(
+    keys: &Fields<'_>,
+    networks: &[KickstartNetwork],
+    seen: &mut BTreeSet<String>,
+    report: &mut Report<'_>,
+) -> Option<BTreeMap<String, String>> {
+    let entry = keys.entry("interfaces")?;
+    let entries = Fields::open_any(&entry.node, entry.place, "`interfaces`", report)?;
+    let mut cards = BTreeSet::new();
+    for network in networks {
+        cards.insert(network.interface.as_str());
+        cards.extend(network.bonding_interfaces.iter().map(String::as_str));
+    }
+    for bond in networks.iter().filter(|n| !n.bonding_interfaces.is_empty()) {
+        cards.remove(bond.interface.as_str());
+    }
+    cards.retain(|name| !is_mac(name));
+    let mut macs = BTreeMap::new();
+    for entry in entries.entries() {
+        let Some(mac) = fields::text(&entry.node, &entry.key, report) else {
+            continue;
+        };
+        let mac = mac.trim().to_lowercase();
+        if !cards.contains(entry.key.as_str()) {
+            report.error(
+                entry.place,
+                format!("`{}` is not a network card of `kickstart_config`", entry.key),
+                "use a name from `interface` or `bonding_interfaces` of its `networks`, other than a bond's",
+            );
+        } else if !is_mac(&mac) {
+            report.error(
+                entry.node.place,
+                format!("`{mac}` is not a MAC address"),
+                "write it like \"52:54:00:12:34:56\"",
+            );
+        } else if !seen.insert(mac.clone()) {
+            report.error(
+                entry.node.place,
+                format!("MAC address {mac} is given to two interfaces"),
+                "give each interface of each host its own address",
+            );
+        } else {
+            macs.insert(entry.key.clone(), mac);
+        }
+    }
+    Some(macs)
 }
 
 fn read_machine(keys: &Fields<'_>, report: &mut Report<'_>) -> Hardware {

@@ -22,6 +22,8 @@ pub(super) fn read(
     for level in levels {
         if let Some(image) = section(level, "image", report) {
             options.console = console(&image, report).or(options.console);
+            options.console_password =
+                console_password(&image, report).or(options.console_password);
             options.secure_boot = secure_boot(&image, report).unwrap_or(options.secure_boot);
             options.kernel_arguments =
                 kernel_arguments(&image, report).unwrap_or(options.kernel_arguments);
@@ -98,6 +100,32 @@ fn console(image: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {
         "write ttyS1, ttyS1,57600n8, hvc0 or tty0",
     );
     None
+}
+
+fn console_password(image: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {
+    let node = &image.entry("console_password")?.node;
+    let hash = node.as_text().filter(|text| is_password_hash(text));
+    if hash.is_none() {
+        // An excerpt of the line could show a password.
+        report.error_anywhere(
+            format!(
+                "{}: `console_password` is not a SHA-512 or yescrypt hash",
+                report.shown(node.place)
+            ),
+            "write the output of `openssl passwd -6`",
+        );
+    }
+    hash.map(str::to_owned)
+}
+
+fn is_password_hash(text: &str) -> bool {
+    let is_encoded = |b: u8| b.is_ascii_alphanumeric() || b"./$=".contains(&b);
+    let length = match text.split('$').collect::<Vec<_>>()[..] {
+        ["", "6", _, digest] | ["", "6", _, _, digest] => digest.len() == 86,
+        ["", "y", _, _, digest] => digest.len() == 43,
+        _ => false,
+    };
+    length && text.len() <= 256 && text.bytes().all(is_encoded)
 }
 
 fn kernel_arguments(image: &Fields<'_>, report: &mut Report<'_>) -> Option<Vec<String>> {

@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use hive_inventory::install::{HostInstall, Target};
+use ipnet::Ipv4Net;
 
 use super::network;
 use crate::yaml::fields::{self, Fields};
@@ -124,6 +125,19 @@ fn read_network(
         network::address(&entry.node, key, report)
     };
     let netmask = address("netmask", report);
+    let is_reserved = |ip: &&Ipv4Addr| {
+        let subnet = netmask.and_then(|mask| Ipv4Net::with_netmask(**ip, mask).ok());
+        subnet.is_some_and(|net| {
+            net.prefix_len() < 31 && [net.network(), net.broadcast()].contains(ip)
+        })
+    };
+    if let (Some(entry), Some(ip)) = (fields.entry("ips"), ips.iter().find(is_reserved)) {
+        report.error(
+            entry.place,
+            format!("{ip} is the network or broadcast address of its subnet"),
+            "correct the address or `netmask`",
+        );
+    }
     let gateway = address("gateway", report);
     if let Some(entry) = fields.entry("gateway")
         && gateway.is_some_and(|gateway| ips.contains(&gateway))

@@ -19,6 +19,7 @@ const IMAGE_KEYS: &[&str] = &[
     "kernel_arguments",
     "secure_boot",
     "console",
+    "console_password",
     "firmware",
     "docker",
     "packages",
@@ -42,6 +43,8 @@ pub(crate) struct Sealed {
     pub drbd: DrbdSettings,
     docker: Option<Place>,
     module: Option<Place>,
+    /// False after `firmware: []`.
+    has_default_firmware: bool,
 }
 
 impl Sealed {
@@ -56,6 +59,7 @@ impl Sealed {
             drbd: DrbdSettings::default(),
             docker: None,
             module: None,
+            has_default_firmware: true,
         }
     }
 
@@ -94,7 +98,10 @@ impl Sealed {
             ("generic", KernelFlavour::Generic),
         ];
         over(&mut image.kernel, choice(fields, "kernel", kernels, report));
-        over(&mut image.firmware, packages(fields, "firmware", report));
+        if let Some(firmware) = packages(fields, "firmware", report) {
+            self.has_default_firmware = !firmware.is_empty();
+            image.firmware = firmware;
+        }
         let engines = &[
             ("docker.io", DockerEngine::DockerIo),
             ("docker-ce", DockerEngine::DockerCe),
@@ -138,11 +145,17 @@ impl Sealed {
     /// Checks what only makes sense together, and gives the settings.
     pub fn finish(self, report: &mut Report<'_>) -> (ImageSettings, DrbdSettings) {
         let Self {
-            image,
+            mut image,
             drbd,
             docker,
             module,
+            has_default_firmware,
         } = self;
+        if has_default_firmware {
+            let mut defaults = image.default_firmware();
+            defaults.retain(|name| !image.firmware.contains(name));
+            image.firmware.extend(defaults);
+        }
         if let Some(place) = docker
             && image.docker == DockerEngine::DockerCe
             && image.archives.is_empty()

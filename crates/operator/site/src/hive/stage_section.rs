@@ -91,7 +91,7 @@ pub(crate) fn read(
         Some(provider) if provider.may_be_metal() => KernelFlavour::Generic,
         _ => KernelFlavour::Cloud,
     };
-    let options = super::host_options::read([around.top, &fields], cidr, report);
+    let mut options = super::host_options::read([around.top, &fields], cidr, report);
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
@@ -132,7 +132,8 @@ pub(crate) fn read(
         hosts.push(host);
     }
     let mut installs = vec![install; hosts.len()];
-    hardware::read(&fields, &mut hosts, &mut installs, report);
+    let networks = kickstart.as_ref().map_or(&[][..], |k| &k.networks);
+    options.interface_macs = hardware::read(&fields, &mut hosts, &mut installs, networks, report);
     let waiting = Waiting {
         mirrored_disk_gb,
         mirrored_disk_encrypted: mirrored_disk_encrypted.unwrap_or(false),

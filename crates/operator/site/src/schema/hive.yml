@@ -73,6 +73,7 @@ machine:
   mirrored_disk: [string, Device path of the disk for mirrored volumes; default the only empty disk]
   target: [string, "Disk to install on; overrides `kickstart_config`"]
   overwrite: [boolean, Install over existing data without confirmation]
+  interfaces: [map of string, "MAC address of each interface that `kickstart_config` names"]
 
 kickstart:
   iso_src: [string, Ignored; hive builds its own installer]
@@ -97,10 +98,11 @@ image:
   security_mirror: [string or security_mirror, Debian security archive]
   keyring: [string, "Keys that sign the archives; default Debian's keyring package"]
   kernel: ["'cloud' or 'generic'", "Default generic (all drivers) for prepared and kickstart, else cloud"]
+  console_password: [string, "Password hash for the admin user at the console, and for the rescue shell"]
   kernel_arguments: [list of string, Extra kernel arguments]
   secure_boot: ["boolean or 'enroll'", "Sign for UEFI Secure Boot; enroll also enrolls the key in setup mode"]
   console: [string, "Serial console; default ttyS0,115200"]
-  firmware: [list of string, Packages from non-free-firmware]
+  firmware: [list of string, "Packages from non-free-firmware besides the defaults of `kernel: generic`; an empty list omits those"]
   docker: ["'docker.io' or 'docker-ce'", "Engine package; docker-ce needs an entry in `archives`"]
   packages: [list of string, Extra Debian packages]
   debs: [list of string, "Package files, relative to the site"]

@@ -79,3 +79,81 @@ fn invalid_values_are_rejected_with_their_line() {
         );
     }
 }
+
+#[test]
+fn a_console_password_must_be_a_hash_and_is_never_quoted() {
+    let hash = format!("$6$salt${}", "a".repeat(86));
+    let options = read(&format!("image: {{console_password: '{hash}'}}"), "").unwrap();
+    assert_eq!(options.console_password, Some(hash.clone()));
+    for value in ["hunter2", &hash.replace("salt", "hunter2:0")] {
+        let error = read(&format!("image: {{console_password: '{value}'}}"), "").unwrap_err();
+        assert!(
+            error.contains("hive.yml:3") && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+fn kickstart(top: &str, machines: &str, network: &str) -> Result<hive_site::Stage, String> {
+    let text = format!(
+        "plugin: hive_inventory\nname: a.example\n{top}\nstages:\n  production:\n    provider: kickstart\n    cidr: 192.168.0.0/24\n    \
+         machines: {{{machines}}}\n    kickstart_config: {{iso_dest: a.iso, networks: [{{interface: bond0, bonding_interfaces: 'a,b'{network}}}]}}\n"
+    );
+    let path = "inventory/hive.yml".into();
+    let parsed = hive_site::parse(&[SourceFile { path, text }]).map_err(|e| e.to_string())?;
+    Ok(parsed.site.stages[&StageName::Production].clone())
+}
+
+#[test]
+fn interfaces_are_named_by_mac_per_host() {
+    let read =
+        |interfaces: &str| kickstart("", &format!("hive1: {{interfaces: {{{interfaces}}}}}"), "");
+    let stage = read("b: '52:54:00:00:00:0A'").unwrap();
+    assert_eq!(
+        stage.options.interface_macs["hive1"]["b"],
+        "52:54:00:00:00:0a"
+    );
+    for (interfaces, cause) in [
+        ("bond0: '52:54:00:00:00:01'", "not a network card"),
+        ("c: '52:54:00:00:00:01'", "not a network card"),
+        ("a: eno1", "not a MAC address"),
+        (
+            "a: '52:54:00:00:00:01', b: '52:54:00:00:00:01'",
+            "two interfaces",
+        ),
+    ] {
+        let error = read(interfaces).unwrap_err();
+        assert!(
+            error.contains(cause) && error.contains("hive.yml:8"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn the_generic_kernel_has_default_firmware_unless_the_list_is_empty() {
+    let firmware = |image: &str| {
+        kickstart(&format!("image: {{{image}}}"), "", "")
+            .unwrap()
+            .image
+            .firmware
+    };
+    let defaults = firmware("suite: trixie");
+    assert!(defaults.contains(&"intel-microcode".into()));
+    assert_eq!(firmware("firmware: [firmware-netronome]")[1..], defaults);
+    assert!(firmware("firmware: []").is_empty() && firmware("kernel: cloud").is_empty());
+}
+
+#[test]
+fn a_host_cannot_have_its_subnets_network_address() {
+    let read = |mask: &str| {
+        let network = format!(", ips: [10.0.0.4, 10.0.0.5, 10.0.0.6, 10.0.0.8], netmask: {mask}");
+        kickstart("", "", &network)
+    };
+    let error = read("255.255.255.248").unwrap_err();
+    assert!(
+        error.contains("10.0.0.8 is the network") && error.contains("hive.yml:9"),
+        "{error}"
+    );
+    read("255.255.255.255").unwrap();
+}

@@ -40,6 +40,6 @@ pub struct Interface {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bond {
-    /// Kernel names of its parts.
+    /// Its parts, by kernel name or permanent MAC address. Released images accept only names.
     pub interfaces: Vec<String>,
 }
