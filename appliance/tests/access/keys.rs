@@ -35,6 +35,7 @@ fn old_keys_are_refused_and_new_ones_work() {
         0,
         "install -D /dev/null /etc/systemd/system/docker.service.d/40-api.conf",
     );
+    outdated_checkout(&stage);
     least_privilege(&stage);
     host_keys(&stage);
     interrupted_at_each_step(&stage);
@@ -103,6 +104,27 @@ fn logs_in_with_old(stage: &Stage, host: &str, file: &str) -> bool {
 
 fn save_directory(stage: &Stage) {
     stage.sh(0, "rm -rf saved; cp -a .hive/private saved");
+}
+
+fn outdated_checkout(stage: &Stage) {
+    let edit = |script: &str| stage.sh(0, &format!("sed -i '{script}' inventory/hive.yml"));
+    let refused = |cause: &str| {
+        let error = stage.refused("setup-hosts");
+        assert!(error.contains(cause), "{error}");
+    };
+    stage.hive("setup-hosts");
+    edit("s/number_of_hosts: 3/number_of_hosts: 2/");
+    refused("lacks p-hive2.test, which is still running");
+    edit("s/number_of_hosts: 2/number_of_hosts: 3/");
+
+    // Another checkout renews a certificate.
+    save_directory(stage);
+    stage.sh(0, "rm .hive/private/hosts/p-hive1/certificate.pem");
+    stage.hive("setup-hosts");
+    stage.sh(0, "cp -a saved/hosts .hive/private/");
+    refused("this one would revert it (certificate)");
+    stage.hive("setup-hosts --overwrite-seeds");
+    stage.hive("setup-hosts -C");
 }
 
 fn least_privilege(stage: &Stage) {

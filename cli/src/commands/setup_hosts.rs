@@ -25,6 +25,9 @@ pub struct SetupHosts {
     /// Print the hosts as JSON at the end
     #[arg(long)]
     json: bool,
+    /// Deliver seeds even if they revert another checkout's changes or omit a running swarm node
+    #[arg(long)]
+    overwrite_seeds: bool,
     #[command(flatten)]
     limit: HostLimit,
     #[command(flatten)]
@@ -53,6 +56,7 @@ impl SetupHosts {
             check: self.check.check,
             limit: self.limit.names,
             tags: self.tags,
+            overwrite_seeds: self.overwrite_seeds,
             ..Options::default()
         };
         let (timeout, json) = (self.timeout, self.json);

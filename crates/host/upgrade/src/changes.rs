@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
+use hive_inventory::node::{NodeStatus, SwarmRole};
+use hive_inventory::options::ETC_CONSOLE_PASSWORD;
 use hive_inventory::seed::Seed;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +47,9 @@ pub fn of_image(old: &Contents, new: &Contents) -> Vec<String> {
     }
     for (path, old, new) in differing(&old.settings, &new.settings) {
         lines.push(format!("{} /etc/{path}", mark(old, new)));
+        if path == ETC_CONSOLE_PASSWORD {
+            continue;
+        }
         let [old, new] =
             [old, new].map(|text| text.map_or(Vec::new(), |text| text.lines().collect()));
         for (sign, these, others) in [('-', &old, &new), ('+', &new, &old)] {
@@ -99,6 +104,30 @@ pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
     parts
         .into_iter()
         .filter_map(|(name, differs)| differs.then_some(name))
+        .collect()
+}
+
+/// The parts of the `running` seed that `new` would return to their value in one of the host's `earlier` seeds.
+pub fn reverted_parts(earlier: &[Seed], running: &Seed, new: &Seed) -> Vec<&'static str> {
+    let mut parts = of_seed(running, new);
+    // `of_seed` omits this part when the peers differ, and key revisions protect it.
+    parts.retain(|part| *part != "accepted keys");
+    parts.retain(|part| {
+        earlier
+            .iter()
+            .any(|seed| !of_seed(seed, new).contains(part))
+    });
+    parts
+}
+
+/// The hosts that `new` omits although they responded to this host as swarm nodes.
+pub fn dropped_nodes<'a>(status: &'a NodeStatus, new: &Seed) -> Vec<&'a str> {
+    let nodes = status.peers.iter().filter(|peer| {
+        peer.heard && matches!(peer.role, Some(SwarmRole::Worker | SwarmRole::Manager))
+    });
+    nodes
+        .map(|node| node.host.as_str())
+        .filter(|node| new.peers.iter().all(|peer| peer.host != *node))
         .collect()
 }
 

@@ -69,6 +69,8 @@ pub struct Options {
     pub limit: Vec<String>,
     /// Only these steps (-T); all when empty.
     pub tags: Vec<String>,
+    /// Deliver seeds even if the checkout appears outdated.
+    pub overwrite_seeds: bool,
 }
 
 impl Options {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use hive_inventory::disk::RUN_SEED;
 use hive_inventory::seed::Seed;
+use hive_inventory::upgrade::{SEED_OVERRIDE, SeedOverride};
 
 use super::Remote;
 use crate::protocol::{KeyState, PREVIOUS_SEED, Request, SEED_TIMEOUT, TRIAL, Trial};
@@ -38,6 +39,15 @@ impl Remote {
                 .next()
                 .and_then(|line| serde_json::from_str(line).ok()),
         })
+    }
+
+    /// The seeds that deliveries to this host have replaced.
+    pub fn earlier_seeds(&self) -> Result<Vec<Seed>> {
+        let script = format!("[ ! -e {SEED_OVERRIDE} ] || cat {SEED_OVERRIDE}");
+        let text = self.script(&script).text()?;
+        // The agent starts a new history too if it cannot read the file.
+        let stored: SeedOverride = serde_json::from_str(&text).unwrap_or_default();
+        Ok(stored.replaces)
     }
 
     /// `None` if the host's image cannot rotate keys.

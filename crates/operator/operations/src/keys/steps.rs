@@ -83,8 +83,10 @@ fn update_hosts(fleet: &mut Fleet<'_>, seed_key: Option<&Rotation>) -> Result<()
             changes::check_seed(&old, &new)?;
             let is_current = seeds::trust_seed_key(context, agent)?;
             if !is_current || !changes::of_seed(&old, &new).is_empty() {
+                crate::upgrade::stale::check_revert(context, host, agent, &old, &new)?;
                 output::say(&format!("{}: delivering a new seed", host.name));
                 agent.deliver_seed(&text, old.interfaces != new.interfaces)?;
+                crate::upgrade::stale::record(context, host, &new)?;
             }
             ssh_files::forget_admin_key(&context.private, host.short_name())?;
             let command = match seed_key {

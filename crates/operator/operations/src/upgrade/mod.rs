@@ -3,6 +3,7 @@
 pub mod outdated;
 pub mod rollout;
 pub mod seeds;
+pub mod stale;
 
 use hive_builder::node_programs;
 use hive_site::{Host, Provider};

@@ -8,6 +8,7 @@ use hive_site::{Host, Provider};
 use hive_upgrade::changes;
 use hive_upgrade::client::{Remote, in_parallel};
 
+use super::stale;
 use crate::error::Result;
 use crate::phase_context::Context;
 use crate::seeds::{Machines, Seeder};
@@ -99,9 +100,19 @@ impl Delivery {
                     changes::check_seed(&old, &new)?;
                     self.current += 1;
                     let parts = changes::of_seed(&old, &new).join(", ");
-                    if !parts.is_empty() {
-                        outdated.push((host, agent, text, parts, old, new));
+                    if parts.is_empty() {
+                        if !context.options.check {
+                            stale::record(context, host, &old)?;
+                        }
+                        continue;
                     }
+                    if !context.options.overwrite_seeds && !context.options.check {
+                        for status in statuses.iter().filter_map(|host| host.status.as_ref()) {
+                            stale::check_nodes(context, status, &new)?;
+                        }
+                        stale::check_revert(context, host, &agent, &old, &new)?;
+                    }
+                    outdated.push((host, agent, text, parts, old, new));
                 }
             }
         }
@@ -126,6 +137,7 @@ impl Delivery {
                 agent
                     .deliver_seed(&text, old.interfaces != new.interfaces)
                     .with_context(|| format!("delivering the seed of {name}"))?;
+                stale::record(context, host, &new)?;
                 ssh_files::forget_admin_key(&context.private, host.short_name())?;
             }
         }
