@@ -156,9 +156,44 @@ pub fn broken_runtime(site: &Site) {
     let script = site.path("addon/runc");
     fs::write(&script, BROKEN_RUNC).unwrap();
     fs::set_permissions(script, fs::Permissions::from_mode(0o755)).unwrap();
-    site.image("addon: addon");
+    site.edit("packages: [tree]", "addon: addon");
     bake(site);
     falls_back(site, boot_timeout(site, HOST), "cannot start a container");
+}
+
+pub fn broken_service(site: &Site) {
+    println!("== image that lacks a file which a service mounts");
+    site.host(HOST).sh(
+        "docker service create --quiet --name needy --no-resolve-image --mount type=bind,src=/usr/bin/tree,dst=/tree \
+         $(docker service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} web)",
+    );
+    site.edit("addon: addon", "kernel_arguments: [consoleblank=77]");
+    let version = bake(site);
+    let error = site.refused(&["upgrade", "--yes"]);
+    let stopped = error.split_once("error: ").expect(&error).1;
+    contains(stopped, "needy");
+    contains(stopped, "--ignore-service");
+    assert!(!error.contains("not checked"), "{error}");
+    upgrade(site, &["--ignore-service", "needy"], 0);
+    assert_eq!(running(site).0, version);
+}
+
+pub fn rollback_with_a_full_disk(site: &Site) {
+    println!("== rollback to another root while /var is full");
+    let host = site.host(HOST);
+    // Without Docker, nothing frees space during the shutdown.
+    host.sh("hived upgrade rollback; systemctl stop hived docker.socket docker; journalctl --relinquish-var");
+    host.sh("fallocate -l 1T /var/filler; cat /dev/zero >/var/rest; sync");
+    let boot = "cat /proc/sys/kernel/random/boot_id";
+    let before = host.sh(boot);
+    host.vm().reset().unwrap();
+    hive_tests::swarm::eventually("the previous image", || {
+        let now = host.try_sh(boot)?;
+        (now != before).then_some(()).ok_or_else(String::new)
+    });
+    contains(&host.sh("dmesg"), "/var is full");
+    host.sh("tree --version && rm /var/filler /var/rest && systemctl restart docker");
+    host.ready();
 }
 
 pub fn no_network(site: &Site, host: &str) {

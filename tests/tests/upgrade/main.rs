@@ -55,24 +55,49 @@ fn a_hanging_image_falls_back() {
 
 #[test]
 #[ignore = "suite upgrade"]
-fn an_image_that_starts_no_container_falls_back() {
-    let site = running_site();
+fn images_that_break_containers_or_a_service_under_secure_boot() {
+    println!("== first boot");
+    let site = secure_boot::running_site("packages: [tree]");
     site.ok(&["set", "zabbix", "false"]);
     site.ok(&["all"]);
-    images::broken_runtime(&site);
+    let host = site.host(HOST);
     let page = "curl -fsS --retry 20 --retry-all-errors --max-time 10 http://127.0.0.1/";
-    contains(&site.host(HOST).sh(page), "Hello from hive");
+    images::broken_runtime(&site);
+    contains(&host.sh(page), "Hello from hive");
+    images::broken_service(&site);
+    contains(&host.sh(page), "Hello from hive");
+    contains(&host.sh("dmesg"), "Secure boot enabled");
+    images::rollback_with_a_full_disk(&site);
+    support_archive(&site);
+}
 
-    println!("== a good image");
-    site.edit("addon: addon", "kernel_arguments: [consoleblank=77]");
-    site.ok(&["bake"]);
-    let output = site.hive(&["upgrade", "--yes"]);
-    assert!(
-        output.status.success() && !said(&output).contains("not checked"),
-        "{}",
-        said(&output)
+fn support_archive(site: &Site) {
+    println!("== hive support");
+    let token = site
+        .host(HOST)
+        .sh("docker swarm join-token -q worker | tee /dev/kmsg");
+    site.ok(&["support"]);
+    let mut tar = std::process::Command::new("tar");
+    let text = said(
+        &tar.arg("-xzOf")
+            .arg(site.path("hive-support.tar.gz"))
+            .output()
+            .unwrap(),
     );
-    contains(&site.host(HOST).sh(page), "Hello from hive");
+    for expected in [
+        "root_verified",
+        "SWMTKN-(hidden)",
+        "hived[",
+        "dockerd[",
+        "Leader",
+        "drbdpool",
+        "table inet hive",
+    ] {
+        contains(&text, expected);
+    }
+    assert!(!text.contains(&token) && !text.contains("PRIVATE KEY"));
+    site.host(HOST).power_cut();
+    contains(&site.refused(&["support"]), "is unreachable");
 }
 
 #[test]

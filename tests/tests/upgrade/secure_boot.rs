@@ -54,6 +54,18 @@ fn boot(site: &Site, image: &str, flip: Option<usize>, ends: &[&str]) -> String 
     console
 }
 
+/// A site whose only host enforces Secure Boot, with further `image` settings.
+pub fn running_site(image: &str) -> Site {
+    let site = Site::new();
+    site.edit("number_of_hosts: 3", "number_of_hosts: 1");
+    site.image(&format!("secure_boot: enroll\n{image}"));
+    site.ok(&["bake"]);
+    let mut run = site.command(&["run"]);
+    run.envs([("HIVE_OVMF_CODE", CODE), ("HIVE_OVMF_VARS", VARS)]);
+    assert!(run.status().unwrap().success());
+    site
+}
+
 /// The first offset of a text in the raw image.
 fn find(site: &Site, text: &str) -> Option<usize> {
     memchr::memmem::find(
