@@ -26,7 +26,7 @@ pub enum EspError {
         disk: String,
     },
     /// The partition is there, but not the running image's entry.
-    #[error("no boot entry of the running image {image} lies in {ENTRIES} on {partition}")]
+    #[error("no boot entry of the running image {image} is in {ENTRIES} on {partition}")]
     NoEntry {
         /// Version of the image.
         image: String,

@@ -50,7 +50,7 @@ pub enum Command {
     Flash(commands::flash::Flash),
     /// Boot hosts locally in QEMU
     Run(commands::run::Run),
-    /// Upload the baked image to AWS or Google Cloud
+    /// Upload the baked image to the stage's cloud
     Publish(commands::publish::Publish),
     /// Log in to a host or run a command on it
     Ssh(commands::ssh::Ssh),

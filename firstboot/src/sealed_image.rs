@@ -16,7 +16,7 @@ pub fn baked_image() -> Result<BakedImage, Failure> {
     let text = fs::read_to_string(INITRD_IMAGE)
         .explain(format!("cannot read {INITRD_IMAGE} of the initrd"), REBAKE)?;
     serde_json::from_str(&text).explain(
-        format!("{INITRD_IMAGE} of the initrd does not read"),
+        format!("cannot parse {INITRD_IMAGE} of the initrd"),
         REBAKE,
     )
 }

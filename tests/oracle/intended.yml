@@ -98,7 +98,7 @@
     - "*/*/listed/*/hive_safe_python_*"
     - "*/*/values/*/hive_safe_python_*"
   reason: >
-    hive does not set up hosts with Ansible.
+    Only addon roles run on hosts, and Ansible finds the interpreter there.
 
 - title: "Service templates are always evaluated"
   where: ["*/*/deployed/*/hive_image", "*/*/deployed/*/hive_environment", "lazy/*/deployed/front/hive_hosts"]

@@ -1,4 +1,4 @@
-//! `hived`: the node's daemon, and the words with which a person at the host speaks to it.
+//! `hived`: the node daemon and its subcommands.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -12,21 +12,21 @@ use hive_upgrade::agent::Agent;
 
 const USAGE: &str = "\
 hived                    run as the node's daemon (hived.service)
-hived status             how this node is
-hived status --json      the same for programs
-hived status --follow    the same as it changes, a document a line, until standard input ends
+hived status             show the status of this host
+hived status --json      print it as JSON
+hived status --follow    print a line of JSON for each change, until standard input is closed
 hived found --without HOST… [--even-if-granted]
-                         found the swarm though these hives are silent
-hived recover            make this hive the site's swarm
-hived rejoin             let this hive into the swarm again
+                         bootstrap the swarm although these nodes are unreachable
+hived recover            recreate the swarm with this host as its only manager
+hived rejoin             join the swarm again
 hived layer list         print the persistent layers of /etc as JSON
 hived layer begin NAME | commit NAME [REVISION] | reset NAME
-                         record or revert the layer `addon` or `settings`
+                         record or revert the layer `addon`, `settings` or `network`
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
 hived docker-mtu         write the network's MTU into Docker's configuration
 hived docker-prepare     the same, and keep the image store that is in use (docker.service)
-hived volumes up         bring mirrored volumes up as they were (hive-volumes.service)
-hived volumes down       unmount them and take them down, as the host goes down
+hived volumes up         start the mirrored volumes at boot (hive-volumes.service)
+hived volumes down       unmount and stop them at shutdown
 hived upgrade rollback   boot the previous image from the next reboot on
 hived upgrade probe container | overlay
                          run one of the checks that a new image must pass
@@ -37,7 +37,7 @@ hived upgrade keys | add-seed-key KEY | keep-seed-key KEY
 hived handover begin | end
                          drain this node for a reboot, or reactivate it (hive-handover.service)
 hived repository …       run backups, log collection and monitoring
-hived fence-peer         may this host go on without its peer? (DRBD's handler)
+hived fence-peer         fence the other replica (DRBD's fence-peer handler)
 ";
 
 fn main() -> ExitCode {

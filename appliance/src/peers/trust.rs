@@ -168,7 +168,7 @@ impl Trust {
         let parsed =
             EndEntityCert::try_from(end_entity).map_err(|e| Stranger::Unusable(e.to_string()))?;
         let facts = certificate::facts(end_entity)
-            .ok_or_else(|| Stranger::Unusable("it does not read".into()))?;
+            .ok_or_else(|| Stranger::Unusable("it cannot be parsed".into()))?;
         let now = self.now().max(facts.not_before);
         let verified = |at: u64| {
             let at = UnixTime::since_unix_epoch(std::time::Duration::from_secs(at));

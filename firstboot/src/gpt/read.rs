@@ -23,7 +23,7 @@ pub struct Found {
 #[derive(Debug, thiserror::Error)]
 pub enum GptError {
     /// The disk does not read.
-    #[error("the partition table does not read: {0}")]
+    #[error("cannot read the partition table: {0}")]
     Io(#[from] io::Error),
     /// Neither copy is whole.
     #[error("there is no whole GUID partition table")]

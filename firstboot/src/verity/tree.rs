@@ -18,7 +18,7 @@ const EROFS_MAGIC: [u8; 4] = 0xE0F5_E1E2_u32.to_le_bytes();
 #[derive(Debug, thiserror::Error)]
 pub enum VerityError {
     /// The disk does not read.
-    #[error("block {block} of the root partition does not read: {source}")]
+    #[error("cannot read block {block} of the root partition: {source}")]
     Io {
         /// Number of the 4096-byte block.
         block: u64,

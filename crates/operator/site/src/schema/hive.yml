@@ -79,7 +79,7 @@ kickstart:
   iso_src: [string, Ignored; hive builds its own installer]
   iso_dest: [string, Required. File or device to write the installer to]
   media_usb: [boolean, The installer boots from a USB drive]
-  target: [string, Disk to install on; default the only eligible empty disk]
+  target: [string, "Disk to install on; default `sda`, or else the only eligible empty disk"]
   overwrite: [boolean, Install over existing data without confirmation]
   networks: [list of network, Network interfaces of the hosts]
 
