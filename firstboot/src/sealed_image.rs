@@ -15,10 +15,8 @@ const REBAKE: &str = "bake the image again and flash it";
 pub fn baked_image() -> Result<BakedImage, Failure> {
     let text = fs::read_to_string(INITRD_IMAGE)
         .explain(format!("cannot read {INITRD_IMAGE} of the initrd"), REBAKE)?;
-    serde_json::from_str(&text).explain(
-        format!("cannot parse {INITRD_IMAGE} of the initrd"),
-        REBAKE,
-    )
+    serde_json::from_str(&text)
+        .explain(format!("cannot parse {INITRD_IMAGE} of the initrd"), REBAKE)
 }
 
 /// The sealed root, after checking that `cmdline` (the kernel's) is the sealed one.

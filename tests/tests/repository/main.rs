@@ -117,6 +117,7 @@ fn the_units_work_before_and_after_a_reboot() {
     host.run();
     host.sh("docker service scale -d app=1");
     check_units(&site, &host, 2);
+    eventually(&host, "dexec app true");
     assert_eq!(host.sh("dexec app grep -r kept /data"), "/data/a:kept");
     assert!(said(&site.hive(&["status"])).contains("backup files failed"));
     // Skip the unit's wait for services after a boot.

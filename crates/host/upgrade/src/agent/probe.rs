@@ -101,7 +101,11 @@ impl Agent {
     /// API, but enters them in the neighbor table of the network's own namespace.
     fn ingress_peers(&self) -> Result<Vec<IpAddr>> {
         let overlays = self.docker(&["network", "ls", "--quiet", "--filter=driver=overlay"]);
-        let inspect = self.docker(&["network", "inspect", "--format={{if .Ingress}}{{.Id}}{{end}}"]);
+        let inspect = self.docker(&[
+            "network",
+            "inspect",
+            "--format={{if .Ingress}}{{.Id}}{{end}}",
+        ]);
         let id = inspect.args(overlays.text()?.split_whitespace()).text()?;
         // The name is a counter, a dash and the start of the network's ID.
         let is_ingress = |entry: &DirEntry| {

@@ -56,7 +56,8 @@ impl Ansible {
         for name in ["group_vars", "host_vars"] {
             let (link, target) = (directory.join(name), self.inventory_dir.join(name));
             if fs::read_link(&link).ok().as_ref() != Some(&target) {
-                let _ = fs::remove_file(&link);
+                // A copy of the site may have turned the link into a directory.
+                let _ = fs::remove_file(&link).or_else(|_| fs::remove_dir_all(&link));
                 symlink(target, &link).with_context(|| format!("creating {}", link.display()))?;
             }
         }
