@@ -18,7 +18,7 @@ use crate::decisions::{self, Served};
 use crate::member::{self, View};
 use crate::paths::Paths;
 use crate::peers::{Questions, VOLUMES_PATH};
-use crate::{console, durable, esp, handover, notify, observe, swarm, volumes};
+use crate::{console, durable, esp, handover, image_cleanup, notify, observe, swarm, volumes};
 
 /// Pause between rounds until the node was ready once: somebody waits for it.
 const PAUSE_STARTING: Duration = Duration::from_secs(1);
@@ -82,6 +82,10 @@ async fn work(paths: Paths) -> io::Result<()> {
         tokio::spawn(volumes::run(host));
     }
     questions.insert(handover::PATH, handover::answers(paths.docker.clone()));
+    let service_images = image_cleanup::answers(paths.docker.clone());
+    questions.insert(image_cleanup::PATH, service_images);
+    tokio::spawn(image_cleanup::run(paths.clone()));
+    crate::disk_growth::start(paths.clone());
     tokio::spawn(crate::host_ports::run(paths.clone()));
     let member = member::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);

@@ -59,6 +59,17 @@ pub fn run(paths: &Paths) -> Result<(), String> {
     }
 }
 
+/// The names of the host's volume groups and their thin pools.
+pub(crate) fn pools(paths: &Paths) -> Result<Vec<(String, String)>, String> {
+    let seed = observe::seed(&paths.seed)?;
+    let groups = volume_groups(paths, seed.as_ref().map_or("", |seed| seed.short_name()))?;
+    Ok(match (seed.and_then(|seed| seed.disks.mirrored), groups) {
+        (None, _) => Vec::new(),
+        (Some(disk), None) => vec![(disk.volume_group, disk.pool)],
+        (Some(_), Some(groups)) => groups.into_iter().map(|g| (g.name, g.pool)).collect(),
+    })
+}
+
 /// The host's `hive_mirrored_disk_devices`, if the site sets it.
 fn volume_groups(paths: &Paths, host: &str) -> Result<Option<Vec<VolumeGroup>>, String> {
     let path = paths.etc(ETC_VOLUME_GROUPS);

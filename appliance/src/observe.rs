@@ -60,7 +60,7 @@ pub fn boot_report(path: &Path) -> Result<BootReport, String> {
 
 /// How full the file system for state is, in per cent: of its blocks or of its inodes, whichever run out first. `file` lies
 /// on it, or will.
-fn state_used(file: &Path) -> Option<u64> {
+pub(crate) fn state_used(file: &Path) -> Option<u64> {
     let room = rustix::fs::statvfs(file.parent()?).ok()?;
     let used = |all: u64, free: u64| (100 * all.saturating_sub(free)).checked_div(all);
     used(room.f_blocks, room.f_bfree).max(used(room.f_files, room.f_ffree))

@@ -4,6 +4,8 @@
 //! seen), does one step ([`perform()`]) and looks again, until all is there or a person has to
 //! decide. A disk that holds anything that is not hive's own is never written, unless a person named
 //! it, and then only what its partition table calls free.
+//!
+//! [`grow`] uses the new space of a disk that was enlarged.
 
 mod area;
 pub mod cloud;
@@ -12,6 +14,7 @@ mod disk;
 mod error;
 mod gpt;
 mod groups;
+pub mod grow;
 mod guid;
 mod layout;
 mod perform;

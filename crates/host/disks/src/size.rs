@@ -41,6 +41,18 @@ pub fn pool(partition: u64, free: u64, extent: u64) -> Option<Pool> {
         })
 }
 
+/// The size of an existing pool once it has taken its volume group's `free` bytes. It never shrinks.
+pub fn grown(now: Pool, free: u64, extent: u64) -> Pool {
+    let total = free / MIB + now.data + 2 * now.metadata;
+    let ideal = pool((total + 8) * MIB, total * MIB, extent).unwrap_or(now);
+    let metadata = ideal.metadata.max(now.metadata);
+    let data = total.saturating_sub(4 * metadata).min(ideal.data) / 16 * 16;
+    match data >= now.data {
+        true => Pool { data, metadata },
+        false => now,
+    }
+}
+
 /// The chunk size of a new pool of `data` MiB. It matches DRBD's `rs-discard-granularity` up to 30 TiB; larger pools
 /// would exceed LVM's limit of 15.8 GiB of metadata.
 pub fn chunk_kib(data: u64) -> u64 {
@@ -91,6 +103,21 @@ mod tests {
         assert!(made(64 << 20).metadata < 15 << 10);
         assert_eq!(pool(16 * MIB, usable(16), 4 * MIB), None);
         assert_eq!(pool(1022 * MIB, 0, 4 * MIB), None);
+    }
+
+    #[test]
+    fn a_grown_pool_fits_and_stays_put() {
+        for (data, metadata) in [(96, 4), (992, 4), (9_000, 128), (102_176, 52)] {
+            for free in (0..400_000).step_by(3_988) {
+                let now = Pool { data, metadata };
+                let new = grown(now, free * MIB, 4 * MIB);
+                assert!(new.data >= data && new.metadata >= metadata);
+                let left = free - (new.data - data) - 2 * (new.metadata - metadata);
+                assert!(left < 2 * new.metadata + 48, "{now:?} {free}: {new:?}");
+                assert!(new == now || new.metadata * MIB >= new.data * 8 * 64);
+                assert_eq!(grown(new, left * MIB, 4 * MIB), new);
+            }
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! table with our partition in it, in which every other byte is what it was.
 
 mod codec;
+pub mod growth;
 pub mod state;
 pub mod target;
 

@@ -197,7 +197,7 @@ fn device(numbers: &str) -> Option<String> {
 }
 
 /// The disks below a device: itself, the disk of a partition, those below device-mapper and RAID.
-pub(super) fn below(path: &str) -> Vec<String> {
+pub(crate) fn below(path: &str) -> Vec<String> {
     let Ok(metadata) = fs::metadata(path) else {
         return Vec::new();
     };

@@ -43,7 +43,12 @@ struct Answer {
 }
 
 /// The rows of a report.
-fn rows(layout: &Layout, name: &str, kind: &str, fields: &[&str]) -> Result<Vec<Row>, Error> {
+pub(crate) fn rows(
+    layout: &Layout,
+    name: &str,
+    kind: &str,
+    fields: &[&str],
+) -> Result<Vec<Row>, Error> {
     let program = lvm(layout, name)
         .args(["--reportformat", "json", "--units", "b", "--nosuffix"])
         .args((name == "lvs").then_some("--all"))

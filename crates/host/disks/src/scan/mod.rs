@@ -16,9 +16,9 @@ use crate::disk::{Content, Disk, Named, Physical, Scan};
 use crate::error::Error;
 use crate::layout::Layout;
 
-pub(crate) use block::{Block, again, list};
+pub(crate) use block::{Block, again, below, list};
 pub(crate) use content::{edges, identity, words};
-pub(crate) use lvm::lvm;
+pub(crate) use lvm::{lvm, rows};
 
 /// Looks at the disks and at LVM.
 ///

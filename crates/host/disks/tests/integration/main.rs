@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod foreign_disks;
+mod growing;
 mod preparing;
 mod site;

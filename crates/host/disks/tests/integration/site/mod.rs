@@ -277,6 +277,13 @@ impl Loop {
         run("partx", &["--update", path]);
     }
 
+    /// Enlarges the disk while it is attached.
+    pub fn enlarge(&self, mib: u64) {
+        let file = File::options().write(true).open(&self.file).unwrap();
+        file.set_len(mib * MIB).unwrap();
+        run("losetup", &["--set-capacity", self.path.to_str().unwrap()]);
+    }
+
     pub fn bytes(&self) -> u64 {
         fs::metadata(&self.file).unwrap().len()
     }
