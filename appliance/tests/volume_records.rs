@@ -4,8 +4,11 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use bollard::models::ConfigSpec;
+use bollard::{API_DEFAULT_VERSION, Docker};
 use hive_appliance::paths::Paths;
 use hive_appliance::swarm::{Engine, Written};
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Birth, Identity, State};
 
 fn documents() -> (Identity, State) {
@@ -35,6 +38,23 @@ async fn changes_are_a_compare_and_swap() {
     );
     engine.act(&hive_membership::Action::Init).await.unwrap();
     assert!(engine.volume_records().await.unwrap().volumes.is_empty());
+
+    assert!(!engine.is_in_maintenance().await.unwrap());
+    let docker = paths.docker.to_str().unwrap();
+    let docker = Docker::connect_with_unix(docker, 60, API_DEFAULT_VERSION).unwrap();
+    let mut policy = Policy::default();
+    for seconds in [policy.replace_after, Some(60), None, policy.replace_after] {
+        policy.replace_after = seconds;
+        hive_records::store_policy(&docker, &policy).await.unwrap();
+        assert_eq!(engine.volume_policy().await.unwrap(), policy);
+    }
+    let lock = ConfigSpec {
+        name: Some(hive_upgrade::swarm::LOCK.into()),
+        data: Some("e30=".into()),
+        ..ConfigSpec::default()
+    };
+    docker.create_config(lock).await.unwrap();
+    assert!(engine.is_in_maintenance().await.unwrap());
 
     let (identity, state) = documents();
     let create = || engine.create_volume(&identity, &state);

@@ -4,9 +4,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use hive_appliance::decisions::{self, Request};
+use hive_appliance::decisions::{self, AskError};
 use hive_appliance::paths::Paths;
-use hive_appliance::volumes::{fence, power};
+use hive_appliance::volumes::{fence, power, resync};
 use hive_appliance::{console, daemon, follow_status, handover, mirrored_disk};
 use hive_upgrade::agent::Agent;
 
@@ -27,6 +27,10 @@ hived docker-mtu         write the network's MTU into Docker's configuration
 hived docker-prepare     the same, and keep the image store that is in use (docker.service)
 hived volumes up         start the mirrored volumes at boot (hive-volumes.service)
 hived volumes down       unmount and stop them at shutdown
+hived volumes request JSON
+                         the host's side of `hive volumes` and its subcommands
+hived volumes before-resync GROUP VOLUME MINOR
+                         take a snapshot of a resync's target (DRBD's handler)
 hived upgrade rollback   boot the previous image from the next reboot on
 hived upgrade probe container | overlay
                          run one of the checks that a new image must pass
@@ -76,9 +80,14 @@ fn main() -> ExitCode {
             .and(hive_appliance::docker_network::configure_mtu(&paths)),
         ["volumes", "up"] => power::up(&paths),
         ["volumes", "down"] => power::down(&paths),
+        ["volumes", "request", json] => show(decisions::volumes(&paths.socket, json)),
+        ["volumes", "before-resync", group, volume, minor] => {
+            resync::protect(group, volume, minor);
+            Ok(())
+        }
         ["help" | "--help" | "-h"] => say(USAGE),
         words => match decisions::parse(words) {
-            Some(request) => decide(&paths.socket, &request),
+            Some(request) => show(decisions::ask(&paths.socket, &request)),
             None => {
                 eprint!("hived: unknown arguments {words:?}\n\n{USAGE}");
                 return ExitCode::from(2);
@@ -119,12 +128,13 @@ fn unread(path: &Path, error: &io::Error) -> String {
     )
 }
 
-fn decide(socket: &Path, request: &Request) -> Result<(), String> {
+/// Prints the daemon's response.
+fn show(request: impl Future<Output = Result<String, AskError>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|e| e.to_string())?;
-    let text = runtime.block_on(decisions::ask(socket, request));
+    let text = runtime.block_on(request);
     say(&(text.map_err(|e| e.to_string())? + "\n"))
 }
 

@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use super::{FENCE_PATH, ORDER_PATH, Request};
+use super::{FENCE_PATH, ORDER_PATH, Request, VOLUMES_PATH};
 
 /// Longest wait for the answer: the daemon may try for a while, and writes to the disk first.
 const PATIENCE: Duration = Duration::from_secs(150);
@@ -55,6 +55,14 @@ pub async fn ask(socket: &Path, request: &Request) -> Result<String, AskError> {
 pub async fn fence(socket: &Path, volume: &str) -> Result<(), AskError> {
     let volume = volume.as_bytes().to_vec();
     put(socket, FENCE_PATH, Ok(volume)).await.map(drop)
+}
+
+/// Sends a [`hive_volumes::inspection::Request`] as JSON, and returns the inspection as JSON.
+///
+/// # Errors
+/// The daemon is not running, or the request is invalid or fails.
+pub async fn volumes(socket: &Path, request: &str) -> Result<String, AskError> {
+    put(socket, VOLUMES_PATH, Ok(request.into())).await
 }
 
 async fn put(

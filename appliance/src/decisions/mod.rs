@@ -2,7 +2,8 @@
 //!
 //! `GET /v1/status` gives the node's status; `POST /v1/order` with a [`Request`] is answered by 200
 //! and what comes of it, or by 409 and why it is refused. `POST /v1/fence` with the name of a volume is for DRBD's
-//! fence handler ([`crate::volumes::fence`]); 503: not yet.
+//! fence handler ([`crate::volumes::fence`]); 503: not yet. `POST /v1/volumes` takes a
+//! [`hive_volumes::inspection::Request`].
 
 mod ask;
 mod serve;
@@ -10,13 +11,15 @@ mod serve;
 use hive_membership::Order;
 use serde::{Deserialize, Serialize};
 
-pub use ask::{AskError, ask, fence};
+pub use ask::{AskError, ask, fence, volumes};
 pub use serve::{Served, serve};
 
 /// Where decisions go.
 const ORDER_PATH: &str = "/v1/order";
 /// Where DRBD's fence handler asks.
 const FENCE_PATH: &str = "/v1/fence";
+/// Where requests about mirrored volumes go.
+const VOLUMES_PATH: &str = "/v1/volumes";
 /// Where the status is.
 const STATUS_PATH: &str = "/v1/status";
 /// Longest decision, in bytes.

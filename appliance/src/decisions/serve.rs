@@ -12,7 +12,7 @@ use hyper::{Method, Request as HttpRequest, Response, StatusCode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-use super::{FENCE_PATH, LONGEST, ORDER_PATH, Request, STATUS_PATH};
+use super::{FENCE_PATH, LONGEST, ORDER_PATH, Request, STATUS_PATH, VOLUMES_PATH};
 use crate::member::Decision;
 use crate::unix_socket::{self, response};
 use crate::volumes::Host;
@@ -58,6 +58,7 @@ async fn answer(request: HttpRequest<Incoming>, served: Served) -> Response<Full
         },
         (&Method::POST, ORDER_PATH) => order(request, served).await,
         (&Method::POST, FENCE_PATH) => fence(request, served).await,
+        (&Method::POST, VOLUMES_PATH) => volumes(request, served).await,
         _ => response(StatusCode::NOT_FOUND, format!("{path} is nothing here")),
     }
 }
@@ -74,6 +75,29 @@ async fn fence(request: HttpRequest<Incoming>, served: Served) -> Response<Full<
         Ok(()) => response(StatusCode::OK, ""),
         Err(why @ Fault::Refused { .. }) => response(StatusCode::CONFLICT, why.to_string()),
         Err(why) => response(StatusCode::SERVICE_UNAVAILABLE, why.to_string()),
+    }
+}
+
+async fn volumes(request: HttpRequest<Incoming>, served: Served) -> Response<Full<Bytes>> {
+    let body = match Limited::new(request.into_body(), LONGEST).collect().await {
+        Ok(body) => body.to_bytes(),
+        Err(e) => return response(StatusCode::BAD_REQUEST, e.to_string()),
+    };
+    let request = match serde_json::from_slice(&body) {
+        Ok(request) => request,
+        Err(e) => return response(StatusCode::BAD_REQUEST, e.to_string()),
+    };
+    let Some(host) = served.volumes else {
+        return response(StatusCode::CONFLICT, "this host has no mirrored volumes");
+    };
+    // In its own task, so that it finishes even if the client disconnects.
+    match tokio::spawn(host.request(request)).await {
+        Ok(Ok(inspection)) => match serde_json::to_vec(&inspection) {
+            Ok(json) => response(StatusCode::OK, json),
+            Err(e) => response(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
+        },
+        Ok(Err(error)) => response(StatusCode::CONFLICT, error.to_string()),
+        Err(e) => response(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),
     }
 }
 

@@ -346,6 +346,9 @@ fn stage(state: TaskState) -> Stage {
 
 fn node(entry: Entry) -> Node {
     let spec = entry.spec.unwrap_or_default();
+    let state = entry.status.and_then(|status| status.state);
+    // Managers that were lost before `hive recover` keep their role in the spec, but are not in Raft.
+    let votes = entry.manager_status.is_some() || state == Some(NodeState::READY);
     let host = entry
         .description
         .and_then(|description| description.hostname);
@@ -356,9 +359,9 @@ fn node(entry: Entry) -> Node {
             .version
             .and_then(|version| version.index)
             .unwrap_or_default(),
-        manager: spec.role == Some(NodeSpecRoleEnum::MANAGER),
+        manager: votes && spec.role == Some(NodeSpecRoleEnum::MANAGER),
         leader: entry.manager_status.and_then(|status| status.leader) == Some(true),
-        down: entry.status.and_then(|status| status.state) == Some(NodeState::DOWN),
+        down: state == Some(NodeState::DOWN),
         labels: spec.labels.unwrap_or_default().into_iter().collect(),
     }
 }
@@ -395,5 +398,20 @@ mod tests {
         .unwrap();
         let node = node(entry);
         assert!(node.manager && node.leader && node.down && node.version == 9);
+    }
+
+    #[test]
+    fn managers_lost_before_a_recovery_do_not_count_towards_quorum() {
+        let is_manager = |state: &str, raft: &str| {
+            let text =
+                format!(r#"{{"Spec":{{"Role":"manager"}},"Status":{{"State":"{state}"}}{raft}}}"#);
+            node(serde_json::from_str(&text).unwrap()).manager
+        };
+        assert!(!is_manager("down", "") && !is_manager("unknown", ""));
+        assert!(is_manager(
+            "down",
+            r#","ManagerStatus":{"Reachability":"unreachable"}"#
+        ));
+        assert!(is_manager("ready", ""), "it is being promoted");
     }
 }

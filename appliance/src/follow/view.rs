@@ -70,7 +70,7 @@ pub struct Node {
     pub host: String,
     /// Version of the entry: a change is refused when the entry was changed in between.
     pub version: u64,
-    /// Whether it is a manager by its spec.
+    /// Whether it is a manager that is, or is about to be, a member of Raft.
     pub manager: bool,
     /// Whether it leads the managers.
     pub leader: bool,

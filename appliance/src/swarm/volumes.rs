@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error;
+use bollard::models::{Node, NodeSpecAvailabilityEnum};
+use bollard::query_parameters::ListNodesOptions;
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Identity, Record, State};
 
 pub use hive_records::{Records, Written};
@@ -70,6 +73,41 @@ impl Engine {
         let doing = "removing the record of a volume";
         let forget = |docker: Docker| async move { hive_records::forget(&docker, record).await };
         self.raft(doing, forget).await
+    }
+
+    /// The placement policy.
+    ///
+    /// # Errors
+    /// As [`Self::volume_records`].
+    pub async fn volume_policy(&self) -> Result<Policy, String> {
+        let read = |docker: Docker| async move { hive_records::policy(&docker).await };
+        self.raft("reading the policy of volumes", read).await
+    }
+
+    /// Whether a rollout is unfinished, or a host of the seed is drained or paused.
+    ///
+    /// # Errors
+    /// As [`Self::volume_records`].
+    pub async fn is_in_maintenance(&self) -> Result<bool, String> {
+        let is_drained = |node: &Node| {
+            let name = node
+                .description
+                .as_ref()
+                .and_then(|d| d.hostname.as_deref());
+            let availability = node.spec.as_ref().and_then(|spec| spec.availability);
+            self.hives.keys().any(|host| host.split('.').next() == name)
+                && availability.is_some_and(|value| value != NodeSpecAvailabilityEnum::ACTIVE)
+        };
+        let read = |docker: Docker| async move {
+            let nodes = docker.list_nodes(None::<ListNodesOptions>).await?;
+            match docker.inspect_config(hive_upgrade::swarm::LOCK).await {
+                Err(Error::DockerResponseServerError {
+                    status_code: 404, ..
+                }) => Ok(nodes.iter().any(is_drained)),
+                lock => lock.map(|_| true),
+            }
+        };
+        self.raft("checking for maintenance", read).await
     }
 
     async fn raft<T, F>(

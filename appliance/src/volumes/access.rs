@@ -1,6 +1,7 @@
 //! The way to the records of volumes: this host's engine when it is a manager, a manager's hived when it is
 //! a worker, whose engine can't read configs.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use hive_inventory::node::SwarmRole;
 use hive_inventory::seed::Peer;
+use hive_volumes::inspection::Inspection;
 use hive_volumes::{Record, State};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -201,6 +203,21 @@ impl Access {
             Some(Told::Sees(sight)) => sight,
             _ => Sight::Otherwise,
         }
+    }
+
+    /// The disks and resources of the host with this short name.
+    pub(super) async fn inspect(&self, host: &str) -> Option<Inspection> {
+        match self.ask_hive(host, Ask::Inspect).await? {
+            Told::Inspected(inspection) => Some(inspection),
+            _ => None,
+        }
+    }
+
+    /// The short names of the other hosts whose daemon has not been heard from lately.
+    pub(super) fn unheard(&self) -> BTreeSet<String> {
+        let view = self.view.borrow();
+        let unheard = (view.peers.iter()).filter(|peer| peer.host != self.me && !peer.heard);
+        unheard.map(|peer| short(&peer.host).to_owned()).collect()
     }
 
     async fn ask_hive(&self, host: &str, ask: Ask) -> Option<Told> {

@@ -50,10 +50,15 @@ async fn answer(host: &Host, asker: &str, question: Question) -> Result<Told, St
         }
         Ask::Agrees(asked) => {
             let seen = seen(host, &asked).await.filter(|_| same);
-            Told::Agrees(seen.is_some_and(|(record, resource)| {
-                agrees(&record, host.me(), asker, resource.as_ref())
-            }))
+            Told::Agrees(match seen {
+                Some((record, resource)) => {
+                    agrees(&record, host.me(), asker, resource.as_ref())
+                        && !host.is_forgotten(&record, epoch).await
+                }
+                None => false,
+            })
         }
+        Ask::Inspect => Told::Inspected(host.inspect().await?),
         Ask::Counts(asked) => {
             let seen = seen(host, &asked).await.filter(|_| same);
             let resource = seen.and_then(|(_, resource)| resource);

@@ -1,5 +1,6 @@
 //! What LVM has below the volumes of this host.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use hive_inventory::volumes::PoolReport;
 use hive_system::Program;
 use hive_system::lvm::{self, LogicalVolume};
 use hive_volumes::upkeep::Backing;
-use hive_volumes::{PartKind, Record};
+use hive_volumes::{PartKind, Record, storage};
 use tokio::time::Instant;
 
 use super::host::{Host, locked};
@@ -38,17 +39,49 @@ pub(super) struct Below {
 impl Host {
     /// What LVM has of a volume: [`AGE`] old at the most, and as its last [change](Self::change_backing) has left it.
     pub(super) async fn backing_lately(&self, record: &Record) -> Result<Below, String> {
+        match self.backing(record, self.lately(record)).await {
+            // What failed a while ago may work now.
+            Err(_) => self.backing(record, Instant::now()).await,
+            seen => seen,
+        }
+    }
+
+    /// The time of the oldest listing that is still valid for a volume.
+    fn lately(&self, record: &Record) -> Instant {
         let now = Instant::now();
         let recent = now.checked_sub(AGE).unwrap_or(now);
         let changed = locked(&self.backings_changed)
             .get(record.identity.name.as_str())
             .copied();
-        let oldest = changed.map_or(recent, |changed| changed.max(recent));
-        match self.backing(record, oldest).await {
-            // What failed a while ago may work now.
-            Err(_) => self.backing(record, now).await,
-            seen => seen,
+        changed.map_or(recent, |changed| changed.max(recent))
+    }
+
+    /// The volume's group, as recent as [`Self::backing_lately`].
+    pub(super) async fn group_lately(&self, record: &Record) -> Result<storage::Group, String> {
+        if self.disk.is_none() && record.state.part(self.me()).is_none() {
+            return Ok(storage::Group::default());
         }
+        let oldest = self.lately(record);
+        let volumes = self.volumes(&record.identity.group, oldest).await?;
+        Ok(group(volumes.as_deref().unwrap_or_default()))
+    }
+
+    async fn group_names(&self) -> Result<Arc<Vec<String>>, String> {
+        let list = async || {
+            let text = self.bench.run(lvm::list_groups(), LOOK).await?;
+            lvm::read_groups(&text).map_err(|e| words(&e))
+        };
+        self.group_names.now(list).await
+    }
+
+    /// All volume groups, listed now.
+    pub(super) async fn all_groups(&self) -> Result<BTreeMap<String, storage::Group>, String> {
+        let (now, mut groups) = (Instant::now(), BTreeMap::new());
+        for name in self.group_names().await?.iter() {
+            let volumes = self.volumes(name, now).await?;
+            groups.insert(name.clone(), group(volumes.as_deref().unwrap_or_default()));
+        }
+        Ok(groups)
     }
 
     /// Has LVM change the logical volume of the volume `name`. Whoever calls has the volume's lock.
@@ -95,14 +128,10 @@ impl Host {
             Ok(text) => lvm::read_list(&text).map(Some).map_err(|e| words(&e)),
             // It says the same of a group that is not there and of one that it can't read now. Only the
             // first may be taken for «nothing is there».
-            Err(why) => {
-                let groups = self.bench.run(lvm::list_groups(), LOOK).await?;
-                let groups = lvm::read_groups(&groups).map_err(|e| words(&e))?;
-                match groups.iter().any(|there| there == group) {
-                    true => Err(why),
-                    false => Ok(None),
-                }
-            }
+            Err(why) => match self.group_names().await?.iter().any(|there| there == group) {
+                true => Err(why),
+                false => Ok(None),
+            },
         };
         shared.since(oldest, look).await
     }
@@ -132,6 +161,19 @@ impl Host {
         };
         pool_report(&disk.volume_group, &pool).map(Some)
     }
+}
+
+/// LVM's listing in the terms of `hive_volumes`.
+pub(super) fn group(volumes: &[LogicalVolume]) -> storage::Group {
+    let volumes = volumes.iter().map(|volume| storage::LogicalVolume {
+        name: volume.name.clone(),
+        bytes: volume.bytes,
+        tags: volume.tags.clone(),
+        pool: volume.pool.clone(),
+        used: volume.used,
+        metadata_used: volume.notes_used,
+    });
+    storage::Group(volumes.collect())
 }
 
 /// What is told of a pool; one that is not active says nothing of itself.

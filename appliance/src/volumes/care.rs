@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hive_inventory::volumes::FileSystemReport;
+use hive_volumes::repair::{self, Action};
 use hive_volumes::upkeep::{Next, Seen, next};
 use hive_volumes::{Module, Record};
 use tokio::time::{Instant, timeout};
@@ -74,7 +75,21 @@ pub async fn care(host: &Arc<Host>, name: &str, effort: &mut Effort, oldest: Ins
         {
             eprintln!("<5>hived: volume {name}: forgetting hosts that have no part in it: {why}");
         }
-        let next = next(&record, &here.borrow(), &seen);
+        let instead = match host.next_repair(&record, &here.borrow(), &seen).await {
+            None => None,
+            Some(repair::Next::Instead(next)) => Some(next),
+            Some(repair::Next::Do(action)) => {
+                eprintln!("<6>hived: volume {name}: {action}");
+                held.says(action.to_string());
+                let Err(error) = host.repair(&record, &action).await else {
+                    continue;
+                };
+                eprintln!("<5>hived: volume {name}: {action}: {error}");
+                let blocks = !matches!(action, Action::Delete(_));
+                blocks.then(|| Next::Stuck(format!("{action}: {error}")))
+            }
+        };
+        let next = instead.unwrap_or_else(|| next(&record, &here.borrow(), &seen));
         if !matches!(next, Next::Do(_)) {
             effort.rests();
         }

@@ -56,6 +56,7 @@ pub struct Host {
     /// No hived has looked at volumes before this one since the machine started.
     pub(super) first_life: bool,
     pub(super) groups: Mutex<BTreeMap<String, Arc<Group>>>,
+    pub(super) group_names: Shared<Vec<String>>,
     /// When LVM was last told to change something of a volume.
     pub(super) backings_changed: Mutex<BTreeMap<String, Instant>>,
     pub(super) labels: SeenTo,
@@ -106,6 +107,7 @@ impl Host {
             histories: Mutex::default(),
             first_life,
             groups: Mutex::default(),
+            group_names: Shared::default(),
             backings_changed: Mutex::default(),
             labels: SeenTo::default(),
             damage: Default::default(),

@@ -180,7 +180,8 @@ impl Host {
         if let Some(peer) = peer.filter(|_| asked && mine) {
             let access = self.access();
             if state.lease.epoch != epoch {
-                peer_agrees = access.agrees(peer, record).await;
+                peer_agrees =
+                    access.agrees(peer, record).await && !self.is_forgotten(record, epoch).await;
             } else if lacks_only(peer, me, record, seen) || is_unheld(record, seen) {
                 peer_is_met = access.sight(peer, record).await == Sight::Rests;
             }

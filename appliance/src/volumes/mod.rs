@@ -5,7 +5,8 @@
 //! worker; [`others`] has what peers are asked before a copy changes. [`upkeep`] is the loop, [`care`] a volume's
 //! turn in it; what it does is in [`steps`], [`act`] and [`format`]. [`power`] is the way of the resources up and
 //! down with the machine, [`restart`] the end of a machine that was overtaken. [`plugin`] is docker's volume driver,
-//! [`fence`] what DRBD 8.4 asks when it loses sight of a peer.
+//! [`fence`] what DRBD 8.4 asks when it loses sight of a peer. [`replacement`] moves the replicas of a lost host,
+//! [`repair`] sets former ones aside, and [`requests`] serves the operator.
 
 mod access;
 mod act;
@@ -16,6 +17,7 @@ mod care;
 mod carried;
 mod damage;
 mod effort;
+mod events;
 mod eviction;
 pub mod fence;
 mod format;
@@ -31,8 +33,12 @@ pub mod plugin;
 pub mod power;
 mod question;
 mod raft;
+mod repair;
+mod replacement;
 pub mod report;
+mod requests;
 mod restart;
+pub mod resync;
 #[cfg(test)]
 mod sample;
 mod schedule;

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hive_volumes::inspection::Inspection;
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
 use serde::{Deserialize, Serialize};
@@ -51,6 +52,8 @@ pub enum Ask {
     Spares(Asked),
     /// How the host that is asked sees the connection with the host that asks.
     Sees(Asked),
+    /// Its disks and resources. Release 0.1.0 does not understand this.
+    Inspect,
 }
 
 /// A volume that is asked about.
@@ -117,6 +120,8 @@ pub enum Told {
     Spares(bool),
     /// To [`Ask::Sees`].
     Sees(Sight),
+    /// To [`Ask::Inspect`].
+    Inspected(Inspection),
     /// It can't be told or done: why, in words that read after the host's name.
     Refused(String),
 }

@@ -3,6 +3,7 @@
 //! The `hive` command makes and changes them, `hived` changes and removes them. How long an answer is
 //! waited for, and what is done without one, is the caller's business.
 
+mod policy;
 mod read;
 mod secret;
 
@@ -17,6 +18,7 @@ use bollard::query_parameters::{ListConfigsOptions, UpdateConfigOptions};
 use hive_volumes::record::document::{self, CONFIG_PREFIX};
 use hive_volumes::{Identity, Record, State};
 
+pub use policy::{policy, store_policy};
 pub use secret::{SECRET, SECRET_LENGTH, make_secret, secret};
 
 /// The records of the swarm.

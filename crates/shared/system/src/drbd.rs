@@ -103,6 +103,42 @@ pub fn resize_assuming_clean(resource: &str) -> Program {
     drbdadm().args(["--", "--assume-clean", "resize", resource])
 }
 
+/// Prints a line for each change of any resource, until it is ended.
+pub fn events() -> Program {
+    Program::new("drbdsetup")
+        .package("drbd-utils")
+        .args(["events2", "all"])
+}
+
+fn drbdmeta_84(minor: u8, device: &str) -> Program {
+    Program::new("drbdmeta").package("drbd-utils").args([
+        "--force",
+        &minor.to_string(),
+        "v08",
+        device,
+        "internal",
+    ])
+}
+
+/// Prints the generation identifiers of a detached DRBD 8.4 replica, for [`is_consistent`].
+pub fn generation_identifiers(minor: u8, device: &str) -> Program {
+    drbdmeta_84(minor, device).arg("get-gi")
+}
+
+/// Whether the output of [`generation_identifiers`] has the consistency flag, which follows four UUIDs.
+pub fn is_consistent(identifiers: &str) -> bool {
+    identifiers.trim().split(':').nth(4) == Some("1")
+}
+
+/// Marks a detached DRBD 8.4 replica as up to date and its peer as outdated, with `uuid` and no history.
+pub fn declare_up_to_date(minor: u8, device: &str, uuid: u64) -> Program {
+    // The lowest bit means primary, and small numbers mean a new replica.
+    let uuid = (uuid | 1 << 62) & !1;
+    drbdmeta_84(minor, device)
+        .arg("set-gi")
+        .arg(format!("{uuid:016X}:0:0:0:1:1:0:0:0:1:0"))
+}
+
 /// All resources of DRBD 9 as JSON.
 pub fn status() -> Program {
     Program::new("drbdsetup")
@@ -201,6 +237,28 @@ mod tests {
             "{told}"
         );
         fs::remove_dir_all(&folder).unwrap();
+    }
+
+    #[test]
+    fn drbdmeta_declares_a_replica_up_to_date() {
+        let root = Program::new("id").arg("-u").text().unwrap().trim() == "0";
+        if !root || find(["usr/sbin/drbdmeta", "sbin/drbdmeta"]).is_none() {
+            eprintln!("SKIPPED: drbd-utils is missing, or root, for drbdmeta's lock file");
+            return;
+        }
+        let path = std::env::temp_dir().join(format!("hive-drbdmeta-{}", std::process::id()));
+        fs::File::create(&path).unwrap().set_len(16 << 20).unwrap();
+        let device = path.to_str().unwrap();
+        drbdmeta_84(251, device).arg("create-md").output().unwrap();
+        let identifiers = || generation_identifiers(251, device).text().unwrap();
+        assert!(!is_consistent(&identifiers()));
+        declare_up_to_date(251, device, 0xab).output().unwrap();
+        let declared = identifiers();
+        assert!(is_consistent(&declared));
+        assert!(declared.starts_with("40000000000000AA:0000000000000000:"));
+        let state = drbdmeta_84(251, device).arg("dstate").text().unwrap();
+        assert!(state.starts_with("UpToDate"), "{state}");
+        fs::remove_file(path).unwrap();
     }
 
     #[test]

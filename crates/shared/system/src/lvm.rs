@@ -63,6 +63,21 @@ pub fn create_thin(group: &str, pool: &str, name: &str, bytes: u64, tags: &[&str
         .args(["--name", name, group])
 }
 
+/// Creates a thin snapshot with its tags. Unless `activate` is set, it gets no device, now or at boot.
+pub fn snapshot(group: &str, origin: &str, name: &str, tags: &[&str], activate: bool) -> Program {
+    let skip = if activate { "n" } else { "y" };
+    lvm("lvcreate")
+        .args(["--snapshot", "--setactivationskip", skip])
+        .args(tags.iter().flat_map(|tag| ["--addtag", *tag]))
+        .args(["--name", name])
+        .arg(format!("{group}/{origin}"))
+}
+
+/// Renames a volume, which keeps its tags.
+pub fn rename(group: &str, name: &str, new_name: &str) -> Program {
+    lvm("lvrename").args([group, name, new_name])
+}
+
 /// Makes a volume larger.
 pub fn extend(group: &str, name: &str, bytes: u64) -> Program {
     lvm("lvextend")

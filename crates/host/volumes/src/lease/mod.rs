@@ -26,7 +26,7 @@
 //! 4. A change that was given up on and arrives late names an old version, and is refused.
 //!
 //! One gap is DRBD's: when the disk under one copy fails while both are connected, it goes on writing to the other one, and
-//! asks nobody. [`discount`] is written when hived looks next. If the host with the good copy is lost before that, and
+//! asks nobody. [`discount`] is written as soon as DRBD reports the event. If the host with the good copy is lost before that, and
 //! the failed disk works again after a restart, its copy may be taken for current.
 //!
 //! There is no clock in it. That the swarm calls the holder down only keeps hosts from taking volumes
@@ -35,7 +35,7 @@
 //!
 //! After a person made a new swarm of what was left (`hive recover`), Raft may have forgotten changes.
 //! A record of an earlier swarm is therefore not believed until both copies are connected and up to
-//! date, and a copy is never thrown away because of it. DRBD's word is not enough there, for it calls a
+//! date, or the operator [accepts](crate::replicas::accept) one, and a copy is never thrown away because of it. DRBD's word is not enough there, for it calls a
 //! peer connected that has left, until it notices, and the fence that the peer wrote may be what was
 //! forgotten: the peer itself has to say that it is connected, after the record was read. Versions are
 //! not comparable between swarms, so hived drops what it was about when the epoch changes.

@@ -7,6 +7,7 @@ use super::{Action, Refusal, Site, Told, Wanted, placement, refusal};
 use crate::bytes::Bytes;
 use crate::file_system::FileSystem;
 use crate::record::{Birth, HIGHEST_NODE_ID, Module, Part, PartKind, Record};
+use crate::replicas;
 
 /// What is known of a volume that is there.
 #[derive(Clone, Copy)]
@@ -234,6 +235,15 @@ fn join(
             let free = (0..=HIGHEST_NODE_ID).find(|id| !taken.contains(id));
             Part::new(free.ok_or_else(full)?, kind)
         }
+    };
+    let state = &known.record.state;
+    // Once a volume has generations, every change of its pair needs a new one.
+    let part = match replicas::generation(state) {
+        0 => part,
+        _ => Part {
+            back: replicas::next_generation(state, 0),
+            ..part
+        },
     };
     hosts.insert(host.to_owned(), part);
     // Who is gone keeps a place in the others' meta data, too; DRBD 8.4 has one place and no names on it.

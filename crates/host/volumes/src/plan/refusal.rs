@@ -100,8 +100,8 @@ pub enum Refusal {
     },
     /// The data would go with the host.
     #[error(
-        "all replicas of volume {name} are on hosts that are no longer in the inventory; put one \
-         of them back until another host has a replica"
+        "all replicas of volume {name} are on hosts that are lost or no longer in the inventory; put one \
+         of them back until another host has a replica, or see `hive doctor volumes`"
     )]
     LastCopy {
         /// The volume.

@@ -472,7 +472,7 @@ fn all_hosts_with_data_can_t_leave_at_once() {
     let told = there.told.entry("web".into()).or_default();
     told.whole.insert("a-hive8".into());
     let why = refused(&[wanted("web", 1)], &site(Module::Drbd9, &hosts), &there);
-    assert!(why.contains("are on hosts that are no longer"), "{why}");
+    assert!(why.contains("are on hosts that are lost or no"), "{why}");
 }
 
 #[test]

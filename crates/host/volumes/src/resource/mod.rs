@@ -12,6 +12,8 @@ use crate::record::{Module, Part, PartKind, Record};
 
 /// What DRBD 8.4 starts when a primary loses sight of its peer, with `DRBD_RESOURCE` in its environment.
 pub const FENCE_HANDLER: &str = "/usr/bin/hived fence-peer";
+/// What DRBD 8.4 runs before it overwrites a replica, followed by the volume group, the volume and its minor.
+const RESYNC_HANDLER: &str = "/usr/bin/hived volumes before-resync";
 /// DRBD takes secrets of up to 64 characters.
 const LONGEST_SECRET: usize = 64;
 

@@ -128,3 +128,21 @@ fn drbdadm_reads_what_is_written() {
         }
     }
 }
+
+#[test]
+fn each_generation_has_its_own_secret_within_drbds_limit() {
+    let secret = |record: &Record| {
+        let text = render(record, &addresses(), &"a".repeat(63)).unwrap();
+        let line = text.lines().find(|line| line.contains("shared-secret"));
+        line.unwrap().split('"').nth(1).unwrap().to_owned()
+    };
+    let mut record = sample::pair("db", 2);
+    let mut secrets = vec![secret(&record)];
+    assert_eq!(secrets[0], "a".repeat(63));
+    for _ in 0..2 {
+        record.state = crate::replicas::accept(&record, "p-hive0", 0).unwrap();
+        let new = secret(&record);
+        assert!(new.len() <= 63 && !secrets.contains(&new), "{new}");
+        secrets.push(new);
+    }
+}

@@ -9,6 +9,8 @@ pub mod status_json;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 /// A resource that is up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
@@ -85,7 +87,7 @@ impl Connection {
 }
 
 /// What a copy is worth (drbdsetup(8), "disk states").
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum DiskState {
     /// None.
     Diskless,

@@ -43,8 +43,7 @@ fn gone(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     Some(Next::Stuck(format!(
         "the replica of volume {name} on {me} is missing, and it was the only one with all \
          writes: {others} lacks some. Put the old disk of {me} back. If it is permanently lost, \
-         remove {me} from the inventory, run `hive build-volumes --lost {me}` to continue with \
-         the data on {others}, then add {me} back"
+         `hive doctor volumes` shows how to continue with the data that is left"
     )))
 }
 
@@ -74,7 +73,7 @@ pub(super) fn backing(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<N
         let path = identity.backing();
         let (group, name) = (&identity.group, &identity.name);
         return Some(Next::Stuck(format!(
-            "{path} on {} is {whose}, and stays as it is; move it away with `lvrename {group} {name} {name}-old`, or remove it with `lvremove {group}/{name}`, each after `drbdadm down {name}` if DRBD still has it",
+            "{path} on {} is {whose}, and stays as it is; if it has this volume's data, see `hive doctor volumes`; otherwise move it away with `lvrename {group} {name} {name}-old`, or remove it with `lvremove {group}/{name}`, each after `drbdadm down {name}` if DRBD still has it",
             here.me
         )));
     }
@@ -376,9 +375,11 @@ pub(super) fn lease(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Nex
         return Some(write(next));
     }
     // One that went on through `hive recover`, or while another host held it for a moment.
-    let unheld = state.lease.epoch != here.epoch || state.lease.holder.is_none();
-    if resource.primary
-        && unheld
+    // An idle volume is confirmed too, so that it can later do without one of its hosts.
+    let unconfirmed =
+        state.lease.epoch != here.epoch && (resource.primary || state.birth == Birth::Formatted);
+    let unheld = resource.primary && state.lease.holder.is_none();
+    if (unconfirmed || unheld)
         && let Ok(next) = lease::acquire(state, &view)
     {
         return Some(write(next));

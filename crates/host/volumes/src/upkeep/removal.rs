@@ -39,7 +39,7 @@ pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     // A copy that nobody knows of any more would be in the way of the next volume of that name.
     if seen.no_group {
         return Next::Wait(format!(
-            "{}; if it is permanently lost, remove {} from the inventory and remove the volume again",
+            "{}; if it is permanently lost, remove the volume again with `--lost {}`",
             no_group(record, here),
             here.me
         ));

@@ -274,7 +274,7 @@ fn a_pair_s_copy_that_is_gone_is_not_current() {
     // The only one with all writes: the other would fill it with what is old.
     record.state.lease.current = ["p-hive0".to_owned()].into();
     let why = stuck(next(&record, &here("p-hive0"), &blank));
-    assert!(why.contains("`hive build-volumes --lost p-hive0`"), "{why}");
+    assert!(why.contains("`hive doctor volumes`"), "{why}");
     record.state.birth = Birth::Minted;
     let create = next(&record, &here("p-hive0"), &blank);
     assert!(matches!(create, Next::Do(Step::CreateBacking { .. })));

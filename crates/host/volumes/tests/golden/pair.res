@@ -30,6 +30,7 @@ resource "db" {
 	}
 	handlers {
 		fence-peer "/usr/bin/hived fence-peer";
+		before-resync-target "/usr/bin/hived volumes before-resync drbdvg db 2";
 	}
 	on "p-hive0" {
 		address ipv4 192.168.0.4:7002;

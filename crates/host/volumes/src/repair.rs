@@ -1,0 +1,244 @@
+//! What a host does with former replicas and snapshots of a DRBD 8.4 volume, and how it accepts a replica.
+//!
+//! [`next`] is consulted before [`upkeep::next`](crate::upkeep::next), and has nothing to say about a volume that has
+//! its original replicas and no snapshots.
+
+use std::fmt;
+
+use crate::record::{Module, Record};
+use crate::replicas;
+use crate::seen::DiskState;
+use crate::storage::{self, Group, Kind, SnapshotName};
+use crate::upkeep::{self, BLANK, Seen, Step, is_made};
+
+/// In hundredths of a percent. Beyond this a resync continues without its snapshot, since a full pool fails all volumes.
+const CRITICAL_POOL_USAGE: u32 = 9500;
+
+/// A change on a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action {
+    /// A step of reconciliation.
+    Step(Step),
+    /// Renames the logical volume, whose resource is down, to a [`Kind::Former`] snapshot.
+    SetAside,
+    /// Adds a tag to the logical volume.
+    Tag(String),
+    /// Deletes a snapshot.
+    Delete(SnapshotName),
+    /// Creates the logical volume from a snapshot, tagged [`BLANK`].
+    Clone(SnapshotName),
+    /// Marks the DRBD metadata as up to date, with a new UUID that is unrelated to that of any other replica.
+    Declare,
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Step(step) => step.fmt(f),
+            Self::SetAside => f.write_str("setting the former replica aside"),
+            Self::Tag(_) => f.write_str("tagging the logical volume"),
+            Self::Delete(name) => write!(f, "deleting snapshot {name}"),
+            Self::Clone(name) => write!(f, "restoring snapshot {name}"),
+            Self::Declare => f.write_str("marking the replica up to date"),
+        }
+    }
+}
+
+/// What takes precedence over reconciliation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// This action, then observe again. If an [`Action::Delete`] fails, reconciliation may continue.
+    Do(Action),
+    /// This result.
+    Instead(upkeep::Next),
+}
+
+/// Whether the swarm has forgotten a change of replicas that this disk has seen. The record's pair may then lack
+/// acknowledged writes even if both of its replicas agree.
+pub fn is_forgotten(record: &Record, epoch: u64, group: &Group) -> bool {
+    record.state.lease.epoch != epoch
+        && group.generation(&record.identity) > replicas::generation(&record.state)
+}
+
+/// The next action of host `me`. The resource in `seen` must have been observed after the snapshots in `group`.
+pub fn next(record: &Record, me: &str, epoch: u64, seen: &Seen, group: &Group) -> Option<Next> {
+    if record.identity.module != Module::Drbd84 {
+        return None;
+    }
+    if record.state.removal.is_some() {
+        let snapshot = group.snapshots(&record.identity).into_iter().next()?;
+        return Some(Next::Do(Action::Delete(snapshot.name)));
+    }
+    if replicas::predates(&record.state, epoch, group.generation(&record.identity)) {
+        let why = "the swarm returned an outdated record".to_owned();
+        return Some(Next::Instead(upkeep::Next::Wait(why)));
+    }
+    former_replica(record, me, seen)
+        .or_else(|| no_space(record, me, seen, group))
+        .or_else(|| untagged(record, me, seen))
+        .or_else(|| resync_snapshot(record, seen, group))
+}
+
+/// A replica that the record no longer means may have writes that exist nowhere else, so it is never overwritten.
+fn former_replica(record: &Record, me: &str, seen: &Seen) -> Option<Next> {
+    let backing = seen.backing.as_ref()?;
+    if !backing.tags.contains(&record.identity.tag()) {
+        return None;
+    }
+    let is_blank = backing.tags.iter().any(|tag| tag == BLANK);
+    let step = |step| Some(Next::Instead(upkeep::Next::Do(step)));
+    if record.state.part(me).is_none() {
+        // Reconciliation takes the resource down first.
+        return match (seen.file.is_none() && seen.resource.is_none(), is_blank) {
+            (false, _) => None,
+            (true, true) => step(Step::RemoveBacking),
+            (true, false) => Some(Next::Do(Action::SetAside)),
+        };
+    }
+    if is_blank || is_made(record, me, backing) {
+        return None;
+    }
+    match &seen.resource {
+        None => Some(Next::Do(Action::SetAside)),
+        Some(resource) if !resource.primary => step(Step::Down),
+        Some(resource) if seen.mount.is_none() && !resource.suspended => step(Step::Demote),
+        Some(_) => Some(Next::Instead(upkeep::Next::Wait(format!(
+            "the replica on {me} has been superseded, and is set aside when its containers stop"
+        )))),
+    }
+}
+
+/// A full resync beside a former replica must not fill the pool.
+fn no_space(record: &Record, me: &str, seen: &Seen, group: &Group) -> Option<Next> {
+    let (identity, state) = (&record.identity, &record.state);
+    if seen.backing.is_some() || state.part(me).is_none() || state.lease.current.contains(me) {
+        return None;
+    }
+    let mut snapshots = group.snapshots(identity).into_iter();
+    let former = snapshots.find(|snapshot| snapshot.name.kind() == Kind::Former)?;
+    let is_full = !group.has_space(&identity.pool, former.storage.allocated());
+    is_full.then(|| {
+        Next::Instead(upkeep::Next::Stuck(format!(
+            "the thin pool on {me} has no space for a new replica beside the former one; if that is not needed, run \
+             `hive volumes snapshot delete {} {} --on {me}`",
+            identity.name, former.name
+        )))
+    })
+}
+
+fn untagged(record: &Record, me: &str, seen: &Seen) -> Option<Next> {
+    let generation = Some(replicas::generation(&record.state)).filter(|n| *n > 0)?;
+    let tag = storage::generation_tag(generation);
+    let backing = seen.backing.as_ref()?;
+    let is_member = record.state.part(me).is_some() && is_made(record, me, backing);
+    (is_member && !backing.tags.contains(&tag)).then_some(Next::Do(Action::Tag(tag)))
+}
+
+fn resync_snapshot(record: &Record, seen: &Seen, group: &Group) -> Option<Next> {
+    let mut snapshots = group.snapshots(&record.identity).into_iter();
+    let snapshot = snapshots.find(|snapshot| snapshot.name.kind() == Kind::Resync)?;
+    let resource = seen.resource.as_ref()?;
+    let has_source = (resource.peers.values())
+        .any(|peer| peer.connection.is_up() && peer.disk == DiskState::UpToDate);
+    let is_critical = group.pool_usage(&record.identity.pool) > Some(CRITICAL_POOL_USAGE);
+    let is_spent = resource.disk == DiskState::UpToDate || (is_critical && has_source);
+    is_spent.then_some(Next::Do(Action::Delete(snapshot.name)))
+}
+
+/// Why a host does not accept a replica or snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// The record does not allow it.
+    #[error(transparent)]
+    Record(#[from] replicas::Error),
+    /// A container uses the volume.
+    #[error("it is in use on {0}; stop its services first")]
+    InUse(String),
+    /// The replica holds no whole file system.
+    #[error("{0} has no consistent replica of it")]
+    Inconsistent(String),
+    /// There is no such snapshot, or it holds no whole file system.
+    #[error("it has no consistent snapshot {0} on this host")]
+    NoSnapshot(SnapshotName),
+    /// Another logical volume has the replica's name.
+    #[error("{0} belongs to something else; rename it with `lvrename`")]
+    Foreign(String),
+}
+
+/// The actions that make the replica on `me`, or one of its snapshots, the content of the volume. They run in order
+/// under the volume's lock; each after the [`Step::Write`] uses the new record. If they are interrupted, the volume is
+/// as before, accepted, or unusable until this is repeated.
+///
+/// # Errors
+/// The volume is in use, or the data is not there.
+pub fn accept(
+    record: &Record,
+    me: &str,
+    epoch: u64,
+    seen: &Seen,
+    group: &Group,
+    snapshot: Option<&SnapshotName>,
+) -> Result<Vec<Action>, Refusal> {
+    let identity = &record.identity;
+    let mut state = replicas::accept(record, me, epoch)?;
+    let generation = replicas::generation(&state);
+    if let Some(own) = state.hosts.get_mut(me).filter(|_| snapshot.is_some()) {
+        // After an interruption, the replica that the snapshot replaces must not pass for the accepted one.
+        own.back = generation;
+    }
+    let resource = seen.resource.as_ref();
+    if let Some(resource) = resource {
+        let is_connected = resource.peers.values().any(|peer| peer.connection.is_up());
+        let holder = record.state.lease.holder.as_deref();
+        // A connected holder is about to promote, unless the record is from an earlier epoch.
+        let holder = holder.filter(|host| *host != me && record.state.lease.epoch == epoch);
+        if let Some(user) = resource.user().or(holder.filter(|_| is_connected)) {
+            return Err(Refusal::InUse(user.to_owned()));
+        }
+    }
+    let is_primary = resource.is_some_and(|resource| resource.primary);
+    let tag = Action::Tag(storage::generation_tag(generation));
+    let write = Action::Step(Step::Write(Box::new(state)));
+    let down = resource.map(|_| Action::Step(Step::Down));
+    let Some(name) = snapshot else {
+        let is_own = record.state.part(me).is_some()
+            && (seen.backing.as_ref()).is_some_and(|backing| is_made(record, me, backing));
+        let replica = resource.map(crate::inspection::Replica::from);
+        if !is_own || !replica.is_some_and(|replica| replica.is_consistent()) {
+            return Err(Refusal::Inconsistent(me.to_owned()));
+        }
+        if is_primary {
+            // It cannot become the target of a resync, and the fence gives it a new UUID.
+            return Ok(vec![write, tag]);
+        }
+        let up = [Step::WriteFile, Step::Adjust].map(Action::Step);
+        let declare = [write, tag, Action::Declare];
+        return Ok(down.into_iter().chain(declare).chain(up).collect());
+    };
+    let mut snapshots = group.snapshots(identity).into_iter();
+    let source = snapshots.find(|snapshot| snapshot.name == *name && snapshot.is_consistent());
+    let source = source.ok_or_else(|| Refusal::NoSnapshot(name.clone()))?;
+    if is_primary {
+        return Err(Refusal::InUse(me.to_owned()));
+    }
+    let clear = match &seen.backing {
+        None => None,
+        Some(backing) if !backing.tags.contains(&identity.tag()) => {
+            return Err(Refusal::Foreign(identity.backing()));
+        }
+        Some(backing) if backing.tags.iter().any(|tag| tag == BLANK) => {
+            Some(Action::Step(Step::RemoveBacking))
+        }
+        Some(_) => Some(Action::SetAside),
+    };
+    let bytes = identity.backing_size(record.state.size);
+    let extend = (source.storage.bytes < bytes).then_some(Step::ExtendBacking { bytes });
+    let mut actions: Vec<Action> = down.into_iter().chain([write]).chain(clear).collect();
+    actions.push(Action::Clone(name.clone()));
+    let create = [Step::WriteFile, Step::CreateMetaData];
+    actions.extend(extend.into_iter().chain(create).map(Action::Step));
+    actions.extend([tag, Action::Declare, Action::Step(Step::Adjust)]);
+    Ok(actions)
+}

@@ -1,0 +1,295 @@
+//! A host's volume group: replicas, their snapshots, and free space.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::Identity;
+
+/// Separates a volume's name from the name of its snapshot. No volume has a `+` in its name.
+const SEPARATOR: &str = "+snap.";
+const CREATED_TAG: &str = "hive.created.";
+const GENERATION_TAG: &str = "hive.generation.";
+/// On a former replica that was set aside during its resync, and has no usable file system.
+pub const INCONSISTENT_TAG: &str = "hive.inconsistent";
+/// In hundredths of a percent. No new replica or snapshot may take a pool beyond this, as for backups.
+pub const MAX_POOL_USAGE: u32 = 9000;
+const MAX_NAME_LENGTH: usize = 40;
+
+/// A logical volume or thin pool.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogicalVolume {
+    /// Its name in the group.
+    pub name: String,
+    /// Its size.
+    pub bytes: u64,
+    /// LVM's tags.
+    pub tags: Vec<String>,
+    /// The thin pool that it is in.
+    pub pool: Option<String>,
+    /// The allocated share in hundredths of a percent; unknown while it is inactive.
+    pub used: Option<u32>,
+    /// The same for a pool's metadata.
+    pub metadata_used: Option<u32>,
+}
+
+impl LogicalVolume {
+    /// The bytes that it takes in its pool, or its size if that is unknown.
+    pub fn allocated(&self) -> u64 {
+        let share = self.used.map_or(10_000, u128::from);
+        u64::try_from(u128::from(self.bytes) * share / 10_000).unwrap_or(u64::MAX)
+    }
+
+    /// Whether it has the tag.
+    pub fn has_tag(&self, tag: &str) -> bool {
+        self.tags.iter().any(|own| own == tag)
+    }
+
+    /// The instance ID of the mirrored volume that it belongs to.
+    pub fn instance(&self) -> Option<&str> {
+        let mut tags = self.tags.iter();
+        tags.find_map(|tag| tag.strip_prefix("hive.volume."))
+    }
+
+    /// The [`Part::back`](crate::Part::back) number that it was created for.
+    pub fn back(&self) -> u64 {
+        self.number("hive.back.").unwrap_or(0)
+    }
+
+    /// The newest [generation](crate::replicas) in which it was a replica.
+    pub fn generation(&self) -> u64 {
+        let back = Some(self.back()).filter(|n| crate::replicas::is_generation(*n));
+        self.number(GENERATION_TAG).max(back).unwrap_or(0)
+    }
+
+    fn number(&self, prefix: &str) -> Option<u64> {
+        let numbers = self.tags.iter().filter_map(|tag| tag.strip_prefix(prefix));
+        numbers.filter_map(|text| text.parse().ok()).max()
+    }
+}
+
+/// The tag that records a generation.
+pub fn generation_tag(generation: u64) -> String {
+    format!("{GENERATION_TAG}{generation}")
+}
+
+/// The tag that records when a snapshot was taken, in Unix time.
+pub fn created_tag(seconds: u64) -> String {
+    format!("{CREATED_TAG}{seconds}")
+}
+
+/// Why a snapshot exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Kind {
+    /// The operator created it.
+    Manual,
+    /// It is a whole replica that was set aside, and is kept until the operator deletes it.
+    Former,
+    /// It protects the target of a resync, and is deleted afterwards.
+    Resync,
+}
+
+/// The name of a snapshot, unique for one volume on one host.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SnapshotName(String);
+
+/// A text that cannot name a snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{0:?} cannot name a snapshot; use 1 to {MAX_NAME_LENGTH} ASCII letters, digits, `-` and `.`, starting with a letter or digit"
+)]
+pub struct InvalidSnapshotName(String);
+
+impl SnapshotName {
+    /// The name of a snapshot that hive takes at a Unix time.
+    pub fn generated(kind: Kind, seconds: u64) -> Self {
+        Self(match kind {
+            Kind::Manual => format!("manual-{seconds}"),
+            Kind::Former => format!("former-{seconds}"),
+            Kind::Resync => format!("resync-{seconds}"),
+        })
+    }
+
+    /// The kind that the name stands for.
+    pub fn kind(&self) -> Kind {
+        match self.0.split_once('-') {
+            Some(("former", _)) => Kind::Former,
+            Some(("resync", _)) => Kind::Resync,
+            _ => Kind::Manual,
+        }
+    }
+
+    /// The name of its logical volume.
+    pub fn logical_volume(&self, volume: &str) -> String {
+        format!("{volume}{SEPARATOR}{}", self.0)
+    }
+}
+
+impl std::str::FromStr for SnapshotName {
+    type Err = InvalidSnapshotName;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        // Without `_`, none of the suffixes that LVM reserves can occur.
+        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-.".contains(&c);
+        let is_valid = name.len() <= MAX_NAME_LENGTH
+            && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name.bytes().all(is_allowed);
+        match is_valid {
+            true => Ok(Self(name.to_owned())),
+            false => Err(InvalidSnapshotName(name.to_owned())),
+        }
+    }
+}
+
+impl TryFrom<String> for SnapshotName {
+    type Error = InvalidSnapshotName;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        name.parse()
+    }
+}
+
+impl From<SnapshotName> for String {
+    fn from(name: SnapshotName) -> Self {
+        name.0
+    }
+}
+
+impl fmt::Display for SnapshotName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A snapshot in a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Snapshot<'a> {
+    /// The mirrored volume.
+    pub volume: &'a str,
+    /// Its name.
+    pub name: SnapshotName,
+    /// Its logical volume.
+    pub storage: &'a LogicalVolume,
+}
+
+impl Snapshot<'_> {
+    /// When it was taken, in Unix time.
+    pub fn created(&self) -> u64 {
+        self.storage.number(CREATED_TAG).unwrap_or(0)
+    }
+
+    /// Whether it holds a whole file system.
+    pub fn is_consistent(&self) -> bool {
+        !self.storage.has_tag(INCONSISTENT_TAG)
+    }
+}
+
+/// The logical volumes of a volume group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group(pub Vec<LogicalVolume>);
+
+impl Group {
+    /// A logical volume by name.
+    pub fn get(&self, name: &str) -> Option<&LogicalVolume> {
+        self.0.iter().find(|volume| volume.name == name)
+    }
+
+    /// The logical volume under this volume's DRBD device.
+    pub fn replica(&self, identity: &Identity) -> Option<&LogicalVolume> {
+        let named = self.get(identity.name.as_str());
+        named.filter(|volume| volume.has_tag(&identity.tag()))
+    }
+
+    /// The snapshots of all volumes, including those that no longer exist.
+    pub fn all_snapshots(&self) -> impl Iterator<Item = Snapshot<'_>> {
+        self.0.iter().filter_map(|storage| {
+            let (volume, name) = storage.name.split_once(SEPARATOR)?;
+            let name = name.parse().ok()?;
+            Some(Snapshot {
+                volume,
+                name,
+                storage,
+            })
+        })
+    }
+
+    /// The snapshots of one volume, newest first.
+    pub fn snapshots(&self, identity: &Identity) -> Vec<Snapshot<'_>> {
+        let tag = identity.tag();
+        let own = self.all_snapshots().filter(|s| s.storage.has_tag(&tag));
+        let mut snapshots: Vec<_> = own.collect();
+        snapshots.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.created()));
+        snapshots
+    }
+
+    /// The newest generation of a volume that this disk has seen.
+    pub fn generation(&self, identity: &Identity) -> u64 {
+        let tag = identity.tag();
+        let own = self.0.iter().filter(|volume| volume.has_tag(&tag));
+        own.map(LogicalVolume::generation).max().unwrap_or(0)
+    }
+
+    /// The fuller of a pool's data and metadata, in hundredths of a percent.
+    pub fn pool_usage(&self, pool: &str) -> Option<u32> {
+        let pool = self.get(pool)?;
+        pool.used.max(pool.metadata_used)
+    }
+
+    /// Whether a pool is active and can take so many more bytes.
+    pub fn has_space(&self, pool: &str, bytes: u64) -> bool {
+        self.pool_usage(pool)
+            .zip(self.get(pool))
+            .is_some_and(|(usage, pool)| {
+                let limit = pool.bytes / 10_000 * u64::from(MAX_POOL_USAGE);
+                usage <= MAX_POOL_USAGE && pool.allocated().saturating_add(bytes) <= limit
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshot_names_are_safe_for_lvm_and_a_shell() {
+        for name in ["a", "before-2.1", "former-17"] {
+            assert_eq!(name.parse::<SnapshotName>().unwrap().to_string(), name);
+        }
+        for name in ["", "-a", "a b", "a'b", "a/b", "x_tdata", &"x".repeat(41)] {
+            assert!(name.parse::<SnapshotName>().is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_snapshot_of_a_backup_is_not_listed() {
+        let names = ["hive", "hive+backup", "hive+snap.backup"];
+        let volumes = names.map(|name| LogicalVolume {
+            name: name.into(),
+            ..LogicalVolume::default()
+        });
+        let group = Group(volumes.into());
+        let found = group.all_snapshots().map(|s| s.storage.name.as_str());
+        assert_eq!(found.collect::<Vec<_>>(), ["hive+snap.backup"]);
+    }
+
+    #[test]
+    fn a_pool_has_space_up_to_its_limit() {
+        let pool = |used, metadata_used| {
+            Group(vec![LogicalVolume {
+                name: "pool".into(),
+                bytes: 100_000,
+                used,
+                metadata_used,
+                ..LogicalVolume::default()
+            }])
+        };
+        assert!(pool(Some(5000), Some(100)).has_space("pool", 40_000));
+        assert!(!pool(Some(5000), Some(100)).has_space("pool", 40_001));
+        assert!(!pool(Some(0), Some(9100)).has_space("pool", 0));
+        assert!(!pool(None, None).has_space("pool", 0));
+        assert!(!pool(Some(0), Some(0)).has_space("other", 0));
+    }
+}
