@@ -16,6 +16,7 @@ pub mod expanded;
 mod extensions;
 mod hive;
 mod neighbours;
+pub mod retirement;
 pub mod sample;
 pub mod schema;
 pub mod service;

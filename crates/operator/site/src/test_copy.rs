@@ -60,7 +60,9 @@ fn resize_stage(stage: &mut Node, hosts: usize) {
             written: "false".into(),
         }),
     );
-    set(stage, "machines", None);
+    for key in ["machines", "repository_host", "retired_hosts"] {
+        set(stage, key, None);
+    }
     match child(stage, "ip_address_list").map(|list| &mut list.value) {
         Some(Value::List(addresses)) if addresses.len() >= hosts => addresses.truncate(hosts),
         _ => set(stage, "ip_address_list", None),

@@ -1,11 +1,14 @@
 //! Reads [`HostOptions`]. A stage overrides the top level of the definition key by key.
 
+use std::time::Duration;
+
 use hive_inventory::disk::{ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT};
 use hive_inventory::options::HostOptions;
 use hive_inventory::options::SecureBoot;
 use ipnet::{IpNet, Ipv4Net};
 
 use super::firewall;
+use crate::service::quantity;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 
@@ -48,6 +51,31 @@ pub(super) fn read(
         .map(|network| network.to_string())
         .collect();
     options
+}
+
+/// `drbd.replace_after`; `None` for `never`.
+pub(super) fn replace_after(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -> Option<Duration> {
+    let mut delay = Some(Duration::from_secs(30 * 60));
+    for level in levels {
+        let Some(entry) = level
+            .entry("drbd")
+            .and_then(|e| e.node.get("replace_after"))
+        else {
+            continue;
+        };
+        let text = entry.node.as_text().unwrap_or_default();
+        // Docker reads a bare number as nanoseconds.
+        let has_unit = text.ends_with(char::is_alphabetic);
+        delay = quantity::duration(text).filter(|delay| has_unit && delay.as_secs() >= 10);
+        if delay.is_none() && text != "never" {
+            report.error(
+                entry.node.place,
+                "`replace_after` is not a duration of at least 10 s",
+                "write a number and a unit, such as `30m` or `2h`, or `never`",
+            );
+        }
+    }
+    delay
 }
 
 /// A section whose keys `sealed` checks.

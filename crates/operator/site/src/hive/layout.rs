@@ -12,6 +12,7 @@ use super::provider::Provider;
 use super::stage::{StageName, Subnet};
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
+use crate::yaml::tree::Node;
 
 const SUBNET_KEYS: &[&str] = &["cidr", "name", "available_zone"];
 const EXAMPLE: &str = "192.168.10.0/26";
@@ -33,6 +34,10 @@ pub(crate) struct Layout {
     pub subnets: Vec<Subnet>,
     /// Explicit addresses; empty when none is given or they are not consulted.
     pub addresses: Vec<Ipv4Addr>,
+    /// The position of the repository host.
+    pub repository: usize,
+    /// Positions whose host has been retired. They keep their names and addresses from being reused.
+    pub retired: BTreeSet<usize>,
 }
 
 impl Layout {
@@ -94,6 +99,58 @@ impl Layout {
             separate: separate && count > 1,
             subnets,
             addresses,
+            repository: count - 1,
+            retired: BTreeSet::new(),
+        })
+    }
+
+    /// Reads `repository_host` and `retired_hosts`, given the full host name of each position.
+    pub fn read_named(&mut self, fields: &Fields<'_>, names: &[String], report: &mut Report<'_>) {
+        let short = |name: &str| name.split('.').next().unwrap_or(name).to_owned();
+        let position = |node: &Node, key: &str, report: &mut Report<'_>| {
+            let name = fields::text(node, key, report)?;
+            let found = (names.iter()).position(|full| *full == name || short(full) == name);
+            if found.is_none() {
+                let (first, last) = (short(names.first()?), short(names.last()?));
+                report.error(
+                    node.place,
+                    format!("`{key}` names `{name}`, which is not a host"),
+                    format!("hosts are {first} to {last}; `number_of_hosts` includes retired ones"),
+                );
+            }
+            found
+        };
+        if let Some(entry) = fields.entry("repository_host") {
+            let named = position(&entry.node, "repository_host", report);
+            self.repository = named.unwrap_or(self.repository);
+        }
+        for item in fields.list("retired_hosts", report).unwrap_or_default() {
+            let Some(index) = position(item, "retired_hosts", report) else {
+                continue;
+            };
+            let name = short(&names[index]);
+            if index == self.repository {
+                report.error(
+                    item.place,
+                    format!("{name} is the repository host, and cannot be retired"),
+                    "set `repository_host` to another host first; backups and images do not move with that role",
+                );
+            } else if self.nodes().all(|node| node == index) {
+                report.error(
+                    item.place,
+                    format!("retiring {name} would leave no swarm node"),
+                    "raise `number_of_hosts` first",
+                );
+            } else {
+                self.retired.insert(index);
+            }
+        }
+    }
+
+    /// The positions of the swarm nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = usize> {
+        (0..self.count).filter(|index| {
+            !(self.retired.contains(index) || self.separate && *index == self.repository)
         })
     }
 
@@ -145,15 +202,15 @@ impl Layout {
     }
 
     fn roles(&self, index: usize) -> BTreeSet<Role> {
-        let last = index + 1 == self.count;
+        let is_repository = index == self.repository;
         let mut roles = BTreeSet::new();
-        if !(last && self.separate) {
+        if !(is_repository && self.separate) {
             roles.insert(Role::Hive);
         }
-        if index == 0 {
+        if self.nodes().next() == Some(index) {
             roles.insert(Role::FirstHive);
         }
-        if last {
+        if is_repository {
             roles.insert(Role::Repository);
         }
         roles

@@ -34,6 +34,7 @@ const DRBD_KEYS: &[&str] = &[
     "accept_bad_version",
     "on_no_quorum",
     "resync_min_rate",
+    "replace_after",
 ];
 const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")];
 

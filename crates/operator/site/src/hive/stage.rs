@@ -133,24 +133,29 @@ pub struct Stage {
     /// the operator, and nothing here opens files.
     pub settings: HostSettings,
     pub(crate) hosts: Vec<Host>,
+    pub(crate) retired: Vec<Host>,
+    /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
+    pub replace_after: Option<std::time::Duration>,
     /// By host index.
     pub(crate) installs: Vec<hive_inventory::install::HostInstall>,
 }
 
 impl Stage {
-    /// The hosts, in the order of their indexes; the last one is the repository.
+    /// The hosts, in the order of their indexes, without the retired ones.
     pub fn hosts(&self) -> &[Host] {
         &self.hosts
     }
 
     /// Makes another hive the first one; whether the host of this number is a hive.
     pub(crate) fn choose_first_hive(&mut self, number: usize) -> bool {
-        if !self.hosts.get(number).is_some_and(Host::is_hive) {
-            return false;
+        let is_chosen = |host: &Host| host.index == number && host.is_hive();
+        if !self.hosts.iter().any(is_chosen) {
+            // The role stays with the first node if the default is no node, or the chosen host has been retired.
+            return number == 0 || self.retired.iter().any(is_chosen);
         }
-        for (index, host) in self.hosts.iter_mut().enumerate() {
+        for host in &mut self.hosts {
             host.roles.remove(&Role::FirstHive);
-            if index == number {
+            if host.index == number {
                 host.roles.insert(Role::FirstHive);
             }
         }
@@ -166,7 +171,13 @@ impl Stage {
 
     /// The repository host.
     pub fn repository(&self) -> Option<&Host> {
-        self.hosts.last()
+        self.hosts.iter().find(|host| host.is_repository())
+    }
+
+    /// The host in `retired_hosts` with this full or short name.
+    pub fn retired_host(&self, name: &str) -> Option<&Host> {
+        let mut hosts = self.retired.iter();
+        hosts.find(|host| host.name == name || host.short_name() == name)
     }
 
     /// The name that stands for the operator's machine.

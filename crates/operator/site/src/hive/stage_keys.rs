@@ -43,6 +43,8 @@ pub(crate) const KEYS: &[&str] = &[
     "image",
     "drbd",
     "number_of_managers",
+    "repository_host",
+    "retired_hosts",
     "firewall",
     "network_mtu",
     "data_path_port",

@@ -92,6 +92,7 @@ pub(crate) fn read(
         _ => KernelFlavour::Cloud,
     };
     let mut options = super::host_options::read([around.top, &fields], cidr, report);
+    let replace_after = super::host_options::replace_after([around.top, &fields], report);
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
@@ -100,7 +101,12 @@ pub(crate) fn read(
     let provider = provider?;
     rules::provider_needs(&fields, provider, separate, report);
 
-    let (layout, cidr) = (layout?, cidr?);
+    let (mut layout, cidr) = (layout?, cidr?);
+    let full_name = |index| format!("{}{custom_hostname}{index}.{}", name.prefix(), around.site);
+    let names: Vec<String> = (0..layout.count).map(full_name).collect();
+    layout.read_named(&fields, &names, report);
+    let managers = managers.map_or(usize::MAX, |number| number as usize);
+    let managers: Vec<usize> = layout.nodes().take(managers).collect();
     super::network_checks::check(&fields, cidr, report);
     let seats = layout.seats(&fields, cidr, report)?;
     rules::places(&fields, &layout, cidr, report);
@@ -120,20 +126,21 @@ pub(crate) fn read(
         layout.subnets
     };
     let mut hosts = Vec::new();
-    for (index, seat) in seats.into_iter().enumerate() {
-        let size = if index + 1 == layout.count {
+    for (index, (seat, full_name)) in seats.into_iter().zip(names).enumerate() {
+        let size = if index == layout.repository {
             &repository
         } else {
             &hive
         };
-        let full_name = format!("{}{custom_hostname}{index}.{}", name.prefix(), around.site);
         let mut host = make_host(full_name, index, seat, size, &subnets, &zones);
-        host.may_manage = host.is_hive() && managers.is_none_or(|n| (index as u64) < n);
+        host.may_manage = managers.contains(&index);
         hosts.push(host);
     }
     let mut installs = vec![install; hosts.len()];
     let networks = kickstart.as_ref().map_or(&[][..], |k| &k.networks);
     options.interface_macs = hardware::read(&fields, &mut hosts, &mut installs, networks, report);
+    let is_retired = |host: &Host| layout.retired.contains(&host.index);
+    let (retired, hosts) = hosts.into_iter().partition(is_retired);
     let waiting = Waiting {
         mirrored_disk_gb,
         mirrored_disk_encrypted: mirrored_disk_encrypted.unwrap_or(false),
@@ -171,6 +178,8 @@ pub(crate) fn read(
         drbd,
         settings: HostSettings::default(),
         hosts,
+        retired,
+        replace_after,
         installs,
     };
     Some((stage, waiting))

@@ -16,6 +16,8 @@ const LITERAL: &[&str] = &[
     "cidr",
     "separate_repository",
     "number_of_hosts",
+    "repository_host",
+    "retired_hosts",
     "ip_address_list",
     "custom_hostname",
     "az_suffix_list",
@@ -102,13 +104,14 @@ pub(crate) fn complete<'e>(
         let hosts = known.map_or(&[][..], |known| known.stage.hosts());
         let name_of =
             |host: Option<&super::host::Host>| host.map_or("", |host| &host.name).to_owned();
-        let (first, last) = (name_of(hosts.first()), name_of(hosts.last()));
+        let first = name_of(hosts.iter().find(|host| host.is_hive()));
+        let repository = name_of(known.and_then(|known| known.stage.repository()));
         let found = entries(&stage.node).iter().filter_map(|entry| {
             if LITERAL.contains(&entry.key.as_str()) || !is_template(&entry.node) {
                 return Some(entry.clone());
             }
             let host = match entry.key.starts_with("repository_") {
-                true => &last,
+                true => &repository,
                 false => &first,
             };
             evaluation.entry_value(entry, host, report)

@@ -18,8 +18,10 @@ stages:
 stage:
   provider: ["'qemu' or 'vagrant' or 'aws' or 'azure' or 'gcp' or 'openstack' or 'prepared' or 'kickstart'", Required. Where the machines run]
   cidr: [string, Required. IPv4 network of the stage]
-  separate_repository: [boolean, "Keep the last host, which runs the registry, out of the swarm; default true"]
+  separate_repository: [boolean, "Keep the repository host, which runs the registry, out of the swarm; default true"]
   number_of_hosts: [integer, "Includes the repository host; default 4 if that is separate, else 3"]
+  repository_host: [string, "The host that runs the registry and keeps backups and logs; default the last"]
+  retired_hosts: [list of string, "Hosts that `hive retire` has removed; they still count in `number_of_hosts`"]
   number_of_managers: [integer, "Only the first N nodes may be managers, 1 to 7; default all"]
   subnets: [list of subnet, Subnets to spread the hosts over]
   ip_address_list: [list of string, "One address per host; ignored if `subnets` is set"]
@@ -132,6 +134,7 @@ drbd:
   accept_bad_version: [boolean, Allow a version that is known to lose data]
   on_no_quorum: ["'io-error' or 'suspend-io'", DRBD 9 behavior without quorum; default io-error]
   resync_min_rate: [integer, Minimum resync rate in MiB/s while a volume is busy]
+  replace_after: [string, "How long a host may be down before its DRBD 8.4 replicas move, or `never`; default 30m"]
 
 firewall:
   published_ports: ["'public' or 'private' or 'below-10000'", Which published ports are reachable from outside the stage]

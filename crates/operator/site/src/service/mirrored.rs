@@ -62,7 +62,7 @@ pub(crate) fn read(
                     "remove it from `diskless`",
                 ),
                 // A definition serves all stages, so hosts of other stages may be named.
-                None if around.is_host(&name) => {}
+                None if around.is_host(&name) || around.stage.retired_host(&name).is_some() => {}
                 None => {
                     let hosts = around.hosts();
                     report.error(

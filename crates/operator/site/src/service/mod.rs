@@ -40,7 +40,7 @@ mod placement;
 pub mod port_numbers;
 mod ports;
 mod published;
-mod quantity;
+pub(crate) mod quantity;
 mod resources;
 mod standalone;
 mod surroundings;

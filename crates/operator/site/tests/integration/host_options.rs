@@ -157,3 +157,23 @@ fn a_host_cannot_have_its_subnets_network_address() {
     );
     read("255.255.255.255").unwrap();
 }
+
+#[test]
+fn replace_after_takes_a_duration_or_never() {
+    let read = |drbd: &str| {
+        let text = format!(
+            "plugin: hive_inventory\nname: x\nstages:\n  private: {{provider: qemu, cidr: 10.0.0.0/24, drbd: {{{drbd}}}}}\n"
+        );
+        let path = "inventory/hive.yml".into();
+        let parsed = hive_site::parse(&[SourceFile { path, text }]).map_err(|e| e.to_string())?;
+        let delay = parsed.site.stages[&StageName::Private].replace_after;
+        Ok::<_, String>(delay.map(|delay| delay.as_secs()))
+    };
+    assert_eq!(read(""), Ok(Some(1800)));
+    assert_eq!(read("replace_after: 1h30m"), Ok(Some(5400)));
+    assert_eq!(read("replace_after: never"), Ok(None));
+    for value in ["30", "99999999999", "1s", "soon", "[]"] {
+        let error = read(&format!("replace_after: {value}")).unwrap_err();
+        assert!(error.contains("not a duration"), "{value}: {error}");
+    }
+}
