@@ -62,6 +62,8 @@ pub enum Command {
     Support(commands::support::Support),
     /// Drain and reboot hosts one at a time
     Reboot(commands::reboot::Reboot),
+    /// Move everything off a host and remove it from the stage
+    Retire(commands::retire::Retire),
     /// List or replace the keys of a stage
     #[command(subcommand)]
     Keys(commands::keys::Keys),

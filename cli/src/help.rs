@@ -17,7 +17,7 @@ const GROUPS: [(&str, &str); 8] = [
     ),
     (
         "Hosts",
-        "run ssh status upgrade reboot keys volumes vips ui addons proxy",
+        "run ssh status upgrade reboot retire keys volumes vips ui addons proxy",
     ),
     ("Services", "stack ps logs exec cp rollback rebalance"),
     (

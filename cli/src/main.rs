@@ -5,7 +5,6 @@ mod commands;
 #[cfg(test)]
 mod docs_tests;
 mod help;
-mod mirrored;
 mod reference;
 mod site_status;
 #[cfg(test)]

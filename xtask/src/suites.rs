@@ -93,6 +93,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance access").only("keys::"),
         all("tests rollout").only("keys::").cluster(),
     ]),
+    ("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
+        all("tests rollout").only("recovery::").cluster(),
+    ]),
     ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance three_engines").only("promotion::"),
     ]),
@@ -112,6 +115,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("upgrade simulation").with(&[("HIVE_SEEDS", "5000")]),
         all("volumes integration").only("lease::").with(MANY_SEEDS),
         all("volumes integration").only("upkeep::").with(&[("HIVE_SEEDS", "20000")]),
+        all("storage integration").only("random::").with(&[("HIVE_SEEDS", "20000")]),
         all("appliance follow_simulation").with(&[("HIVE_SEEDS", "2000")]),
         SERVICES.only("every_box_of_volumes"),
     ]),

@@ -109,7 +109,13 @@ impl Recover {
             host.name, stage.name, stage.site, host.name, host.name, host.name
         );
         confirmation::ask(&consequence, host.short_name(), self.yes)?;
-        tell(&context, &host.name, &["recover"])
+        let status = tell(&context, &host.name, &["recover"])?;
+        if status == ExitCode::SUCCESS {
+            output::say(
+                "Next, run `hive doctor volumes`: a mirrored volume that lost a host waits for your decision.",
+            );
+        }
+        Ok(status)
     }
 }
 

@@ -5,16 +5,15 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Subcommand;
 use hive_site::Stage;
+use hive_storage::doctor::diagnose;
+use hive_storage::doctor::findings::{Finding, Step, text};
 
 use crate::args::Global;
-use crate::cluster::{Cluster, session};
+use crate::cluster::session;
 use crate::context_folder::ContextFolder;
-use crate::deployment::connected::Connected;
 use crate::error::{CommandError, Result};
-use crate::mirrored::doctor::examine;
-use crate::mirrored::doctor::findings::{Finding, Step, text};
+use crate::mirrored::admin::Admin;
 use crate::mirrored::reports::Asker;
-use crate::mirrored::there;
 use crate::site_folder::SiteFolder;
 use crate::{confirmation, output, remote};
 
@@ -87,8 +86,8 @@ impl Doctor {
 
 impl DoctorVolumes {
     async fn examine(&self, context: &ContextFolder, stage: &Stage) -> Result<ExitCode> {
-        let asker = Asker::of(context, stage)?;
-        let found = look(&asker, context, stage, true).await;
+        let admin = Admin::connect(context, stage).await?;
+        let found = look(&admin, true).await;
         match self.json {
             true => output::json("findings", &found.findings)?,
             false if found.is_empty() => output::data("no problems found with mirrored volumes\n")?,
@@ -104,7 +103,7 @@ impl DoctorVolumes {
         let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &word, yes));
         asked.await??;
         // Hosts report at different moments, and people take their time: only what is still so is mended.
-        let again = look(&asker, context, stage, false).await;
+        let again = look(&admin, false).await;
         let still = |finding: &&Finding| {
             let same = |now: &Finding| now.safe && now.steps == finding.steps;
             again.findings.iter().any(same)
@@ -115,7 +114,7 @@ impl DoctorVolumes {
         }
         for step in mend.iter().flat_map(|finding| &finding.steps) {
             output::say(&format!("  {}", step.command()));
-            run(&asker, step).await?;
+            run(&admin.asker, step).await?;
         }
         output::say("Run `hive doctor volumes` again shortly to check for remaining problems.");
         let blind = found.is_blind || again.is_blind;
@@ -138,36 +137,27 @@ impl Found {
     }
 }
 
-async fn look(asker: &Asker, context: &ContextFolder, stage: &Stage, tell: bool) -> Found {
-    let records = async {
-        let cluster = Cluster::connect(context, stage).await?;
-        let mut connected = Connected::to_swarm(&cluster).await;
-        there::all_records(&mut connected.swarm).await
-    };
-    let (reports, records) = tokio::join!(asker.ask(), records);
+async fn look(admin: &Admin<'_>, tell: bool) -> Found {
+    let (observation, error) = admin.observe_any().await;
+    let reports = &observation.reports;
     let silent = reports.iter().filter_map(|(host, report)| {
         let why = report.as_ref().err()?;
         Some(format!("no volume status from {host}: {why}"))
     });
     let mut blind: Vec<String> = silent.collect();
-    let records = match records {
-        Ok(records) => {
-            blind.extend(records.unreadable.iter().cloned());
-            Some(records)
-        }
-        Err(error) => {
-            let why = error.last_cause();
-            blind.push(format!(
-                "cannot read the swarm's volume records, so the authoritative replica is unknown: {why}"
-            ));
-            None
-        }
-    };
+    let records = observation.records.iter();
+    blind.extend(records.flat_map(|records| records.unreadable.clone()));
+    blind.extend(error.map(|error| {
+        let why = error.last_cause();
+        format!(
+            "cannot read the swarm's volume records, so the authoritative replica is unknown: {why}"
+        )
+    }));
     if tell {
         blind.iter().for_each(|line| output::warn(line));
     }
     Found {
-        findings: examine(&reports, records.as_ref()),
+        findings: diagnose(&observation),
         is_blind: !blind.is_empty(),
     }
 }

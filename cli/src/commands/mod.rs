@@ -36,6 +36,7 @@ pub mod ps;
 pub mod publish;
 pub mod rebalance;
 pub mod reboot;
+pub mod retire;
 pub mod rollback;
 pub mod run;
 pub mod schema;
@@ -51,6 +52,7 @@ pub mod upgrade;
 pub mod variables;
 pub mod verify;
 pub mod vips;
+mod volume_changes;
 pub mod volumes;
 
 use std::process::ExitCode;
@@ -84,6 +86,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Keys(keys) => keys.run(&global),
         Command::Support(support) => support.run(&global),
         Command::Reboot(reboot) => reboot.run(&global),
+        Command::Retire(retire) => retire.run(&global),
         Command::Vips(vips) => vips.run(&global),
         Command::Addons(addons) => addons.run(&global),
         Command::Proxy => proxy::run(&global),

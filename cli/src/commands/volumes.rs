@@ -5,15 +5,15 @@ use std::process::ExitCode;
 use clap::Subcommand;
 
 use super::verify::Verify;
+use super::volume_changes::{Accept, Adopt, Move, Snapshot, open};
 use crate::args::Global;
 use crate::cluster::{Cluster, session};
 use crate::context_folder::ContextFolder;
 use crate::deployment::connected::Connected;
-use crate::error::Result;
+use crate::error::{Result, Usage};
 use crate::mirrored::reports::Asker;
 use crate::mirrored::there;
 use crate::output;
-use crate::site_folder::SiteFolder;
 use crate::site_status::volumes;
 use hive_site::Stage;
 
@@ -36,6 +36,15 @@ pub struct Volumes {
 pub enum VolumesCommand {
     /// Compare the replicas of a volume while it stays online
     Verify(Verify),
+    /// Move a replica to another host
+    Move(Move),
+    /// Continue with a lone or stale replica
+    Accept(Accept),
+    /// Recreate the swarm's records from the hosts' disks
+    Adopt(Adopt),
+    /// Create, list, restore and delete snapshots
+    #[command(subcommand)]
+    Snapshot(Snapshot),
 }
 
 impl Volumes {
@@ -44,13 +53,19 @@ impl Volumes {
     /// # Errors
     /// The stage's ssh files can't be read.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        if let Some(VolumesCommand::Verify(verify)) = self.command {
-            return verify.run(global, self.json);
+        let json = self.json;
+        match self.command {
+            None => open(global, |c| session::run(show(&c.private, c.stage, json))),
+            Some(VolumesCommand::Verify(verify)) => verify.run(global, json),
+            Some(VolumesCommand::Snapshot(list @ Snapshot::List { .. })) => {
+                open(global, |context| list.run(context, json))
+            }
+            Some(_) if json => Err(Usage("this subcommand has no JSON output".into()).into()),
+            Some(VolumesCommand::Move(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Accept(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Adopt(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Snapshot(command)) => open(global, |c| command.run(c, false)),
         }
-        let folder = SiteFolder::open(global)?;
-        let stage = folder.stage(global)?;
-        let context = folder.context();
-        session::run(show(&context, stage, self.json))
     }
 }
 

@@ -20,6 +20,7 @@ pub fn volumes(operator: &Operator) {
     operator.write_services(&with("fstype: ext4, size: 100M"));
     planned_and_written(operator);
     shown(operator);
+    not_repaired_blindly(operator);
     used_and_removed(operator);
     operator.write_services(&good);
 }
@@ -138,6 +139,31 @@ fn shown(operator: &Operator) {
     assert!(err(&verify).contains(silent), "{}", err(&verify));
     let unknown = operator.hive(&["volumes", "verify", "nobody"]);
     assert_eq!(unknown.status.code(), Some(2), "{}", err(&unknown));
+}
+
+/// The volume has no file system, and no host lists its disks.
+fn not_repaired_blindly(operator: &Operator) {
+    let before = operator.configs();
+    for (command, status, words) in [
+        ("volumes move db --from p-hive0", 1, "being created"),
+        ("volumes accept other --yes", 2, "it has db"),
+        (
+            "volumes snapshot create db a/b",
+            2,
+            "cannot name a snapshot",
+        ),
+        ("volumes snapshot list", 1, "its snapshots are not listed"),
+        (
+            "build-volumes --lost p-hive9 --yes",
+            2,
+            "neither in the inventory",
+        ),
+    ] {
+        let output = operator.hive(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.status.code(), Some(status), "{}", err(&output));
+        assert!(err(&output).contains(words), "{}", err(&output));
+    }
+    assert_eq!(operator.configs(), before);
 }
 
 fn used_and_removed(operator: &Operator) {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod keys;
+mod recovery;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -70,12 +71,17 @@ fn released_cli() -> PathBuf {
 
 /// Waits for a new record, checks all acknowledged ones, and returns the writer's host.
 fn verify(cluster: &Cluster, listener: &Listener) -> String {
+    verify_by(cluster, listener, HOSTS[0])
+}
+
+/// The same through a given manager.
+fn verify_by(cluster: &Cluster, listener: &Listener, manager: &str) -> String {
     let since = Instant::now();
     let (host, last, list) = cluster.eventually("the writer", 300, || {
         let last = listener
             .look(|heard| heard.first_after(since).and(heard.last()).cloned())
             .ok_or("no new record")?;
-        let host = cluster.try_sh(HOSTS[0], "nodes_of writer")?;
+        let host = cluster.try_sh(manager, "nodes_of writer")?;
         let host = HOSTS.into_iter().find(|known| *known == host).ok_or(host)?;
         Ok((
             host,

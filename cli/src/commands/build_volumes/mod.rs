@@ -1,7 +1,6 @@
 //! `hive build-volumes`: volumes of docker's drivers, on every host, and mirrored ones, through the
 //! swarm's records.
 
-mod mirrored;
 mod nfs;
 mod removal;
 
@@ -24,8 +23,8 @@ use crate::deployment::reveal::Reveal;
 use crate::deployment::{carrying_out, missing, plan_text};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{CommandError, Result, Usage};
-use crate::mirrored::plan_text as mirrored_text;
 use crate::mirrored::waiting::Waiting;
+use crate::mirrored::{build as mirrored, plan_text as mirrored_text, wanted as files};
 use crate::phases::{self, Context, Options};
 use crate::{confirmation, output};
 
@@ -47,14 +46,8 @@ pub struct BuildVolumes {
     /// Remove the volumes and their data
     #[arg(short = 'D', long)]
     destroy: bool,
-    /// Give up the replicas on these hosts, which were removed from the inventory and whose disks
-    /// are permanently lost; asks for confirmation
-    #[arg(
-        long,
-        value_name = "HOSTS",
-        value_delimiter = ',',
-        conflicts_with = "destroy"
-    )]
+    /// Give up the replicas on these hosts, whose disks are permanently lost; asks for confirmation
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
     lost: Vec<String>,
     #[command(flatten)]
     waiting: Waiting,
@@ -128,6 +121,7 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
         }
         return Ok(());
     }
+    let policy = files::policy(context.stage, &files::volumes(&wanted.services));
     if let Some(only) = desired::limited(context, "volume", wanted.services.volumes.keys())? {
         wanted.limit_volumes(|name| only.contains(name));
     }
@@ -142,8 +136,14 @@ fn build(context: &Context<'_>, how: &How) -> Result<()> {
         shares.iter().try_for_each(|share| share.create(context))?;
     }
     let work = async {
+        if !how.lost.is_empty() {
+            mirrored::accept_survivors(context, &wanted, &how.lost, how.yes).await?;
+        }
         let cluster = Cluster::connect(&context.private, context.stage).await?;
-        let connected = Connected::to_all(&cluster, "skipping its volumes").await;
+        let mut connected = Connected::to_all(&cluster, "skipping its volumes").await;
+        if !options.check && !files::volumes(&wanted.services).is_empty() {
+            mirrored::store_policy(&mut connected, &policy).await?;
+        }
         make(context, connected, &wanted, how, &account).await
     };
     session::run_part(work, || account.words())
@@ -205,7 +205,12 @@ async fn make(
             .wait(&mut connected, how.waiting.timeout, account)
             .await?;
     }
-    if !connected.is_whole() {
+    let is_excused = |host: &hive_site::Host| {
+        let is_lost = |name: &String| context.stage.host(name) == Some(host);
+        connected.engines.contains_key(host.short_name()) || how.lost.iter().any(is_lost)
+    };
+    let mut nodes = context.stage.hosts().iter().filter(|host| host.is_hive());
+    if !connected.is_whole() && (how.lost.is_empty() || !nodes.all(is_excused)) {
         let error = anyhow!("volumes were not created on the unreachable hosts listed above");
         return Err(CommandError::from(error).hint("run this again when they are back"));
     }

@@ -10,12 +10,12 @@ use hive_volumes::plan;
 use hive_volumes::record::document::CONFIG_PREFIX;
 
 use super::How;
-use super::mirrored::Mirrored;
 use super::nfs::Share;
 use crate::deployment::account::{Account, State};
 use crate::deployment::connected::Connected;
 use crate::desired::Wanted;
 use crate::error::{CommandError, Result, Usage};
+use crate::mirrored::build::Mirrored;
 use crate::mirrored::{there, wanted as files};
 use crate::phases::Context;
 use crate::{confirmation, output};
@@ -65,7 +65,8 @@ pub async fn remove<'s>(
         ));
     }
     let volumes = mirrored_volumes(wanted, &actual, &asked);
-    let mut mirrored = Mirrored::removal(context, &mut connected, &actual, volumes).await?;
+    let mut mirrored =
+        Mirrored::removal(context, &mut connected, &actual, volumes, &how.lost).await?;
     if there.is_empty() && shares.is_empty() && mirrored.plan.lines.is_empty() {
         output::say("None of these volumes exists on a reachable host: nothing to do.");
         return all_seen(unseen).map(|()| shares);

@@ -7,6 +7,7 @@
 //! | [`setup`] | waits for hosts, and delivers seeds and settings |
 //! | [`images`], [`roles`] | builds container images and runs Ansible roles |
 //! | [`desired`], [`deployment`] | plans and deploys networks and services |
+//! | [`mirrored`], [`retire`] | manages mirrored volumes, and removes hosts |
 //! | [`site_status`] | queries hosts and services |
 //! | [`upgrade`], [`keys`] | replaces host images and keys |
 //! | [`repository`], [`zabbix`] | configures backups, logs and monitoring |
@@ -27,6 +28,7 @@ pub mod infrastructure;
 pub mod install_media;
 pub mod keys;
 pub mod machines;
+pub mod mirrored;
 pub mod moment;
 pub mod names;
 pub mod outside;
@@ -38,6 +40,7 @@ pub mod proxy;
 pub mod random;
 pub mod rebalance;
 pub mod repository;
+pub mod retire;
 pub mod roles;
 pub mod sequence;
 pub mod service_names;

@@ -70,11 +70,7 @@ fn taken_out(stage: &Stage) {
     stage.verified();
 
     drop(inventory);
-    for volume in old_copies(stage, host) {
-        // The others keep two copies, and DRBD 8.4 has no place for a third. As the host says:
-        println!("{host}: {volume} is removed by hand");
-        cluster.sh(host, &format!("lvremove --yes drbdvg/{volume}"));
-    }
+    delete_former_replicas(stage, host);
     availability("active");
     cluster.ok(&["build-volumes"]);
     stage.intact();
@@ -96,18 +92,13 @@ fn let_go(stage: &Stage, host: &str) -> Result<(), String> {
     }
 }
 
-/// With the kernel's DRBD, where they need a person.
-fn old_copies(stage: &Stage, host: &str) -> Vec<String> {
-    let version = stage.cluster.sh(host, "head -n 1 /proc/drbd");
-    if !version.contains("api:1/") {
-        return Vec::new();
+/// DRBD 8.4 replicas that were taken out are kept as snapshots.
+fn delete_former_replicas(stage: &Stage, host: &str) {
+    let cluster = &stage.cluster;
+    let list = cluster.ok(&["volumes", "snapshot", "list"]);
+    for line in list.lines().filter(|line| line.contains("former replica")) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        assert_eq!(words[2], host, "{list}");
+        cluster.ok(&["volumes", "snapshot", "delete", words[0], words[1], "--yes"]);
     }
-    let report = stage.status(host).unwrap().volumes.unwrap();
-    let old = report.volumes.into_iter();
-    let old = old.filter(|(_, told)| {
-        told.trouble
-            .as_ref()
-            .is_some_and(|t| t.contains("lvremove"))
-    });
-    old.map(|(name, _)| name).collect()
 }

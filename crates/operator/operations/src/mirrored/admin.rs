@@ -1,0 +1,220 @@
+//! Observes a stage's volumes, and carries out the plans of `hive_storage`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow};
+use bollard::Docker;
+use bollard::query_parameters::ListServicesOptions;
+use hive_inventory::image::DrbdModule;
+use hive_inventory::node::SwarmRole;
+use hive_records::Written;
+use hive_site::Stage;
+use hive_storage::{Goal, Observation, Operation, Plan};
+
+use super::reports::{self, Asker};
+use super::{there, writing};
+use crate::cluster::Cluster;
+use crate::context_folder::ContextFolder;
+use crate::deployment::connected::{Connected, told};
+use crate::error::{CommandError, Result, Usage};
+use crate::{confirmation, output};
+
+/// Between observations, each of which costs every host two logins.
+const INTERVAL: Duration = Duration::from_secs(3);
+/// A volume becomes usable within seconds, or not at all.
+const USABLE_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The hosts of a stage and, if it has quorum, its swarm.
+pub struct Admin<'a> {
+    /// Reaches the hosts.
+    pub asker: Asker,
+    stage: &'a Stage,
+    cluster: Result<Cluster>,
+}
+
+/// Converts a refusal. An unknown name is a usage error.
+pub fn refusal(error: hive_storage::Error) -> CommandError {
+    match error {
+        hive_storage::Error::NoVolume { .. } => Usage(error.to_string()).into(),
+        _ => error.into(),
+    }
+}
+
+impl<'a> Admin<'a> {
+    /// Connects to a manager if there is one.
+    ///
+    /// # Errors
+    /// The stage's ssh files cannot be read.
+    pub async fn connect(context: &ContextFolder, stage: &'a Stage) -> Result<Self> {
+        Ok(Self {
+            asker: Asker::of(context, stage)?,
+            cluster: Cluster::connect(context, stage).await,
+            stage,
+        })
+    }
+
+    /// The connection to the swarm.
+    ///
+    /// # Errors
+    /// No manager had quorum.
+    pub fn cluster(&self) -> Result<&Cluster> {
+        self.cluster.as_ref().map_err(|error| {
+            let error = anyhow!(error.last_cause()).context("no manager has quorum");
+            CommandError::from(error).hint("`hive doctor volumes` shows the next step")
+        })
+    }
+
+    /// Reads the swarm, then queries the hosts.
+    ///
+    /// # Errors
+    /// The swarm cannot be read.
+    pub async fn observe(&self) -> Result<Observation> {
+        let mut observation = Observation::default();
+        self.read_swarm(&mut observation).await?;
+        self.query_hosts(&mut observation).await;
+        Ok(observation)
+    }
+
+    /// The same without requiring the swarm. Also returns why it could not be read.
+    pub async fn observe_any(&self) -> (Observation, Option<CommandError>) {
+        let mut observation = Observation::default();
+        let error = self.read_swarm(&mut observation).await.err();
+        self.query_hosts(&mut observation).await;
+        (observation, error)
+    }
+
+    async fn read_swarm(&self, observation: &mut Observation) -> Result<()> {
+        let swarm = &mut Connected::to_swarm(self.cluster()?).await.swarm;
+        let read = |docker: Docker| async move {
+            let services = docker.list_services(None::<ListServicesOptions>).await?;
+            Ok((services, hive_records::policy(&docker).await?))
+        };
+        let (services, policy) = swarm.ask("listing services", read).await.map_err(told)?;
+        for spec in services.into_iter().filter_map(|service| service.spec) {
+            let container = spec.task_template.and_then(|task| task.container_spec);
+            let mounts = container.and_then(|container| container.mounts);
+            for volume in mounts
+                .into_iter()
+                .flatten()
+                .filter_map(|mount| mount.source)
+            {
+                let users = observation.services.entry(volume).or_default();
+                users.extend(spec.name.clone());
+            }
+        }
+        observation.policy = policy;
+        observation.records = Some(there::all_records(swarm).await?);
+        Ok(())
+    }
+
+    async fn query_hosts(&self, observation: &mut Observation) {
+        let (statuses, inspections) = tokio::join!(self.asker.statuses(), self.asker.inspect());
+        let swarms = || {
+            let statuses = statuses.iter();
+            statuses
+                .filter_map(|(host, status)| Some((host, status.as_ref().ok()?.swarm.as_ref()?)))
+        };
+        let epochs = swarms().filter_map(|(_, swarm)| Some(swarm.known.as_ref()?.epoch));
+        let epochs = epochs.chain(inspections.values().map(|inspection| inspection.epoch));
+        observation.epoch = epochs.max().unwrap_or(0);
+        for (host, swarm) in swarms() {
+            let epoch = swarm.known.as_ref().map(|known| known.epoch);
+            match (swarm.role, swarm.quorum) {
+                _ if epoch != Some(observation.epoch) => {}
+                (SwarmRole::Manager, Some(true)) => observation.managers.push(host.clone()),
+                (SwarmRole::Manager | SwarmRole::Lost, _) => {
+                    observation.stranded_managers.push(host.clone());
+                }
+                _ => {}
+            }
+        }
+        observation.reports = reports::of_answers(statuses);
+        observation.inspections = inspections;
+        observation.is_drbd9 = self.stage.drbd.module != DrbdModule::Kernel;
+    }
+
+    /// Prints the plan and, unless it changes nothing, asks the operator to type `word`.
+    ///
+    /// # Errors
+    /// The operator does not confirm.
+    pub async fn confirm(plan: &Plan, word: &str, yes: bool) -> Result<()> {
+        let (summary, word) = (plan.summary.join("\n"), word.to_owned());
+        let yes = yes || plan.operations.is_empty();
+        if summary.is_empty() {
+            return Ok(());
+        }
+        tokio::task::spawn_blocking(move || confirmation::ask(&summary, &word, yes)).await?
+    }
+
+    /// Carries out operations in order.
+    ///
+    /// # Errors
+    /// A host refuses, or a record has changed since it was observed.
+    pub async fn apply(&self, operations: &[Operation]) -> Result<()> {
+        for operation in operations {
+            let written = match operation {
+                Operation::Request(host, request) => {
+                    let response = self.asker.request(host, request).await;
+                    response.with_context(|| format!("on {host}"))?;
+                    Written::Done
+                }
+                Operation::Change(change) => {
+                    let (record, state) = &**change;
+                    let swarm = &mut Connected::to_swarm(self.cluster()?).await.swarm;
+                    let write = |docker: Docker| async move {
+                        hive_records::change(&docker, record, state).await
+                    };
+                    swarm.ask("writing a record", write).await.map_err(told)?
+                }
+                Operation::Create(new) => {
+                    let (identity, state) = &**new;
+                    let swarm = &mut Connected::to_swarm(self.cluster()?).await.swarm;
+                    writing::secret(swarm).await?;
+                    let create = |docker: Docker| async move {
+                        hive_records::create(&docker, identity, state).await
+                    };
+                    swarm.ask("creating a record", create).await.map_err(told)?
+                }
+            };
+            if written == Written::Overtaken {
+                let error = CommandError::from(anyhow!("the volume's record changed meanwhile"));
+                return Err(error.hint("run this again"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for each goal in turn.
+    ///
+    /// # Errors
+    /// They are not all reached within `timeout`.
+    pub async fn wait(&self, goals: &[Goal], timeout: Duration) -> Result<()> {
+        let deadline = Instant::now() + timeout;
+        for goal in goals {
+            let deadline = match goal {
+                Goal::Usable(_) => deadline.min(Instant::now() + USABLE_TIMEOUT),
+                _ => deadline,
+            };
+            let mut shown = String::new();
+            let completion = loop {
+                match goal.check(&self.observe().await?) {
+                    Ok(operations) => break operations,
+                    Err(awaited) if Instant::now() >= deadline => {
+                        let error = CommandError::from(anyhow!(awaited).context("timed out"));
+                        return Err(error.hint(
+                            "the hosts continue; `hive volumes` shows progress, and `hive doctor volumes` any next step",
+                        ));
+                    }
+                    Err(awaited) if awaited != shown => {
+                        output::say(&format!("  {awaited}"));
+                        shown = awaited;
+                    }
+                    Err(_) => {}
+                }
+                tokio::time::sleep(INTERVAL).await;
+            };
+            self.apply(&completion).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,229 @@
+//! `hive volumes accept`: continues with data that is not known to have every acknowledged write.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use hive_volumes::inspection::Request;
+use hive_volumes::storage::{Kind, SnapshotName};
+use hive_volumes::{Record, replicas};
+
+use crate::snapshots::time;
+use crate::{Error, Goal, Observation, Operation, Plan};
+
+/// Consistent data that a volume can continue with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Candidate {
+    /// The host that has it.
+    pub host: String,
+    /// The snapshot, or `None` for the replica.
+    pub snapshot: Option<SnapshotName>,
+    /// What is known about it.
+    pub description: String,
+}
+
+impl Candidate {
+    /// The command that accepts it.
+    pub fn command<'a>(&'a self, volume: &'a str) -> Vec<String> {
+        let words = ["hive", "volumes", "accept", volume, "--on", &self.host];
+        let snapshot = (self.snapshot.iter()).flat_map(|s| ["--snapshot".into(), s.to_string()]);
+        words
+            .map(str::to_owned)
+            .into_iter()
+            .chain(snapshot)
+            .collect()
+    }
+}
+
+/// What the responding hosts have, most likely to be the newest first.
+pub fn candidates(observation: &Observation, record: &Record) -> Vec<Candidate> {
+    let lease = &record.state.lease;
+    let mut found = Vec::new();
+    let responding = record.state.copies().filter(|h| observation.responds(h));
+    for host in responding {
+        let replica = observation.replica(record, host);
+        let Some(replica) = replica.filter(|replica| replica.is_consistent()) else {
+            continue;
+        };
+        let is_current = lease.current.contains(host);
+        let history = match (
+            replica.primary,
+            is_current,
+            lease.epoch == observation.epoch,
+        ) {
+            (true, ..) => "it is in use there",
+            (_, true, true) => "the record calls it current",
+            (_, true, false) => "it was current when the recovered manager last heard of it",
+            (_, false, _) => "the record says that it lacks writes",
+        };
+        let description = format!("the replica on {host} ({:?}; {history})", replica.disk);
+        let generation = observation.group(record, host);
+        let generation = generation.map_or(0, |group| group.generation(&record.identity));
+        let flags = [replica.primary, replica.is_promotable(), is_current];
+        found.push(((true, generation, flags), host, None, description));
+    }
+    for host in observation.inspections.keys() {
+        let snapshots = observation.snapshots(record, host).into_iter();
+        for snapshot in snapshots.filter(|snapshot| snapshot.is_consistent()) {
+            let (name, when) = (&snapshot.name, time(snapshot.created()));
+            let description = match name.kind() {
+                Kind::Resync => format!("the replica on {host} before its resync of {when}"),
+                Kind::Former => format!("the former replica on {host}, set aside at {when}"),
+                _ => format!("snapshot {name} on {host}, taken at {when}"),
+            };
+            let rank = (false, snapshot.created(), [false; 3]);
+            found.push((rank, host.as_str(), Some(snapshot.name), description));
+        }
+    }
+    found.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let candidates = found
+        .into_iter()
+        .map(|(_, host, snapshot, description)| Candidate {
+            host: host.to_owned(),
+            snapshot,
+            description,
+        });
+    candidates.collect()
+}
+
+/// Plans to accept the replica or a snapshot on `host`, or the best candidate.
+///
+/// # Errors
+/// The volume is usable without that, or there is no such data.
+pub fn plan(
+    observation: &Observation,
+    name: &str,
+    host: Option<&str>,
+    snapshot: Option<&SnapshotName>,
+) -> Result<Plan, Error> {
+    let record = observation.pair(name)?;
+    if let Some(usable) = observation.usable_on(record) {
+        let summary = format!("volume {name} is usable on {usable}, so there is nothing to accept");
+        return match host.is_none_or(|host| host == usable) && snapshot.is_none() {
+            true => Ok(Plan {
+                summary: vec![summary],
+                ..Plan::default()
+            }),
+            false => Err(Error::refused(
+                record,
+                format!(
+                    "it is usable on {usable}; to go back to a snapshot, use `hive volumes snapshot restore`"
+                ),
+            )),
+        };
+    }
+    if observation.is_converging(record) {
+        let cause = "both replicas are connected, and it becomes usable once they agree";
+        return Err(Error::refused(record, cause));
+    }
+    let all = candidates(observation, record);
+    let chosen = all.iter().find(|candidate| {
+        let is_any = host.is_none() && snapshot.is_none();
+        is_any
+            || host.is_none_or(|host| host == candidate.host)
+                && candidate.snapshot.as_ref() == snapshot
+    });
+    let cause =
+        "no responding host has such a consistent replica or snapshot; see `hive doctor volumes`";
+    let chosen = chosen.ok_or_else(|| Error::refused(record, cause))?;
+    accept(observation, record, chosen, &all)
+}
+
+/// Plans to accept what is left of the volumes that are unusable without the `lost` hosts.
+///
+/// # Errors
+/// A candidate cannot be accepted.
+pub fn without(
+    observation: &Observation,
+    lost: &BTreeSet<String>,
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<Plan, Error> {
+    let mut plan = Plan::default();
+    for record in observation.pairs() {
+        let is_affected = record.state.copies().any(|host| lost.contains(host));
+        let is_usable =
+            observation.usable_on(record).is_some() || observation.is_converging(record);
+        if !is_affected || is_usable || !is_selected(record.identity.name.as_str()) {
+            continue;
+        }
+        let all = candidates(observation, record);
+        if let Some(chosen) = all.iter().find(|found| !lost.contains(&found.host)) {
+            plan.extend(accept(observation, record, chosen, &all)?);
+        }
+    }
+    Ok(plan)
+}
+
+fn accept(
+    observation: &Observation,
+    record: &Record,
+    chosen: &Candidate,
+    all: &[Candidate],
+) -> Result<Plan, Error> {
+    let (volume, host) = (&record.identity.name, chosen.host.as_str());
+    let others: Vec<&str> = record.state.copies().filter(|h| *h != host).collect();
+    let is_used = |host: &&&str| observation.replica(record, host).is_some_and(|r| r.primary);
+    if let Some(user) = others.iter().find(is_used) {
+        let cause =
+            format!("it is in use on {user}; accept that replica, or stop its services first");
+        return Err(Error::refused(record, cause));
+    }
+    let mut summary = vec![format!(
+        "volume {volume} continues with {}",
+        chosen.description
+    )];
+    let alternatives = all.iter().filter(|candidate| *candidate != chosen);
+    summary.extend(alternatives.map(|other| format!("  not used: {}", other.description)));
+    let lease = &record.state.lease;
+    let is_behind = chosen.snapshot.is_some() || !lease.current.contains(host);
+    let loss = match is_behind {
+        true => "will be missing",
+        false => "may exist, and would be missing",
+    };
+    let names = others.join(" or ");
+    summary.push(format!("  writes that only {names} acknowledged {loss}"));
+    let operation = if observation.inspections.contains_key(host) {
+        summary.push(format!(
+            "  the replica on {names} never overwrites this data, and is kept as a snapshot until you delete it"
+        ));
+        let request = Request::Accept {
+            volume: volume.clone(),
+            snapshot: chosen.snapshot.clone(),
+        };
+        Operation::Request(host.to_owned(), request)
+    } else {
+        summary.push(format!(
+            "  {host} runs release 0.1.0, so the replica on {names} is overwritten when it returns; keep that host off if you need it"
+        ));
+        by_record(observation, record, host)?
+    };
+    Ok(Plan {
+        summary,
+        operations: vec![operation],
+        goals: vec![Goal::Usable(volume.clone())],
+    })
+}
+
+/// Hosts of release 0.1.0 take no requests and know no generations, so only the lease changes.
+fn by_record(observation: &Observation, record: &Record, host: &str) -> Result<Operation, Error> {
+    let name = &record.identity.name;
+    let is_promotable = (observation.replica(record, host)).is_some_and(|r| r.is_promotable());
+    if !is_promotable {
+        let cause = format!(
+            "{host} runs release 0.1.0 and its replica is outdated; clear that mark first with `hive ssh -t {host} -- \
+             'sudo drbdadm primary --force {name} && sudo drbdadm secondary {name}'`"
+        );
+        return Err(Error::refused(record, cause));
+    }
+    if replicas::generation(&record.state) > 0 {
+        return Err(Error::refused(
+            record,
+            format!("{host} cannot list its disks; see `hive status`"),
+        ));
+    }
+    let state = record.state.changed(|next| {
+        next.lease.current = BTreeSet::from([host.to_owned()]);
+        next.lease.holder.take_if(|holder| holder != host);
+        next.lease.epoch = observation.epoch;
+    });
+    Ok(Operation::Change(Box::new((record.clone(), state))))
+}

@@ -1,0 +1,68 @@
+//! The checks of `hive retire`.
+
+use hive_volumes::relocation::{self, Refusal};
+
+use crate::{Error, Observation};
+
+/// A swarm node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Node {
+    /// Its host's short name.
+    pub host: String,
+    /// Whether it is a member of Raft.
+    pub is_manager: bool,
+    /// Whether it is ready and, as a manager, reachable.
+    pub is_up: bool,
+}
+
+/// Whether the managers keep their quorum while `host` is off and still counted.
+pub fn can_spare(nodes: &[Node], host: &str) -> bool {
+    let managers = nodes.iter().filter(|node| node.is_manager);
+    let left = managers.clone().filter(|n| n.is_up && n.host != host);
+    left.count() * 2 > managers.count()
+}
+
+/// The DRBD 8.4 volumes with a replica on `host`, each of which can move once the host is drained.
+///
+/// # Errors
+/// One of them cannot.
+pub fn volumes(observation: &Observation, host: &str) -> Result<Vec<String>, Error> {
+    let on_host = observation.pairs().filter(|r| r.state.part(host).is_some());
+    let movable = on_host.map(|record| {
+        let mut drained = record.clone();
+        drained.state.lease.holder = None;
+        let (hosts, policy) = (&observation.inspections, &observation.policy);
+        match relocation::plan(&drained, host, None, hosts, policy) {
+            Ok(_) => Ok(record.identity.name.to_string()),
+            Err(refusal @ Refusal::NoTarget(_)) => Err(Error::refused(
+                record,
+                format!("{refusal}; add a host or free space first"),
+            )),
+            Err(refusal) => Err(Error::refused(
+                record,
+                format!("{refusal}; see `hive doctor volumes`"),
+            )),
+        }
+    });
+    movable.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_spared_only_if_the_other_managers_are_a_majority() {
+        // Managers are in upper case, and `-` marks a node that is down.
+        let spares = |nodes: &str, host| {
+            let node = |text: &str| Node {
+                host: text[..1].to_owned(),
+                is_manager: text.starts_with(char::is_uppercase),
+                is_up: !text.ends_with('-'),
+            };
+            can_spare(&nodes.split(' ').map(node).collect::<Vec<_>>(), host)
+        };
+        assert!(spares("A B C", "A") && spares("A- B C", "A") && spares("A b", "b"));
+        assert!(!spares("A B- C", "A") && !spares("A b", "A") && !spares("A B", "A"));
+    }
+}

@@ -1,0 +1,379 @@
+//! What hived does with the decisions of `hive_volumes`.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use hive_inventory::volumes::Cause;
+use hive_volumes::inspection::{Inspection, Inspections, Replica, Request};
+use hive_volumes::relocation::{self, Outage};
+use hive_volumes::repair::{self, Action};
+use hive_volumes::seen::{Connection, DiskState};
+use hive_volumes::storage::{self, Group, Kind, LogicalVolume, SnapshotName};
+use hive_volumes::upkeep::{self, BLANK, Backing, DockerVolume, Here, Mount, Next, Seen, Step};
+use hive_volumes::{Part, Record, lease, replicas, resource};
+
+use crate::drbd::Link;
+use crate::world::{Fault, NAMES, VOLUME, Volume, World, index};
+
+fn file(record: &Record) -> String {
+    let addresses =
+        (NAMES.iter().zip(1..)).map(|(name, n)| (name.to_string(), IpAddr::from([10, 0, 0, n])));
+    resource::render(record, &addresses.collect(), "0123456789abcdef").unwrap()
+}
+
+impl World {
+    fn group(&self, host: usize) -> Group {
+        let host = &self.hosts[host];
+        let pool = LogicalVolume {
+            name: "pool".into(),
+            bytes: 100 << 30,
+            used: Some(if host.is_pool_full { 10_000 } else { 1000 }),
+            ..LogicalVolume::default()
+        };
+        let volumes = host.volumes.iter().map(|volume| volume.lvm.clone());
+        Group(
+            volumes
+                .chain([pool])
+                .filter(|_| !host.is_disk_failed)
+                .collect(),
+        )
+    }
+
+    pub fn seen(&self, host: usize, record: &Record) -> Seen {
+        let me = &self.hosts[host];
+        let size = record.state.size;
+        Seen {
+            backing: self.group(host).get(VOLUME).map(|volume| Backing {
+                bytes: volume.bytes,
+                tags: volume.tags.clone(),
+                active: true,
+            }),
+            no_group: me.is_disk_failed,
+            file: me.file.clone(),
+            resource: self.resource(host, record),
+            device: me.drbd.as_ref().map(|_| size),
+            mount: me.is_mounted.then_some(Mount { grown_to: size }),
+            users: me.is_mounted.into(),
+            docker: match me.has_docker_volume {
+                true => DockerVolume::Ours,
+                false => DockerVolume::Absent,
+            },
+            ..Seen::default()
+        }
+    }
+
+    pub fn is_made(&self, host: usize, record: &Record) -> bool {
+        let backing = self.seen(host, record).backing;
+        record.state.part(NAMES[host]).is_some()
+            && backing.is_some_and(|backing| upkeep::is_made(record, NAMES[host], &backing))
+    }
+
+    fn here<'a>(&self, host: usize, record: &Record, file: &'a str) -> Here<'a> {
+        let peer = replicas::peer(&record.state, NAMES[host])
+            .map(index)
+            .unwrap();
+        let theirs = self.resource(peer, record).filter(|resource| {
+            self.has_swarm(peer)
+                && resource.disk == DiskState::UpToDate
+                && resource
+                    .peers
+                    .values()
+                    .all(|p| p.connection == Connection::Connected)
+        });
+        let is_forgotten = |host| {
+            self.fault != Some(Fault::ForgottenChange)
+                && repair::is_forgotten(record, self.epoch, &self.group(host))
+        };
+        let holder = record.state.lease.holder.as_deref().map(index);
+        Here {
+            me: NAMES[host],
+            epoch: self.epoch,
+            file,
+            stranger: None,
+            peer_agrees: theirs.as_ref().is_some_and(|resource| !resource.primary)
+                && !is_forgotten(host)
+                && !is_forgotten(peer),
+            peer_is_met: theirs.is_some(),
+            holder_down: holder.is_some_and(|holder| !self.has_swarm(holder)),
+        }
+    }
+
+    fn read_record(&self, host: usize) -> Option<Record> {
+        self.record.clone().filter(|_| self.has_swarm(host))
+    }
+
+    /// One step of reconciliation. Returns whether it changed anything.
+    pub fn reconcile(&mut self, host: usize) -> bool {
+        let Some(record) = self.read_record(host) else {
+            return false;
+        };
+        let (seen, file) = (self.seen(host, &record), file(&record));
+        let here = self.here(host, &record, &file);
+        if upkeep::must_restart(&record, &here, &seen) {
+            self.power_off(host);
+            self.power_on(host);
+            return true;
+        }
+        let mut first = repair::next(&record, NAMES[host], self.epoch, &seen, &self.group(host));
+        if self.fault == Some(Fault::NoSetAside) {
+            first.take_if(|next| *next == repair::Next::Do(Action::SetAside));
+        }
+        let next =
+            first.unwrap_or_else(|| repair::Next::Instead(upkeep::next(&record, &here, &seen)));
+        let result = match next {
+            repair::Next::Do(action) => self.act(host, &action).map(|()| true),
+            repair::Next::Instead(Next::Do(step)) => {
+                self.act(host, &Action::Step(step)).map(|()| true)
+            }
+            repair::Next::Instead(Next::Stuck(why)) => Err(why),
+            repair::Next::Instead(_) => Ok(false),
+        };
+        let damage = (self.is_damaged && seen.resource.is_some())
+            .then(|| Cause::FileSystemDamaged.message("XFS"));
+        self.hosts[host].trouble = result.clone().err().or(damage);
+        result == Ok(true)
+    }
+
+    pub fn reconcile_fully(&mut self, host: usize) {
+        let is_done = (0..40).any(|_| !self.reconcile(host));
+        self.assert(is_done, "reconciliation does not end");
+    }
+
+    fn act(&mut self, host: usize, action: &Action) -> Result<(), String> {
+        let (record, now) = (self.record.clone().unwrap(), self.tick());
+        let me = &mut self.hosts[host];
+        let needs_down = matches!(
+            action,
+            Action::SetAside | Action::Declare | Action::Step(Step::CreateMetaData)
+        );
+        assert!(
+            !needs_down || me.drbd.is_none(),
+            "{action} while the resource is up"
+        );
+        match action {
+            Action::Step(step) => self.step(host, &record, step)?,
+            Action::SetAside => {
+                let replica = me.replica_mut();
+                let is_inconsistent = replica.disk == DiskState::Inconsistent;
+                let tags = &mut replica.lvm.tags;
+                tags.extend(is_inconsistent.then(|| storage::INCONSISTENT_TAG.into()));
+                tags.push(storage::created_tag(now));
+                replica.lvm.name =
+                    SnapshotName::generated(Kind::Former, now).logical_volume(VOLUME);
+            }
+            Action::Tag(tag) => me.replica_mut().lvm.tags.push(tag.clone()),
+            Action::Delete(name) => me
+                .volumes
+                .retain(|v| v.lvm.name != name.logical_volume(VOLUME)),
+            Action::Clone(name) => {
+                assert!(me.replica().is_none());
+                let origin = me
+                    .volumes
+                    .iter()
+                    .find(|v| v.lvm.name == name.logical_volume(VOLUME));
+                let mut clone = Volume::blank(&record);
+                clone.writes = origin.unwrap().writes.clone();
+                clone.lvm.tags.push(BLANK.into());
+                me.volumes.push(clone);
+            }
+            Action::Declare => {
+                let replica = me.replica_mut();
+                (replica.disk, replica.uuids) = (DiskState::UpToDate, vec![now]);
+            }
+            other => panic!("{other:?} is not simulated"),
+        }
+        self.note(host, action);
+        Ok(())
+    }
+
+    fn step(&mut self, host: usize, record: &Record, step: &Step) -> Result<(), String> {
+        let me = &mut self.hosts[host];
+        match step {
+            Step::CreateBacking { .. } if me.is_disk_failed => return Err("no volume group".into()),
+            Step::CreateBacking { .. } => {
+                me.volumes.push(Volume::blank(record));
+                me.replica_mut().lvm.tags.push(BLANK.into());
+            }
+            Step::CreateMetaData => {
+                let replica = me.replica_mut();
+                (replica.disk, replica.uuids) = (DiskState::Inconsistent, Vec::new());
+                replica.lvm.tags.retain(|tag| tag != BLANK);
+                replica
+                    .lvm
+                    .tags
+                    .extend(record.state.part(NAMES[host]).and_then(Part::tag));
+            }
+            Step::WriteFile => {
+                me.file = Some(file(record));
+                if me.drbd.is_some() && !me.replica().is_some_and(|v| v.lvm.has_tag(BLANK)) {
+                    self.adjust(host)?;
+                }
+            }
+            Step::Adjust => self.adjust(host)?,
+            Step::ConnectAndDiscard => self.connect_and_discard(host),
+            Step::MakeAnew => {
+                me.replica_mut().lvm.tags.push(BLANK.into());
+                self.step(host, record, &Step::Down)?;
+            }
+            Step::Down if me.is_mounted => return Err("the device is held open".into()),
+            Step::Down => {
+                // A secondary that leaves a primary in order marks itself outdated.
+                let is_left_behind = self.peer(host).is_some_and(|p| self.drbd(p).is_primary);
+                if is_left_behind && self.disk(host) == DiskState::UpToDate {
+                    self.hosts[host].replica_mut().disk = DiskState::Outdated;
+                }
+                self.disconnect(host);
+                self.hosts[host].drbd = None;
+            }
+            Step::Demote => self.drbd(host).is_primary = false,
+            Step::RemoveBacking => me.volumes.retain(|volume| volume.lvm.name != VOLUME),
+            Step::RemoveFile => me.file = None,
+            Step::CreateDockerVolume => me.has_docker_volume = true,
+            Step::RemoveDockerVolume => me.has_docker_volume = false,
+            Step::Write(state) => self.write_record((**state).clone()),
+            other => panic!("{other:?} is not simulated"),
+        }
+        Ok(())
+    }
+
+    pub fn connect_and_discard(&mut self, host: usize) {
+        let drbd = self.drbd(host);
+        (drbd.link, drbd.discards) = (Link::Trying, true);
+    }
+
+    /// DRBD's `fence-peer` handler.
+    pub fn fence(&mut self, host: usize) {
+        let is_suspended = (self.hosts[host].drbd.as_ref()).is_some_and(|d| d.is_suspended);
+        if let Some(record) = self.read_record(host).filter(|_| is_suspended)
+            && let Ok(state) = lease::fence(&record.state, NAMES[host], self.epoch)
+        {
+            self.note(host, "fences its peer");
+            self.write_record(state);
+            self.go_alone(host);
+        }
+    }
+
+    /// The volume driver mounts the volume. Returns whether it did.
+    pub fn start(&mut self, host: usize) -> bool {
+        let Some(record) = self.read_record(host).filter(|r| self.is_made(host, r)) else {
+            return false;
+        };
+        let (seen, file) = (self.seen(host, &record), file(&record));
+        let view = upkeep::view(&record, &self.here(host, &record, &file), &seen);
+        let Some(Ok(state)) = view.map(|view| lease::acquire(&record.state, &view)) else {
+            return false;
+        };
+        if self.is_damaged || self.drbd(host).is_suspended {
+            return false;
+        }
+        self.note(host, "mounts");
+        self.write_record(state);
+        self.drbd(host).is_primary = true;
+        self.drbd(host).is_suspended = self.peer(host).is_none();
+        self.fence(host);
+        self.hosts[host].is_mounted = true;
+        self.hosts[host].replica_mut().is_superseded = false;
+        self.check_complete(host);
+        true
+    }
+
+    pub fn inspections(&self) -> Inspections {
+        let inspect = |host: usize| {
+            let me = &self.hosts[host];
+            let record = me
+                .stored
+                .as_ref()
+                .filter(|r| r.state.part(NAMES[host]).is_some());
+            let resource = record.and_then(|record| self.resource(host, record));
+            let inspection = Inspection {
+                epoch: me.epoch,
+                groups: BTreeMap::from([("vg".into(), self.group(host))]),
+                replicas: BTreeMap::from_iter(resource.map(|r| (VOLUME.into(), Replica::from(&r)))),
+            };
+            (NAMES[host].to_owned(), inspection)
+        };
+        self.all()
+            .filter(|host| self.responds(*host))
+            .map(inspect)
+            .collect()
+    }
+
+    /// The leader's check for a replica to replace.
+    pub fn replace_overdue(&mut self) {
+        let Some(mut record) = self.record.clone().filter(|_| self.has_quorum()) else {
+            return;
+        };
+        let missing = self
+            .all()
+            .filter(|host| !self.has_swarm(*host))
+            .map(|host| {
+                let gone_for = Duration::from_secs(self.clock - self.hosts[host].last_seen);
+                (NAMES[host].to_owned(), gone_for)
+            });
+        let outage = Outage {
+            missing: missing.collect(),
+            is_maintenance: false,
+        };
+        if self.fault == Some(Fault::StaleSurvivor) {
+            record.state.lease.current = record.state.copies().map(str::to_owned).collect();
+        }
+        let hosts = self.inspections();
+        if let Some(lost) = outage.overdue(&self.policy)
+            && let Some((_, planned)) =
+                relocation::replacement([&record].into_iter(), lost, &hosts, &self.policy)
+        {
+            self.note(index(lost), format!("is replaced by {}", planned.to));
+            self.write_record(planned.state);
+        }
+    }
+
+    /// `hived volumes request`. The daemon dies after `limit` actions.
+    pub fn request(&mut self, host: usize, request: &Request, limit: usize) -> Result<(), String> {
+        match request {
+            Request::Accept { snapshot, .. } => {
+                let record = self.read_record(host).ok_or("no swarm")?;
+                let (seen, group) = (self.seen(host, &record), self.group(host));
+                let actions = repair::accept(
+                    &record,
+                    NAMES[host],
+                    self.epoch,
+                    &seen,
+                    &group,
+                    snapshot.as_ref(),
+                );
+                let actions = actions.map_err(|refusal| refusal.to_string())?;
+                for action in actions.iter().take(limit) {
+                    if matches!(action, Action::Step(Step::Write(_))) {
+                        self.give_up_writes(host, snapshot.as_ref());
+                    }
+                    self.act(host, action)?;
+                }
+                if limit < actions.len() {
+                    return Err("interrupted".into());
+                }
+            }
+            Request::CreateSnapshot { snapshot, .. } => self.snapshot(host, snapshot),
+            Request::DeleteSnapshot { snapshot, .. } => {
+                self.act(host, &Action::Delete(snapshot.clone()))?;
+                self.hosts[host].is_pool_full = false;
+                self.forget_destroyed();
+            }
+            other => panic!("{other:?} is not simulated"),
+        }
+        Ok(())
+    }
+
+    /// The operator has agreed to lose what the accepted data lacks.
+    pub fn give_up_writes(&mut self, host: usize, snapshot: Option<&SnapshotName>) {
+        let name = snapshot.map_or(VOLUME.to_owned(), |name| name.logical_volume(VOLUME));
+        for (index, other) in self.hosts.iter_mut().enumerate() {
+            for volume in &mut other.volumes {
+                volume.is_superseded = index != host || volume.lvm.name != name;
+                if !volume.is_superseded {
+                    self.required = &self.required & &volume.writes;
+                }
+            }
+        }
+    }
+}

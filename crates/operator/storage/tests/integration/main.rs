@@ -1,0 +1,14 @@
+//! One DRBD 8.4 volume on simulated hosts, driven by the real reconciliation, lease, doctor and repair plans.
+//!
+//! The simulation in `hive-volumes` covers the races within a failover. This one covers changes of replicas.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod broken_rules;
+mod commands;
+mod drbd;
+mod failure_table;
+mod hived;
+mod operator;
+mod random;
+mod world;

@@ -1,0 +1,144 @@
+//! Failures, repairs and commands in random order. `HIVE_SEEDS=100000` runs that many; `HIVE_SEED=n` runs one.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use hive_storage::{accept, snapshots};
+use hive_volumes::seen::DiskState;
+
+use crate::world::{NAMES, VOLUME, World};
+
+const STEPS: u64 = 300;
+
+fn hash(value: (u64, u64)) -> usize {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish() as usize
+}
+
+/// A disk only fails while the swarm can record that; the guide documents the remaining gap.
+fn may_lose_disk(world: &World, host: usize) -> bool {
+    let lease = &world.state().lease;
+    let is_current = |host: usize| {
+        world.has_swarm(host)
+            && lease.current.contains(NAMES[host])
+            && world.disk(host) == DiskState::UpToDate
+    };
+    lease.epoch == world.epoch && is_current(host) && world.peer(host).is_some_and(is_current)
+}
+
+fn operate(world: &mut World, host: usize, choice: usize) {
+    let (name, observation) = (NAMES[host], world.observe());
+    let command = match choice % 8 {
+        0 | 1 => format!("hive volumes move db --from {name}"),
+        2 => format!("hive volumes snapshot create db s{}", world.clock),
+        3 => {
+            let entries = snapshots::list(&observation, None);
+            let Some(entry) = entries.get(choice / 8 % 3) else {
+                return;
+            };
+            format!("hive volumes snapshot restore db {}", entry.name)
+        }
+        _ if !world.has_quorum() && observation.stranded_managers.iter().any(|h| h == name) => {
+            format!("hive recover {name}")
+        }
+        _ => {
+            let Ok(record) = observation.pair(VOLUME) else {
+                return;
+            };
+            let candidates = accept::candidates(&observation, record);
+            let Some(candidate) = candidates.get(choice / 8 % 2) else {
+                return;
+            };
+            candidate.command(VOLUME).join(" ")
+        }
+    };
+    if let Err(error) = world.run(&command, choice / 64 % 40) {
+        world.trace.push(format!("  {error}"));
+    }
+}
+
+fn step(world: &mut World, random: usize) {
+    let count = world.hosts.len();
+    let (host, choice) = (random / 100 % count, random / 1000);
+    match random % 100 {
+        0..3 if world.hosts[host].is_on => world.power_off(host),
+        3 => world.isolate(host),
+        4 => world.cut_link(host, (host + 1 + choice % (count - 1)) % count),
+        5 if may_lose_disk(world, host) => world.fail_disk(host),
+        6..9 => world.mend_network(),
+        9..16 => world.power_on(host),
+        16..19 => world.hosts[host].is_disk_failed = false,
+        19..23 => world.stop(host),
+        23..28 => _ = world.hosts[host].is_mounted || world.start(host),
+        28..38 => _ = world.write(host),
+        38..41 => {
+            world.clock += 1800;
+            world.replace_overdue();
+        }
+        41..51 => operate(world, host, choice),
+        51..58 => world.connect_all(),
+        58..64 => world.finish_resync(host),
+        64..70 => world.fence(host),
+        70..76 => world.join(host),
+        76..82 => world.reconcile_fully(host),
+        _ => _ = world.reconcile(host),
+    }
+    world.check_disks();
+}
+
+fn run(seed: u64) -> World {
+    let mut world = World::new(3 + seed as usize % 2, None);
+    for number in 0..STEPS {
+        step(&mut world, hash((seed, number)));
+        world.assert_sound();
+    }
+    world.mend_network();
+    for host in world.all() {
+        world.hosts[host].is_disk_failed = false;
+        world.power_on(host);
+    }
+    world.settle();
+    world.stop_service();
+    world.follow_doctor();
+    world.assert_redundant();
+    world
+}
+
+#[test]
+fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
+    let number = |name| {
+        std::env::var(name)
+            .ok()
+            .map(|text| text.parse::<u64>().unwrap())
+    };
+    let seeds = number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(60), |n| n..n + 1);
+    let mut events = [
+        ("is replaced by", 0),
+        ("$ hive recover", 0),
+        ("marking the replica up to date", 0),
+        ("setting the former replica aside", 0),
+    ];
+    let mut failed = Vec::new();
+    for seed in seeds.clone() {
+        let Ok(world) = std::panic::catch_unwind(|| run(seed)) else {
+            println!("again with HIVE_SEED={seed}");
+            failed.push(seed);
+            continue;
+        };
+        for (event, count) in &mut events {
+            *count += world
+                .trace
+                .iter()
+                .filter(|line| line.contains(*event))
+                .count();
+        }
+    }
+    println!("{events:?}");
+    assert_eq!(failed, [0; 0], "these seeds fail");
+    // A simulation in which nothing happens proves nothing.
+    assert!(
+        events
+            .iter()
+            .all(|(_, count)| *count >= seeds.clone().count() / 20)
+    );
+}
