@@ -8,8 +8,8 @@ use crate::commands;
 const AFTER_HELP: &str = "\
 Quick start:
   hive init mysite && cd mysite
-  hive bake               build the host image of the `private` stage
-  hive run p-hive0        boot one host in QEMU
+  hive apply              bake, boot and deploy the `private` stage in QEMU
+  hive plan               after an edit, show what `hive apply` would change
   hive ssh -t p-hive0     log in
 
 A site is a project directory; a stage is one of its environments.
@@ -40,6 +40,15 @@ pub struct Args {
 pub enum Command {
     /// Create a sample site
     Init(commands::init::Init),
+    /// Validate the site offline
+    Check(commands::check::Check),
+    /// Show how the running stage differs from the site
+    Plan(commands::plan::Plan),
+    /// Make the running stage match the site
+    Apply(commands::apply::Apply),
+    /// Store, list or delete encrypted secret values
+    #[command(subcommand)]
+    Secret(commands::secret::Secret),
     /// Resolve the image's packages and pin them in hive.lock
     Lock(commands::lock::Lock),
     /// Build the read-only host image of a stage

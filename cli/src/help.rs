@@ -5,10 +5,11 @@ use clap::{Command, CommandFactory, FromArgMatches};
 use crate::command_line::Args;
 
 /// Headings with the names of their subcommands. Any other subcommand is listed under [`OTHER`].
-const GROUPS: [(&str, &str); 8] = [
+const GROUPS: [(&str, &str); 9] = [
+    ("Site", "init check plan apply secret"),
     (
         "Images and media",
-        "init lock bake seed flash publish images bundle",
+        "lock bake seed flash publish images bundle",
     ),
     (
         "Deployment phases",

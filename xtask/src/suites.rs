@@ -67,6 +67,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]),
     ("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")]),
     ("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]),
+    ("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
+        all("cli roles").only("apply::"),
+        all("tests upgrade").only("apply::"),
+    ]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
     ("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")]),
     ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")]),

@@ -20,7 +20,8 @@ use crate::{output, sequence};
      deploy-services, initialize-services. The run stops at the first failure, but if some \
      services fail to start, the others are still initialized. Progress is \
      stored in the stage's start_phase variable, which advances only after a complete phase (not \
-     with -C, -H, -l or -T)."
+     with -C, -H, -l or -T). The site is checked first, and a warning names each skipped phase whose inputs \
+     changed. `hive apply` runs exactly the phases that an edit needs."
 )]
 pub struct All {
     /// Start at this phase [default: where the last run stopped]
@@ -45,7 +46,7 @@ impl All {
                 let phase = kept.value.as_str().unwrap_or(PHASES[0]).to_owned();
                 if kept.source != Source::Default {
                     output::say(&format!(
-                        "Stage {} resumes at {phase}; `hive all -S {}` starts over.",
+                        "Stage {} resumes at {phase}; `hive all -S {}` starts over. `hive apply` applies edits.",
                         folder.variables.stage(),
                         PHASES[0]
                     ));

@@ -50,6 +50,7 @@ impl DeployServices {
             reveal: self.reveal,
             json: self.json,
             yes: self.yes,
+            ..How::default()
         };
         phases::run(global, "deploy-services", options, |context| {
             deploy(context, &how)

@@ -45,7 +45,7 @@ impl Init {
         {
             let error = anyhow::anyhow!("{} already exists; nothing was written", there.display());
             return Err(CommandError::from(error).hint(
-                "choose an empty directory (`hive init DIR`), or continue with this site: `hive bake`",
+                "choose an empty directory (`hive init DIR`), or continue with this site: `hive apply`",
             ));
         }
         for file in sample::FILES {
@@ -87,7 +87,7 @@ fn next_steps(dir: &Path) -> String {
         format!("  cd {}\n", dir.display())
     };
     format!(
-        "Wrote\n{files}Next:\n{enter}  hive bake             build the image of stage \
-         `private`\n  hive run p-hive0      boot one host in QEMU\n  hive ssh -t p-hive0   log in"
+        "Wrote\n{files}Next:\n{enter}  hive apply            bake, boot and deploy stage `private` in QEMU\n  \
+         hive ssh -t p-hive0   log in\nAfter an edit, run `hive check`, `hive plan` and `hive apply`."
     )
 }

@@ -3,6 +3,7 @@
 pub mod addons;
 pub mod alerts;
 pub mod all;
+pub mod apply;
 pub mod backup;
 pub mod bake;
 pub mod build_images;
@@ -11,6 +12,7 @@ pub mod build_networks;
 pub mod build_volumes;
 pub mod bundle;
 pub mod cache;
+pub mod check;
 pub mod completion;
 pub mod cp;
 pub mod decisions;
@@ -31,6 +33,7 @@ pub mod listing;
 pub mod lock;
 pub mod logs;
 pub mod manual;
+pub mod plan;
 pub mod proxy;
 pub mod ps;
 pub mod publish;
@@ -40,6 +43,7 @@ pub mod retire;
 pub mod rollback;
 pub mod run;
 pub mod schema;
+pub mod secret;
 pub mod seed;
 pub mod setup_hosts;
 pub mod ssh;
@@ -74,6 +78,10 @@ pub fn run(args: Args) -> Result<ExitCode> {
     }
     match command {
         Command::Init(init) => init.run(&global),
+        Command::Check(check) => check.run(&global),
+        Command::Plan(plan) => plan.run(&global),
+        Command::Apply(apply) => apply.run(&global),
+        Command::Secret(secret) => secret.run(&global),
         Command::Lock(lock) => lock.run(&global),
         Command::Bake(bake) => bake.run(&global),
         Command::Seed(seed) => seed.run(&global),

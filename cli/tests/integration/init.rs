@@ -10,8 +10,8 @@ fn it_writes_a_site_and_says_what_comes_next() {
     assert_eq!(
         site.hive(&["init", "my"]),
         "exit 0\n--- out\n--- err\nWrote\n  my/inventory/hive.yml\n  my/inventory/services.yml\n  my/tests/web.sh\n\
-         Next:\n  cd my\n  hive bake             build the image of stage `private`\n  hive run \
-         p-hive0      boot one host in QEMU\n  hive ssh -t p-hive0   log in\n"
+         Next:\n  cd my\n  hive apply            bake, boot and deploy stage `private` in QEMU\n  \
+         hive ssh -t p-hive0   log in\nAfter an edit, run `hive check`, `hive plan` and `hive apply`.\n"
     );
     assert_eq!(
         std::fs::read_to_string(site.path("my/.gitignore")).unwrap(),
@@ -27,7 +27,7 @@ fn it_never_overwrites() {
         site.hive(&["init", "."]),
         "exit 1\n--- out\n--- err\nerror: ./inventory/hive.yml already exists; nothing was \
          written\n  hint: choose an empty directory (`hive init DIR`), or continue with this \
-         site: `hive bake`\n"
+         site: `hive apply`\n"
     );
     assert!(
         std::fs::read_to_string(site.path("inventory/hive.yml"))

@@ -1,5 +1,6 @@
 //! Tests of the CLI that need no Docker engine.
 
+mod check;
 mod examples;
 mod folders;
 mod init;
@@ -9,8 +10,10 @@ mod installation;
 mod lock_outdated;
 mod names;
 mod phases;
+mod plan;
 mod preflight;
 mod reference;
+mod secret;
 mod seed;
 mod site;
 mod ssh;

@@ -7,7 +7,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::Command;
 
-use site::Site;
+use site::{Site, assert_has};
 
 const COPY: &str = ".hive/test/private/site";
 
@@ -22,13 +22,6 @@ fn write(site: &Site, name: &str, text: &str) {
 fn run(site: &Site, script: &str, options: &[&str]) -> String {
     write(site, "probe", &format!("#!/bin/sh -eu\n{script}\nexit 9\n"));
     site.hive(&[&["test", "--bake-with", "probe"], options].concat())
-}
-
-#[track_caller]
-fn assert_has(output: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(output.contains(part), "{part:?} is not in:\n{output}");
-    }
 }
 
 #[test]
@@ -226,4 +219,27 @@ fn stages_of_other_providers_become_local() {
         );
         assert!(!site.path(".hive/production").exists());
     }
+}
+
+#[test]
+fn a_misspelled_service_key_is_reported_before_the_bake() {
+    let site = Site::sample();
+    site.services("services:\n  web: {image: nginx, replicass: 2}\n");
+    let output = run(&site, "echo baking", &[]);
+    assert_has(&output, &["exit 1", "inventory/services.yml:3"]);
+    assert!(!output.contains("baking"), "{output}");
+}
+
+#[test]
+fn the_copy_gets_placeholders_for_supplied_secrets() {
+    let site = Site::sample();
+    site.services(
+        "secrets: {token: {external: true}}\nservices:\n  web: {image: nginx, secrets: [token]}\n",
+    );
+    assert_has(
+        &site.hive_reading(&["secret", "set", "token"], b"real"),
+        &["exit 0"],
+    );
+    let output = run(&site, "hive plan || true", &["-v"]);
+    assert_has(&output, &["+ create secret token-"]);
 }

@@ -1,7 +1,7 @@
 # Creates the keys, the server configurations and the base image in the current directory.
 set -eu
 context=$1
-mkdir -p "$context" home www
+mkdir -p "$context" home www host-bin
 echo proxied > www/page
 
 ssh-keygen -q -t ed25519 -N '' -f key
@@ -11,7 +11,8 @@ for number in 0 1; do
         "IdentityFile $PWD/key" "UserKnownHostsFile $PWD/known_hosts"
 done > "$context/ssh_config"
 printf '%s\n' "HostKey $PWD/key" "AuthorizedKeysFile $PWD/key.pub" 'StrictModes no' 'PidFile none' \
-    'GatewayPorts clientspecified' 'Subsystem sftp internal-sftp' > sshd_config
+    'GatewayPorts clientspecified' 'Subsystem sftp internal-sftp' \
+    "SetEnv PATH=$PWD/host-bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin" > sshd_config
 
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=registry \
     -addext subjectAltName=DNS:p-hive1.roles.test -keyout registry.key -out registry.crt

@@ -11,7 +11,7 @@ const ALL: &[&str] = &["all", "-S", "build-networks"];
 const ON_OPERATOR: &str =
     "delegate_to: \"{{ groups['mother'] | intersect(groups[hive_stage]) | first }}\"";
 
-fn start(services: &str) -> Option<Stage> {
+pub fn start(services: &str) -> Option<Stage> {
     let venv = hive_testkit::missing(PROGRAMS)
         .map_or_else(|| hive_testkit::venv(&["ansible==12.0.0"]), Err);
     let playbook = venv

@@ -4,6 +4,8 @@
 mod nfs;
 mod removal;
 
+mod planning;
+
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 

@@ -26,7 +26,7 @@ use crate::phases::{Context, Options};
 use crate::site_folder::SiteFolder;
 use crate::vault::Vault;
 use crate::{credentials, desired, hive_wide};
-use crate::{output, outside};
+use crate::{output, outside, secrets};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -178,19 +178,18 @@ impl Deploy {
     /// With the names that follow from the site's own key.
     fn with_contents(
         &self,
-        stack: Stack,
+        mut stack: Stack,
         sources: &Sources,
         context: &Context<'_>,
     ) -> Result<Stack> {
         let desired = &stack.desired;
         let mut materials = desired.secrets.iter().chain(&desired.configs);
-        if materials.all(|material| material.content == Content::External) {
-            return Ok(stack);
+        if materials.any(|material| material.content != Content::External) {
+            let vault = Vault::open(&context.private, secrets::directory(context), !self.plan)?;
+            stack = map(sources, &vault.name_key())?;
         }
-        let secrets = context.folder.root.join("secrets");
-        let secrets = secrets.join(context.stage.name.name());
-        let vault = Vault::open(&context.private, secrets, !self.plan)?;
-        map(sources, &vault.name_key())
+        secrets::supply(context, &mut stack.desired, &format!("{}_", sources.name))?;
+        Ok(stack)
     }
 
     async fn in_swarm(

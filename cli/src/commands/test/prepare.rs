@@ -8,11 +8,13 @@ use hive_site::StageName;
 use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
+use crate::phases::Context;
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::{Definition, Scope, TABLE};
+use crate::variables::definition::{Definition, PHASES, Scope, TABLE};
 use crate::variables::store::Store;
 use crate::variables::{GLOBAL, Source, Variables};
 use crate::vault::Vault;
+use crate::{check, secrets};
 
 /// Variables that describe the real hosts or the operator's connections to them.
 const STATE: [&str; 7] = [
@@ -25,7 +27,7 @@ const STATE: [&str; 7] = [
     "repository_docker_socket",
 ];
 
-/// Creates or refreshes the copy, and reads its inventory.
+/// Creates or refreshes the copy, and reads and checks its inventory.
 pub fn copy(
     copy: &TestCopy,
     settings: &Settings,
@@ -45,10 +47,14 @@ pub fn copy(
     variables(&copy.root(), settings, real)?;
     // Creates the key now. Later, the operator's own files in secrets/ would look like a lost key.
     Vault::open(&copy.context(), copy.context().path("secrets"), true)?;
-    SiteFolder::open(&Global {
+    let global = Global {
         root_dir: Some(copy.root()),
         ..Global::default()
-    })
+    };
+    let folder = SiteFolder::open(&global)?;
+    secrets::supply_placeholders(&Context::outside_phase(&global, &folder)?, real.root())?;
+    check::require(&global, PHASES[0])?;
+    Ok(folder)
 }
 
 /// Stores the values for all stages, so that those which the copy sets for its stage take precedence.

@@ -27,6 +27,26 @@ pub struct Desired {
     pub configs: Vec<DesiredMaterial>,
 }
 
+impl Desired {
+    /// Replaces the external secret `name` by `secret`, also in the services that use it.
+    pub fn replace_external_secret(&mut self, name: &str, secret: DesiredMaterial) {
+        let tasks = self
+            .services
+            .iter_mut()
+            .filter_map(|service| service.spec.task_template.as_mut());
+        let grants = tasks.filter_map(|task| task.container_spec.as_mut()?.secrets.as_mut());
+        for grant in grants
+            .flatten()
+            .filter(|grant| grant.secret_name.as_deref() == Some(name))
+        {
+            grant.secret_name = Some(secret.name.clone());
+        }
+        self.secrets
+            .retain(|old| old.content != Content::External || old.name != name);
+        self.secrets.push(secret);
+    }
+}
+
 /// A label by which objects in the swarm are recognised as made for the same purpose.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use anyhow::Context as _;
 use hive_site::Evaluation;
@@ -43,16 +44,21 @@ pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<HiveWide> {
     if let Some(port) = variables.port("hive_syslog_port")? {
         hive.syslog_port = port;
     }
-    if context.stage.shared_repository.is_some() {
-        output::warn(
-            "shared_repository has no effect yet: the logs of services stay on their hosts (`hive logs`)",
-        );
-    }
-    if variables.truth("hive_no_format")? == Some(true) {
-        output::warn(
-            "the variable no_format has no effect: a volume is formatted only when it is created",
-        );
-    }
+    let no_format = variables.truth("hive_no_format")? == Some(true);
+    // A command reads the services several times.
+    static WARNINGS: Once = Once::new();
+    WARNINGS.call_once(|| {
+        if context.stage.shared_repository.is_some() {
+            output::warn(
+                "shared_repository has no effect yet: the logs of services stay on their hosts (`hive logs`)",
+            );
+        }
+        if no_format {
+            output::warn(
+                "the variable no_format has no effect: a volume is formatted only when it is created",
+            );
+        }
+    });
     if variables.truth("hive_tls_logging")? == Some(true) {
         crate::repository::config::use_tls_logging(context, &mut hive)?;
     }

@@ -2,6 +2,8 @@
 //!
 //! | module | operation |
 //! |---|---|
+//! | [`check`], [`plan`], [`apply`] | validates the site, compares it with the stage, and applies the differences |
+//! | [`sequence`], [`phases`] | runs phases |
 //! | [`baking`], [`exports`], [`install_media`] | builds the host image and its formats |
 //! | [`infrastructure`] | creates machines |
 //! | [`setup`] | waits for hosts, and delivers seeds and settings |
@@ -12,14 +14,17 @@
 //! | [`upgrade`], [`keys`] | replaces host images and keys |
 //! | [`repository`], [`zabbix`] | configures backups, logs and monitoring |
 
+pub mod apply;
 pub mod args;
 pub mod baking;
+pub mod check;
 pub mod cloud;
 pub mod cluster;
 pub mod confirmation;
 pub mod credentials;
 pub mod deployment;
 pub mod desired;
+pub mod dry_run;
 pub mod exports;
 pub mod hive_variables;
 pub mod hive_wide;
@@ -32,9 +37,12 @@ pub mod mirrored;
 pub mod moment;
 pub mod names;
 pub mod outside;
+pub mod pending;
 pub mod phase_context;
+pub mod phase_inputs;
 pub mod phase_options;
 pub mod phases;
+pub mod plan;
 pub mod progress;
 pub mod proxy;
 pub mod random;
@@ -42,6 +50,7 @@ pub mod rebalance;
 pub mod repository;
 pub mod retire;
 pub mod roles;
+pub mod secrets;
 pub mod sequence;
 pub mod service_names;
 pub mod setup;

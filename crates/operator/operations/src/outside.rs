@@ -22,12 +22,14 @@ pub fn of(variables: &Variables) -> Result<Outside> {
     if let Some(copy) = Settings::of(variables.root())? {
         injected = injected.with_test_copy(copy.overrides());
     }
+    let disk = OnDisk::new(variables.root())
+        .with_vault_password_file(vault_password_file(variables).as_deref());
     Ok(Outside {
         stage: Some(variables.stage()),
-        surroundings: Arc::new(
-            OnDisk::new(variables.root())
-                .with_vault_password_file(vault_password_file(variables).as_deref()),
-        ),
+        surroundings: match variables.dry_run() {
+            Some(run) => run.over(disk),
+            None => Arc::new(disk),
+        },
         injected: injected
             .with_kept(kept)
             .with_first_hive(first_hive(variables)),

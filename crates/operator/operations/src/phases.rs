@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use crate::args::Global;
 use crate::error::{Bug, Result};
 pub use crate::phase_context::{Context, Options, not_here};
+use crate::phase_inputs::Inputs;
 use crate::site_folder::SiteFolder;
 use crate::variables::definition::PHASES;
 use crate::variables::value::without_password;
@@ -54,6 +55,9 @@ pub fn run_in(
             output::say(&format!("{name}: {}", without_password(&value)));
         }
     }
+    // Addon roles may be edited while they run. The inputs of other phases include files that they generate.
+    let current = || Inputs::current(global, folder, name);
+    let before = (name == "setup-hosts").then(current);
     if let Err(error) = work(&context) {
         output::say(&format!(
             "=== PHASE {name} FAILED at {} ===",
@@ -65,6 +69,14 @@ pub fn run_in(
         context
             .variables
             .save_start_phase(next(position, context.options.destroy))?;
+        let inputs = match context.options.destroy {
+            true => Ok(Inputs::default()),
+            false => before.unwrap_or_else(current),
+        };
+        // The phase has succeeded, so it did not need what cannot be evaluated.
+        if let Ok(inputs) = inputs {
+            inputs.record(&context.private, name)?;
+        }
     }
     output::say(&format!("=== PHASE {name} END at {} ===", calendar::now()));
     Ok(())

@@ -4,10 +4,11 @@ use crate::args::Global;
 use crate::deployment::waiting::NotStarted;
 use crate::deployment::{networks, services};
 use crate::error::{Bug, Interrupted, Result};
+use crate::phase_inputs::Inputs;
 use crate::phases::{Context, Options, go_on, index, run_in};
 use crate::site_folder::SiteFolder;
 use crate::variables::definition::PHASES;
-use crate::{infrastructure, output, roles, setup};
+use crate::{check, infrastructure, output, roles, setup};
 
 /// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
 pub fn run_from(
@@ -17,7 +18,10 @@ pub fn run_from(
     timeout: u64,
     volumes: fn(&Context<'_>) -> Result<()>,
 ) -> Result<()> {
-    for &phase in &PHASES[index(first)?..] {
+    let (skipped, remaining) = PHASES.split_at(index(first)?);
+    check::require(global, first)?;
+    warn_of_changes(global, folder, skipped);
+    for &phase in remaining {
         let work = |context: &Context<'_>| match phase {
             "build-infra" => infrastructure::build(context),
             "setup-hosts" => setup::phase(context),
@@ -45,6 +49,25 @@ pub fn run_from(
         }
     }
     Ok(())
+}
+
+/// Warns of each skipped phase whose inputs changed since it last ran.
+fn warn_of_changes(global: &Global, folder: &SiteFolder, skipped: &[&'static str]) {
+    for &phase in skipped {
+        let Some(old) = Inputs::recorded(&folder.context(), phase) else {
+            continue;
+        };
+        let changed = match Inputs::current(global, folder, phase) {
+            Ok(new) => new.changed_since(&old).join(", "),
+            Err(_) => "they now have errors; see `hive check`".to_owned(),
+        };
+        if !changed.is_empty() {
+            output::warn(&format!(
+                "skipping {phase}, although its inputs changed ({changed}); run `hive -s {0} apply` or `hive -s {0} all -S {phase}`",
+                folder.variables.stage()
+            ));
+        }
+    }
 }
 
 /// Initializes the services that run. The run is limited, so the stage still resumes at `deploy-services`.

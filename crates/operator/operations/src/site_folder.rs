@@ -10,6 +10,7 @@ use hive_site::{InMemory, Outside, Site, SourceFile, Stage, StageName, Warning};
 
 use crate::args::Global;
 use crate::context_folder::ContextFolder;
+use crate::dry_run::Network;
 use crate::error::{CommandError, Result, Usage};
 use crate::variables::{Given, Variables, store};
 use crate::{output, outside};
@@ -65,6 +66,26 @@ impl SiteFolder {
         Ok(Self::read(variables, &outside)?.0)
     }
 
+    /// The same for a [dry run](crate::dry_run). Warnings are returned instead of printed.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_dry(global: &Global, network: Network) -> Result<(Self, Vec<Warning>)> {
+        let variables = variables(global)?.into_dry_run(network);
+        let outside = outside::of(&variables)?;
+        Self::read(variables, &outside)
+    }
+
+    /// The files of the inventory, without evaluating them.
+    ///
+    /// # Errors
+    /// One cannot be read.
+    pub fn sources(variables: &Variables) -> Result<Vec<SourceFile>> {
+        let root = variables.root();
+        let inventory = variables.directory("inventory_path");
+        read(root, &inventory.unwrap_or_else(|| root.join(INVENTORY)))
+    }
+
     fn tell((folder, warnings): (Self, Vec<Warning>)) -> Result<Self> {
         for warning in &warnings {
             output::say(warning.to_string().trim_end());
@@ -74,10 +95,7 @@ impl SiteFolder {
 
     fn read(variables: Variables, outside: &Outside) -> Result<(Self, Vec<Warning>)> {
         let root = variables.root().to_owned();
-        let inventory = variables
-            .directory("inventory_path")
-            .unwrap_or_else(|| root.join(INVENTORY));
-        let files = read(&root, &inventory)?;
+        let files = Self::sources(&variables)?;
         let parsed = hive_site::parse_with(&files, outside)?;
         let folder = Self {
             root,

@@ -1,4 +1,4 @@
-//! Generated secrets: made once, kept encrypted in the site folder for version control. The key lies
+//! Generated and operator-supplied secrets, encrypted in the site directory for version control. The key is
 //! in the stage's private folder.
 //!
 //! A file is `hive secret 1`, and in base64 a nonce and the text, sealed with ChaCha20-Poly1305 and
@@ -21,6 +21,8 @@ use crate::random;
 const KEY: &str = "secrets.key";
 /// Exists during a rotation, when a file may be encrypted with either key.
 pub const NEXT_KEY: &str = "secrets.key.new";
+/// The subdirectory of supplied values. No secret can have this name.
+pub const SUPPLIED: &str = "_supplied";
 const HEAD: &str = "hive secret 1";
 
 /// The generated secrets of a stage.
@@ -86,30 +88,11 @@ impl Vault {
         for (kind, directory) in [
             ("secret", vault.folder.clone()),
             ("config", vault.folder.join("configs")),
+            (SUPPLIED, vault.folder.join(SUPPLIED)),
         ] {
-            let entries = match fs::read_dir(&directory) {
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                entries => entries.with_context(|| format!("listing {}", directory.display()))?,
-            };
-            for entry in entries {
-                let entry = entry?;
-                let (path, name) = (
-                    entry.path(),
-                    entry.file_name().to_string_lossy().into_owned(),
-                );
-                // The operator's own files are here too, and temporary ones after a crash.
-                let pid = name
-                    .strip_suffix(".new")
-                    .and_then(|stem| stem.rsplit_once('.'));
-                let is_temporary = pid.is_some_and(|(_, pid)| pid.parse::<u32>().is_ok());
-                if !is_temporary && path.is_file() && fs::read(&path)?.starts_with(HEAD.as_bytes())
-                {
-                    secrets.push((
-                        path,
-                        format!("{kind} {name}"),
-                        vault.generated(kind, &name, 0)?,
-                    ));
-                }
+            for name in stored_names(&directory)? {
+                let value = vault.generated(kind, &name, 0)?;
+                secrets.push((directory.join(&name), format!("{kind} {name}"), value));
             }
         }
         let next = match vault.next.take() {
@@ -141,6 +124,7 @@ impl Vault {
     pub fn generated(&self, kind: &str, name: &str, length: usize) -> Result<Vec<u8>> {
         let path = match kind {
             "secret" => self.folder.join(name),
+            SUPPLIED => self.folder.join(SUPPLIED).join(name),
             kind => self.folder.join(format!("{kind}s")).join(name),
         };
         let bound = format!("{kind} {name}");
@@ -156,7 +140,7 @@ impl Vault {
                 Ok(opened.map_err(|error| {
                     CommandError::from(error).hint(
                         "restore the file, and secrets.key in the stage's private directory; if \
-                         the secret is lost, delete the file to generate a new one",
+                         the secret is lost, delete the file to generate a new one, or replace it with `hive secret set`",
                     )
                 })?)
             }
@@ -172,6 +156,30 @@ impl Vault {
                 Err(anyhow!(error).context(doing).into())
             }
         }
+    }
+
+    /// The value that the operator supplied under `name`, if any.
+    ///
+    /// # Errors
+    /// It cannot be decrypted.
+    pub fn supplied(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        let exists = self.folder.join(SUPPLIED).join(name).exists();
+        exists
+            .then(|| self.generated(SUPPLIED, name, 0))
+            .transpose()
+    }
+
+    /// Stores or replaces a supplied value.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn supply(&self, name: &str, value: &[u8]) -> Result<()> {
+        let sealed = self.sealed(value, &format!("{SUPPLIED} {name}"))?;
+        write(
+            &self.folder.join(SUPPLIED).join(name),
+            0o644,
+            sealed.as_bytes(),
+        )
     }
 
     fn derived(&self, purpose: &str) -> Vec<u8> {
@@ -220,6 +228,35 @@ impl Vault {
             anyhow!("it was encrypted with another key or under another name, or is damaged")
         })
     }
+}
+
+/// The sorted names of the encrypted files in a directory of the store.
+///
+/// # Errors
+/// It cannot be listed.
+pub fn stored_names(directory: &Path) -> Result<Vec<String>> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.with_context(|| format!("listing {}", directory.display()))?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        let (path, name) = (
+            entry.path(),
+            entry.file_name().to_string_lossy().into_owned(),
+        );
+        // The operator's own files are here too, and temporary ones after a crash.
+        let pid = name
+            .strip_suffix(".new")
+            .and_then(|stem| stem.rsplit_once('.'));
+        let is_temporary = pid.is_some_and(|(_, pid)| pid.parse::<u32>().is_ok());
+        if !is_temporary && path.is_file() && fs::read(&path)?.starts_with(HEAD.as_bytes()) {
+            names.push(name);
+        }
+    }
+    names.sort();
+    Ok(names)
 }
 
 fn lost(key: &Path, kept: &Path) -> CommandError {
@@ -296,13 +333,16 @@ mod tests {
             Ok::<_, CommandError>([
                 vault.generated("secret", "db", 20)?,
                 vault.generated("config", "c", 20)?,
+                vault.supplied("db")?.unwrap(),
             ])
         };
+        place.open(true).unwrap().supply("db", b"supplied").unwrap();
         let before = values().unwrap();
+        assert_eq!(before[2], b"supplied");
         let saved = [private.path(KEY), place.secrets().join("db")]
             .map(|path| (fs::read(&path).unwrap(), path));
         fs::write(place.secrets().join("README"), "not a secret").unwrap();
-        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 2);
+        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 3);
         assert_eq!(values().unwrap(), before);
 
         let new_key = fs::read(private.path(KEY)).unwrap();

@@ -82,7 +82,13 @@ pub fn creations(desired: &Desired, actual: &Actual, request: &Request) -> Vec<S
                 (None, Content::External) => Action::Blocked {
                     changes: Vec::new(),
                     why: "it is external and not in the swarm".into(),
-                    way_out: format!("docker {kind} create {} FILE", material.name),
+                    way_out: match kind {
+                        Kind::Secret => format!(
+                            "hive secret set {0} < FILE, or docker secret create {0} FILE",
+                            material.name
+                        ),
+                        _ => format!("docker {kind} create {} FILE", material.name),
+                    },
                 },
             };
             steps.push(Step::new(kind, &material.name, action));

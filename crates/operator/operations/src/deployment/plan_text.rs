@@ -103,7 +103,8 @@ fn write_step(text: &mut String, step: &Step, action: &Action) {
     }
 }
 
-fn change_text(change: &Change) -> String {
+/// A changed attribute in one line.
+pub fn change_text(change: &Change) -> String {
     let path = &change.path;
     match (&change.old, &change.new) {
         (None, Some(new)) => format!("{path}: {}", shown(new)),

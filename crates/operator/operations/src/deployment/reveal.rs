@@ -17,6 +17,32 @@ const PRIVATE: [&str; 8] = [
     "log.options.",
 ];
 
+/// The attributes among them that hive sets itself or interprets, in the same notation, or with `*` for any rest.
+const DERIVED: [&str; 22] = [
+    "labels.hive.owner",
+    "labels.com.docker.stack.",
+    "container_labels.com.docker.stack.",
+    "labels.HIVE_STANDALONE",
+    "labels.HIVE_MARK",
+    "labels.HIVE_VIP*",
+    "labels.HIVE_ROUTER*",
+    "labels.HIVE_DNAT_PORTS*",
+    "labels.HIVE_ENABLE_VIP_SNAT*",
+    "log.options.syslog-*",
+    "log.options.tag",
+    "log.options.mode",
+    "log.options.max-buffer-size",
+    "environment.HTTP_PROXY",
+    "environment.HTTPS_PROXY",
+    "environment.NO_PROXY",
+    "environment.http_proxy",
+    "environment.https_proxy",
+    "environment.no_proxy",
+    "environment.PIP_TRUSTED_HOST",
+    "driver_opts.type",
+    "driver_opts.device",
+];
+
 /// Option of commands that show what changes of services.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Reveal {
@@ -51,10 +77,12 @@ impl Reveal {
         | Action::Blocked { changes, .. } = &mut step.action
         {
             for change in changes {
-                let is_private = is_private(change);
+                let (is_private, is_derived) =
+                    (is_private(change), matches(&DERIVED, &change.path));
                 let values = [&mut change.old, &mut change.new];
                 for value in values.into_iter().flatten() {
-                    *value = match is_private {
+                    // A URL may contain a login.
+                    *value = match is_private && (!is_derived || value.contains('@')) {
                         true => HIDDEN.to_owned(),
                         false => hive_site::redact::values(value),
                     };
@@ -67,10 +95,15 @@ impl Reveal {
 fn is_private(change: &Change) -> bool {
     let path = change.path.as_str();
     // Options of a mounted volume's driver stand below the mount.
-    path.contains(".driver_opts.")
-        || PRIVATE.iter().any(|private| match private.ends_with('.') {
-            true => path.starts_with(private),
-            false => path == *private,
+    path.contains(".driver_opts.") || matches(&PRIVATE, path)
+}
+
+fn matches(patterns: &[&str], path: &str) -> bool {
+    patterns
+        .iter()
+        .any(|pattern| match pattern.ends_with(['.', '*']) {
+            true => path.starts_with(pattern.trim_end_matches('*')),
+            false => path == *pattern,
         })
 }
 
@@ -79,6 +112,23 @@ mod tests {
     use super::*;
     use crate::deployment::plan_text::text;
     use serde_json::json;
+
+    #[test]
+    fn derived_values_are_shown_unless_they_contain_a_login() {
+        let new = |path: &str, value: &str| json!({"path": path, "old": null, "new": value});
+        let plan: Plan = serde_json::from_value(json!({"version": 1, "leftovers": [], "steps": [
+            {"kind": "service", "name": "db", "action": "create", "changes": [
+                new("labels.hive.owner", "site"), new("labels.HIVE_VIP1", "192.0.2.9"), new("labels.HIVE_TOKEN", "x"),
+                new("log.options.syslog-address", "udp://r:10514"),
+                new("environment.HTTP_PROXY", "http://p:3128"), new("environment.HTTPS_PROXY", "http://u:x@p:3128")]},
+        ]}))
+        .unwrap();
+        assert_eq!(
+            text(&plan),
+            "+ create service db\n    labels.hive.owner: site\n    labels.HIVE_VIP1: 192.0.2.9\n    labels.HIVE_TOKEN: (hidden)\n    \
+             log.options.syslog-address: udp://r:10514\n    environment.HTTP_PROXY: http://p:3128\n    environment.HTTPS_PROXY: (hidden)\n"
+        );
+    }
 
     #[test]
     fn passwords_are_in_neither_text_nor_json_unless_asked_for() {

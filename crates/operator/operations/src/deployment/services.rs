@@ -1,5 +1,6 @@
 //! The `deploy-services` phase: plan, show, apply, wait.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hive_deploy::apply::{Ended, Inputs};
@@ -17,6 +18,7 @@ use super::{carrying_out, plan_text, pulls};
 use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
+use crate::pending::Pending;
 use crate::phase_context::Context;
 use crate::{confirmation, output, repository};
 
@@ -48,6 +50,19 @@ pub struct How {
     pub json: bool,
     /// Remove services without confirmation.
     pub yes: bool,
+    /// Record the services that are created, so that they are initialized later.
+    pub initialize_created: bool,
+    /// Set if the operator has already confirmed the changes.
+    pub confirmed: Option<Confirmed>,
+}
+
+/// What a confirmed plan allows besides its changes.
+#[derive(Debug, Clone, Default)]
+pub struct Confirmed {
+    /// The services whose images are pulled, in addition to rebuilt ones. Other tags may have moved, and must not.
+    pub pull: BTreeSet<String>,
+    /// Remove what is no longer in the inventory.
+    pub prune: bool,
 }
 
 /// Plans the services, prints the plan, applies it and waits for the tasks.
@@ -103,8 +118,12 @@ async fn in_swarm(
     let is_picked = |service: &&DesiredService| {
         options.limit.is_empty() || options.limit.contains(&service.name)
     };
-    let picked: Vec<&DesiredService> = all.iter().filter(is_picked).collect();
+    let mut picked: Vec<&DesiredService> = all.iter().filter(is_picked).collect();
     let needs = Needs::of(&picked);
+    let rebuilt = Pending::load(&context.private)?.deploy;
+    if let Some(Confirmed { pull, .. }) = &how.confirmed {
+        picked.retain(|service| pull.contains(&service.name) || rebuilt.contains(&service.name));
+    }
     let mut images = Images::default();
     if !options.destroy {
         let mut pulled = Vec::new();
@@ -129,13 +148,22 @@ async fn in_swarm(
         true => request.removing(),
         false => needs.narrow(&mut wanted.desired, &actual, request),
     };
+    // Networks are never pruned.
+    if how
+        .confirmed
+        .as_ref()
+        .is_some_and(|confirmed| confirmed.prune)
+        && !request.kinds.contains(&Kind::Network)
+    {
+        request = request.pruning();
+    }
     let mut plan = plan::plan(&wanted.desired, &actual, &images, &request)
         .map_err(|error| Usage(error.to_string()))?;
     // What is left of networks is build-networks' business.
     plan.leftovers.retain(|left| left.kind != Kind::Network);
     report.planned_ms = start.elapsed().as_millis();
     let shown = report.plan.insert(how.reveal.plan(&plan));
-    if !how.json {
+    if !how.json && how.confirmed.is_none() {
         output::data(&plan_text::text_as_is(shown))?;
     }
     if !options.destroy {
@@ -151,6 +179,14 @@ async fn in_swarm(
     if let Some(config) = &repository_config {
         repository::config::deploy(context, config, &wanted.services)?;
     }
+    if how.initialize_created {
+        let services = wanted.services.services.values();
+        let created = services.filter(|service| {
+            !service.initialize_roles.is_empty() && !actual.services.contains_key(&service.name)
+        });
+        let names = created.map(|service| service.name.clone());
+        Pending::update(&context.private, |pending| pending.initialize.extend(names))?;
+    }
     let inputs = Inputs {
         desired: &wanted.desired,
         images: &images,
@@ -160,6 +196,12 @@ async fn in_swarm(
     };
     let done = &mut report.steps;
     carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
+    let deployed = |name: &String| {
+        rebuilt.contains(name) && (options.limit.is_empty() || options.limit.contains(name))
+    };
+    Pending::update(&context.private, |pending| {
+        pending.deploy.retain(|name| !deployed(name))
+    })?;
     let awaited = waiting::awaited(&plan, &actual);
     if how.waiting.detach {
         if !awaited.is_empty() {

@@ -37,12 +37,11 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
             configs: empty(configs),
         });
     }
-    let folder = context
-        .folder
-        .root
-        .join("secrets")
-        .join(context.stage.name.name());
-    let vault = Vault::open(&context.private, folder, purpose == Purpose::Make)?;
+    let vault = Vault::open(
+        &context.private,
+        crate::secrets::directory(context),
+        purpose == Purpose::Make,
+    )?;
     let all = |kind: &str, materials: &BTreeMap<String, Material>, largest| {
         let mut contents = BTreeMap::new();
         for (name, material) in materials {

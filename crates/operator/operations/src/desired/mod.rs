@@ -17,7 +17,7 @@ use hive_site::{Evaluation, Stage};
 use crate::error::{Bug, CommandError, Result, Usage};
 pub use crate::hive_wide;
 use crate::phase_context::Context;
-use crate::{credentials, output, outside};
+use crate::{credentials, output, outside, secrets};
 
 /// What the files are read for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,10 +59,24 @@ pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     for warning in &reading.warnings {
         output::say(warning.to_string().trim_end());
     }
-    let credentials = credentials::for_services(context, &evaluation, &registry)?;
+    convert(context, reading, &evaluation, &registry, purpose)
+}
+
+/// The second half of [`of`], which prints no warnings about the files.
+pub(crate) fn convert(
+    context: &Context<'_>,
+    reading: Reading,
+    evaluation: &Evaluation,
+    registry: &str,
+    purpose: Purpose,
+) -> Result<Wanted> {
+    let credentials = credentials::for_services(context, evaluation, registry)?;
     let contents = contents::of(context, &reading, purpose)?;
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
+    if matches!(purpose, Purpose::Look | Purpose::Make) {
+        secrets::supply(context, &mut desired, "")?;
+    }
     let is_mirrored = |name: &str| {
         let volume = reading.services.volumes.get(name);
         volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }))
@@ -94,7 +108,11 @@ pub fn reach(stage: &Stage) -> Reach {
     }
 }
 
-fn reading(context: &Context<'_>, purpose: Purpose) -> Result<(Reading, Evaluation, String)> {
+/// The services as written, the evaluation behind them, and the site registry's address.
+pub(crate) fn reading(
+    context: &Context<'_>,
+    purpose: Purpose,
+) -> Result<(Reading, Evaluation, String)> {
     let site = &context.folder.site;
     let read = |evaluation: Evaluation| {
         let mut hive = hive_wide::of(context, &evaluation)?;

@@ -72,7 +72,7 @@ pub fn redirect(context: &Context<'_>, hive: &mut HiveWide) -> Result<()> {
     Ok(())
 }
 
-fn imported(context: &Context<'_>) -> Result<Imported> {
+pub(crate) fn imported(context: &Context<'_>) -> Result<Imported> {
     Ok(Imported::load(&context.private.path(""))?)
 }
 

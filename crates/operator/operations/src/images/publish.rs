@@ -8,6 +8,7 @@ use hive_site::service::model::Services;
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
 use crate::error::Result;
 use crate::output;
+use crate::pending::Pending;
 use crate::phase_context::Context;
 
 /// Pushes the images of an imported bundle and those that consist only of locked packages.
@@ -57,7 +58,15 @@ pub fn publish(context: &Context<'_>, services: &Services) -> Result<BTreeSet<St
             images.push((built_name(&spec.name), from_lock(context, spec)?));
         }
         for (name, image) in &images {
-            registry::push(&registry, image, name)?;
+            if registry::push(&registry, image, name)? {
+                let users = selected.iter().filter(|(_, service)| {
+                    let target = mirrored(service.image.reference(), &address);
+                    target.is_ok_and(|target| target == format!("{address}/{name}"))
+                        || *name == built_name(&service.name)
+                });
+                let users = users.map(|(service, _)| (*service).clone());
+                Pending::update(&context.private, |pending| pending.deploy.extend(users))?;
+            }
         }
     }
     Ok(done)

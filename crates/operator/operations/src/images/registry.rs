@@ -195,8 +195,8 @@ pub fn connect(context: &Context<'_>) -> Result<Registry> {
     Ok(Registry::through(relay, &address, &keys.authority, login)?)
 }
 
-/// Pushes an image and reports progress.
-pub fn push(registry: &Registry, image: &Image, name: &str) -> Result<()> {
+/// Pushes an image and reports progress. Returns whether the registry changed.
+pub fn push(registry: &Registry, image: &Image, name: &str) -> Result<bool> {
     let (reporter, step) = (Reporter::new(), format!("push {name}"));
     reporter.begin(
         &step,
@@ -204,7 +204,7 @@ pub fn push(registry: &Registry, image: &Image, name: &str) -> Result<()> {
     );
     let changed = registry.push(image, name)?;
     reporter.finish(&step, if changed { "" } else { "up to date" });
-    Ok(())
+    Ok(changed)
 }
 
 /// Deletes untagged images other than `in_use`. Returns the bytes freed.

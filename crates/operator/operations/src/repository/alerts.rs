@@ -13,6 +13,7 @@ use crate::phase_context::Context;
 use crate::{context_folder, output, outside};
 
 /// In the context directory; exists once hosts have settings, so that removing the variable reaches them.
+/// It holds their digest once all hosts have accepted them.
 const MARKER: &str = "alerts_configured";
 
 /// Reads and validates the settings without contacting a host.
@@ -54,6 +55,19 @@ pub fn deploy(context: &Context<'_>, settings: Option<&Settings>) -> Result<()> 
     }
     if settings.is_none() && errors.is_empty() {
         std::fs::remove_file(marker)?;
+    } else if errors.is_empty() {
+        context_folder::write(&marker, 0o600, &digest(settings)?)?;
     }
     Ok(())
+}
+
+/// Whether all hosts have accepted these settings.
+pub(super) fn is_delivered(context: &Context<'_>, settings: Option<&Settings>) -> Result<bool> {
+    let delivered = std::fs::read(context.private.path(MARKER)).ok();
+    Ok(delivered == settings.map(|_| digest(settings)).transpose()?)
+}
+
+fn digest(settings: Option<&Settings>) -> Result<Vec<u8>> {
+    let digest = ring::digest::digest(&ring::digest::SHA256, &serde_json::to_vec(&settings)?);
+    Ok(digest.as_ref().to_vec())
 }

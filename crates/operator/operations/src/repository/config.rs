@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
 use hive_inventory::image::ImageSettings;
@@ -15,6 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::unheeded::unheeded;
 use super::{Remote, RequestError, alerts, call_each, own_repository};
+use crate::dry_run::Network;
 use crate::error::Result;
 use crate::hive_variables::Variables;
 use crate::phase_context::Context;
@@ -29,9 +31,12 @@ const TLS_MARKER: &str = "tls_logging_supported";
 const RELAY_MARKER: &str = "log_relay_supported";
 /// The policy of the last deployment, if it ever differed from the default.
 const DEPLOYED_POLICY: &str = "backup-policy.json";
+/// Exists while the repository host has not accepted the last configuration.
+const UNDELIVERED: &str = "repository_undelivered";
 const RESTIC: &str = "hive_backup_restic";
 
 /// What the inventory requests for backups, logs and alerts.
+#[derive(Debug)]
 pub struct Desired {
     config: Config,
     policy: Policy,
@@ -193,6 +198,34 @@ pub fn deploy(context: &Context<'_>, desired: &Desired, services: &Services) -> 
     Ok(())
 }
 
+/// The settings that differ from those that the hosts last accepted. No value is included, since some are passwords.
+pub fn differences(context: &Context<'_>, desired: &Desired) -> Result<Vec<&'static str>> {
+    let (old, new) = (deployed(context)?.unwrap_or_default(), &desired.config);
+    let policy: Policy = stored(context, DEPLOYED_POLICY)?.unwrap_or_default();
+    let parts = [
+        (old.scripts != new.scripts, "backup_scripts"),
+        (old.volumes != new.volumes, "hive_backup_volumes"),
+        (old.restic != new.restic, RESTIC),
+        (old.logs != new.logs, "log collection or monitor_error"),
+        (policy != desired.policy, "backup policy"),
+    ];
+    let mut names = Vec::from_iter(
+        parts
+            .into_iter()
+            .filter_map(|(differs, name)| differs.then_some(name)),
+    );
+    if names.is_empty() && old != *new {
+        names.push("retention");
+    }
+    if context.private.path(UNDELIVERED).exists() && own_repository(context.stage).is_some() {
+        names.push("the repository host has not accepted the last settings");
+    }
+    if !alerts::is_delivered(context, desired.alerts.as_ref())? {
+        names.push("hive_alerts");
+    }
+    Ok(names)
+}
+
 fn stored<T: DeserializeOwned>(context: &Context<'_>, name: &str) -> Result<Option<T>> {
     let path = context.private.path(name);
     if !path.exists() {
@@ -240,8 +273,15 @@ fn send_policy(context: &Context<'_>, remote: &Remote) -> Result<()> {
 /// Returns false if the host's image is too old. Services must remain deployable while the host is down.
 fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
     let remote = Remote::new(&context.private, host);
+    let undelivered = context.private.path(UNDELIVERED);
+    context_folder::write(&undelivered, 0o600, b"")?;
     match remote.call(&Request::Configure(Box::new(config.clone()))) {
-        Ok(_) => send_policy(context, &remote).map(|()| true),
+        Ok(_) => {
+            send_policy(context, &remote)?;
+            // Another deployment may have removed it.
+            drop(fs::remove_file(undelivered));
+            Ok(true)
+        }
         Err(error @ RequestError::Failed(..)) => Err(error.into()),
         Err(error) => {
             output::warn(&format!(
@@ -254,6 +294,13 @@ fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
 
 /// Directs logs to the TLS relay on each node, or over TLS to the repository host while a node has no relay.
 pub fn use_tls_logging(context: &Context<'_>, hive: &mut HiveWide) -> Result<()> {
+    if context
+        .variables
+        .dry_run()
+        .is_some_and(|run| run.network == Network::Offline)
+    {
+        return Ok(());
+    }
     let Some(files) = tls_logging(context)? else {
         return Ok(());
     };
@@ -272,11 +319,18 @@ pub fn use_tls_logging(context: &Context<'_>, hive: &mut HiveWide) -> Result<()>
             hive.tls_logging = Some(files);
             return Ok(());
         }
-        context_folder::write(&marker, 0o600, b"")?;
+        remember(context, &marker)?;
     }
     hive.repository = Some("127.0.0.1".into());
     hive.syslog_port = hive_repository::logs::RELAY_PORT;
     Ok(())
+}
+
+fn remember(context: &Context<'_>, marker: &Path) -> Result<()> {
+    match context.variables.dry_run() {
+        Some(_) => Ok(()),
+        None => context_folder::write(marker, 0o600, b""),
+    }
 }
 
 /// The log driver's TLS files, once the receiver is known to exist. Without it, no container could start.
@@ -291,7 +345,7 @@ fn tls_logging(context: &Context<'_>) -> Result<Option<TlsLogging>> {
             ));
             return Ok(None);
         }
-        context_folder::write(&marker, 0o600, b"")?;
+        remember(context, &marker)?;
     }
     Ok(Some(TlsLogging {
         ca_cert: hive_repository::TLS_AUTHORITY.into(),

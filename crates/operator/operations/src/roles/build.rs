@@ -1,16 +1,20 @@
 //! The `build-images` phase.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 
 use anyhow::{Context as _, anyhow};
 use hive_builder::oci;
+use hive_roles::ansible::Ansible;
 use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
+use hive_site::Host;
 use hive_site::service::model::ImageBuild;
 use hive_site::service::{HiveWide, ImageBase, built_name};
 
 use crate::cluster::{Link, session};
 use crate::credentials;
 use crate::error::{Bug, CommandError, Result};
+use crate::pending::Pending;
 use crate::phase_context::Context;
 use crate::{images, output, outside, service_names, ssh_files};
 
@@ -50,12 +54,47 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
         .map_err(|error| error.about(&format!("building images for {names}")))
 }
 
-fn build(
-    context: &Context<'_>,
-    builds: &[(&str, &ImageBuild)],
-    hive: &HiveWide,
-    force: bool,
-) -> Result<()> {
+/// For each service whose image is built from a reference or a Dockerfile, whether the build would run. Changes nothing.
+pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
+    let (services, hive) = super::selected(context)?;
+    let imported = images::imported(context)?;
+    let builds = services
+        .services
+        .values()
+        .filter_map(|service| Some((service.name.as_str(), service.build_on(context.stage.name)?)));
+    let builds: Vec<_> = builds
+        .filter(|(name, build)| {
+            let reference = format!("{}/{}:latest", hive.registry, built_name(name));
+            !matches!(build.base(), ImageBase::Packages(_))
+                && imported.references().all(|other| *other != reference)
+        })
+        .collect();
+    if builds.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let ansible = super::ansible(context.folder, &context.variables);
+    let host = repository(context)?;
+    with_builder(
+        context,
+        host,
+        &ansible,
+        &builds,
+        &hive,
+        false,
+        async |builder, jobs| {
+            let outdated = builder.outdated(jobs).await?;
+            let state = |(name, _): &(&str, _)| {
+                (
+                    (*name).to_owned(),
+                    outdated.iter().any(|job| job.name == built_name(name)),
+                )
+            };
+            Ok(builds.iter().map(state).collect())
+        },
+    )
+}
+
+fn repository<'a>(context: &Context<'a>) -> Result<&'a Host> {
     let stage = context.stage;
     let known = ssh_files::hosts(&context.private)?;
     let Some(repository) = stage
@@ -69,10 +108,51 @@ fn build(
         );
         return Err(CommandError::from(error).hint("run `hive build-infra` first"));
     };
+    Ok(repository)
+}
+
+fn build(
+    context: &Context<'_>,
+    builds: &[(&str, &ImageBuild)],
+    hive: &HiveWide,
+    force: bool,
+) -> Result<()> {
+    let host = repository(context)?;
     let lock = File::create(context.private.path("build-images.lock"))?;
     lock.try_lock()
         .context("another `hive build-images` is running for this stage")?;
     let ansible = super::prepare(context)?;
+    let _tunnels = crate::proxy::forward(context)?;
+    let before_push = |job: &Job| {
+        let services = builds
+            .iter()
+            .filter(|(name, _)| built_name(name) == job.name);
+        let services = services.map(|(name, _)| (*name).to_owned());
+        Pending::update(&context.private, |pending| pending.deploy.extend(services))
+            .map_err(|error| anyhow!(error.last_cause()))
+    };
+    with_builder(
+        context,
+        host,
+        &ansible,
+        builds,
+        hive,
+        force,
+        async |builder, jobs| Ok(builder.run_with(jobs, &before_push).await?),
+    )
+}
+
+/// Connects to the engine of the repository host and runs `work` on the jobs for `builds`.
+fn with_builder<T>(
+    context: &Context<'_>,
+    repository: &Host,
+    ansible: &Ansible,
+    builds: &[(&str, &ImageBuild)],
+    hive: &HiveWide,
+    force: bool,
+    work: impl AsyncFnOnce(&Builder<'_>, &[Job]) -> Result<T>,
+) -> Result<T> {
+    let stage = context.stage;
     let mut jobs = Vec::new();
     for &(service, build) in builds {
         let name = built_name(service);
@@ -96,7 +176,6 @@ fn build(
     if let Some(proxy) = crate::proxy::of(context, &evaluate())? {
         environment.extend(proxy.environment(repository.private_ip, &[]));
     }
-    let _tunnels = crate::proxy::forward(context)?;
     let sockets = tempfile::tempdir()?;
     let work = async {
         let config = ssh_files::config_file(&context.private);
@@ -105,7 +184,7 @@ fn build(
         let builder = Builder {
             engine: Engine::new(link.docker(), logins),
             socket: link.socket(),
-            ansible: &ansible,
+            ansible,
             evaluate: &evaluate,
             environment,
             hosts: stage
@@ -116,7 +195,7 @@ fn build(
             force,
             check: context.options.check,
         };
-        Ok(builder.run(&jobs).await?)
+        work(&builder, &jobs).await
     };
     session::run_part(work, || {
         "interrupted; unfinished images were not pushed".into()

@@ -1,5 +1,6 @@
 //! The steps of `setup-hosts` that change `/etc`: settings and addon roles.
 
+use hive_inventory::node::NodeStatus;
 use hive_layers::Name;
 use hive_roles::hosts::settings::Settings;
 use hive_roles::hosts::{Remote, addons};
@@ -24,7 +25,7 @@ pub fn selected<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
         .collect()
 }
 
-fn settings(context: &Context<'_>, host: &Host) -> Result<Settings> {
+pub(crate) fn settings(context: &Context<'_>, host: &Host) -> Result<Settings> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let proxy = crate::proxy::of(context, &evaluation)?;
     let docker_api = Variables::of_host(&evaluation, &host.name).truth("hive_docker_api")?;
@@ -99,26 +100,37 @@ pub fn apply(context: &Context<'_>, statuses: &[HostStatus]) -> Result<()> {
     addons::apply(&super::prepare(context)?, &targets, &roles)
 }
 
-/// Adds a notice to each host that lacks a layer which the site calls for.
-pub fn note_pending(context: &Context<'_>, statuses: &mut [HostStatus]) {
+/// The layers that the site calls for and a host lacks.
+pub fn missing_layers(
+    context: &Context<'_>,
+    host: &Host,
+    status: &NodeStatus,
+) -> Vec<&'static str> {
     let has_addons =
         !addons::present(&super::ansible(context.folder, &context.variables)).is_empty();
+    // `setup-hosts` reports invalid settings.
+    let has_settings =
+        settings(context, host).map_or(true, |settings| settings.revision().is_some());
+    let layers = [
+        (has_settings, Name::Settings, "proxy or Docker API settings"),
+        (has_addons, Name::Addon, "addon roles"),
+    ];
+    let missing = layers
+        .into_iter()
+        .filter(|(wanted, layer, _)| *wanted && !layer.is_reported(&status.notices));
+    missing.map(|(.., what)| what).collect()
+}
+
+/// Adds a notice to each host for its [`missing_layers`].
+pub fn note_pending(context: &Context<'_>, statuses: &mut [HostStatus]) {
     for host in statuses {
         let (Some(status), Some(host)) = (&mut host.status, context.stage.host(&host.host)) else {
             continue;
         };
-        // `setup-hosts` reports invalid settings.
-        let has_settings =
-            settings(context, host).map_or(true, |settings| settings.revision().is_some());
-        for (wanted, layer, what) in [
-            (has_settings, Name::Settings, "proxy or Docker API settings"),
-            (has_addons, Name::Addon, "addon roles"),
-        ] {
-            if wanted && !layer.is_reported(&status.notices) {
-                status
-                    .notices
-                    .push(format!("{what} are pending; run `hive setup-hosts`"));
-            }
+        for what in missing_layers(context, host, status) {
+            status
+                .notices
+                .push(format!("{what} are pending; run `hive setup-hosts`"));
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::pending::Pending;
 use crate::phase_context::Context;
 
 /// The selected services that have `initialize_roles`, in order of definition.
@@ -58,7 +59,13 @@ pub fn phase(context: &Context<'_>) -> Result<()> {
         for service in &services {
             let running = Running::read(&*cluster.manager().await).await?;
             match running.running_task(&service.name) {
-                Ok(task) => initialize(&cluster, &ansible, service, &running, task).await?,
+                Ok(task) => {
+                    initialize(&cluster, &ansible, service, &running, task).await?;
+                    Pending::update(&context.private, |pending| {
+                        pending.initialize.remove(&service.name);
+                    })?;
+                    output::say(&format!("{}: initialized", service.name));
+                }
                 Err(error) => {
                     skipped.push(service.name.as_str());
                     causes.push(error.last_cause());
@@ -115,6 +122,5 @@ async fn initialize(
         .run(&play)
         .await
         .with_context(|| format!("initializing {}", service.name))?;
-    output::say(&format!("{}: initialized", service.name));
     Ok(())
 }

@@ -83,7 +83,7 @@ fn prepare(context: &Context<'_>) -> Result<Ansible> {
 }
 
 /// The services that `-l` selects, read as far as roles are concerned.
-fn selected(context: &Context<'_>) -> Result<(Services, HiveWide)> {
+pub(crate) fn selected(context: &Context<'_>) -> Result<(Services, HiveWide)> {
     let site = &context.folder.site;
     let evaluation = outside::evaluation(site, &context.variables)?;
     let hive = hive_wide::of(context, &evaluation)?;

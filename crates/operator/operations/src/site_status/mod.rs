@@ -7,7 +7,7 @@ mod table;
 mod verdict;
 mod vips;
 
-use hive_inventory::node::NodeStatus;
+use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_inventory::seed::KnownSwarm;
 use hive_seeds::machines;
 use hive_site::{Provider, Stage};
@@ -86,6 +86,15 @@ pub fn ask(context: &ContextFolder, stage: &Stage) -> Result<Vec<HostStatus>> {
         let asked: Vec<_> = names.iter().map(|name| scope.spawn(|| ask(name))).collect();
         asked.into_iter().filter_map(|a| a.join().ok()).collect()
     }))
+}
+
+/// Whether a host reports itself as a manager of a swarm with quorum.
+pub fn has_quorum(host: &HostStatus) -> bool {
+    let swarm = host
+        .status
+        .as_ref()
+        .and_then(|status| status.swarm.as_ref());
+    swarm.is_some_and(|swarm| swarm.role == SwarmRole::Manager && swarm.quorum != Some(false))
 }
 
 /// Listens to all hosts of a stage.

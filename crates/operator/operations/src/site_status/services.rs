@@ -1,12 +1,13 @@
 //! Finds services that run fewer replicas than they should.
 
+use std::fmt;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEnum, TaskState};
 use serde::Serialize;
 
-use super::HostStatus;
+use super::{HostStatus, has_quorum};
 use crate::cluster::tasks::{Running, is_current, service_name, state};
 use crate::cluster::{Link, rows};
 use crate::context_folder::ContextFolder;
@@ -29,6 +30,15 @@ pub struct Problem {
     pub cause: Option<String>,
 }
 
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "runs {} of {} replicas", self.running, self.wanted)?;
+        self.cause
+            .iter()
+            .try_for_each(|cause| write!(f, ": {cause}"))
+    }
+}
+
 /// The result of checking all services of the swarm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
@@ -41,17 +51,7 @@ pub struct Report {
 impl Report {
     /// Queries the first host that reports itself as a manager with quorum.
     pub fn query(context: &ContextFolder, hosts: &[HostStatus]) -> Self {
-        let has_quorum = |host: &&HostStatus| {
-            let swarm = host
-                .status
-                .as_ref()
-                .and_then(|status| status.swarm.as_ref());
-            swarm.is_some_and(|swarm| {
-                swarm.role == hive_inventory::node::SwarmRole::Manager
-                    && swarm.quorum != Some(false)
-            })
-        };
-        let running = match hosts.iter().find(has_quorum) {
+        let running = match hosts.iter().find(|host| has_quorum(host)) {
             Some(manager) => read(context, &manager.host).map_err(|error| error.last_cause()),
             None => Err("no manager with quorum is reachable".to_owned()),
         };
@@ -64,18 +64,9 @@ impl Report {
     /// One line per problem; empty if there is none.
     pub fn text(&self) -> String {
         let line = |problem: &Problem| {
-            let Problem {
-                service,
-                running,
-                wanted,
-                cause,
-            } = problem;
-            let cause = cause
-                .as_ref()
-                .map(|cause| format!(": {cause}"))
-                .unwrap_or_default();
             format!(
-                "problem: service {service} runs {running} of {wanted} replicas{cause}; see `hive ps {service}`\n"
+                "problem: service {0} {problem}; see `hive ps {0}`\n",
+                problem.service
             )
         };
         let error = self

@@ -19,10 +19,12 @@ pub mod value;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use hive_site::StageName;
 use serde_json::Value;
 
+use crate::dry_run::{DryRun, Network};
 use crate::error::{Bug, CommandError, Result};
 use crate::output;
 use definition::{Scope, UnknownVariable};
@@ -44,6 +46,7 @@ pub struct Variables {
     stage: StageName,
     values: BTreeMap<&'static str, Resolved>,
     strangers: Vec<String>,
+    dry_run: Option<Arc<DryRun>>,
 }
 
 /// What the allocators of device ids and ports continue.
@@ -80,7 +83,21 @@ impl Variables {
             stage,
             values,
             strangers: strangers(root, &store),
+            dry_run: None,
         })
+    }
+
+    /// Makes evaluating the inventory with these variables free of side effects.
+    pub fn into_dry_run(self, network: Network) -> Self {
+        Self {
+            dry_run: Some(DryRun::new(network)),
+            ..self
+        }
+    }
+
+    /// Set by [`Self::into_dry_run`].
+    pub fn dry_run(&self) -> Option<&Arc<DryRun>> {
+        self.dry_run.as_ref()
     }
 
     /// Warns of persisted entries that have no effect.

@@ -112,9 +112,35 @@ impl Builder<'_> {
     /// # Errors
     /// A build fails. That image is not pushed.
     pub async fn run(&self, jobs: &[Job]) -> Result<()> {
+        self.run_with(jobs, &|_| Ok(())).await
+    }
+
+    /// The jobs that [`Self::run`] would build, including those whose base it would build. Changes nothing.
+    ///
+    /// # Errors
+    /// The engine does not respond, or an input cannot be read.
+    pub async fn outdated<'j>(&self, jobs: &'j [Job]) -> Result<Vec<&'j Job>> {
+        let mut outdated: Vec<&Job> = Vec::new();
+        for job in order::levels(jobs)?.into_iter().flatten() {
+            if outdated.iter().any(|base| order::needs(job, base)) || !self.is_current(job).await? {
+                outdated.push(job);
+            }
+        }
+        Ok(outdated)
+    }
+
+    /// Like [`Self::run`], and calls `before_push` for each image that is about to be pushed.
+    ///
+    /// # Errors
+    /// As [`Self::run`].
+    pub async fn run_with(
+        &self,
+        jobs: &[Job],
+        before_push: &dyn Fn(&Job) -> Result<()>,
+    ) -> Result<()> {
         for level in order::levels(jobs)? {
             let builds = stream::iter(level).map(|job| async move {
-                let error = self.update(job).await.err()?;
+                let error = self.update(job, before_push).await.err()?;
                 Some(format!("{} was not pushed: {error:#}", job.name))
             });
             let errors: Vec<Option<String>> = builds.buffer_unordered(PARALLEL).collect().await;
@@ -126,7 +152,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    async fn update(&self, job: &Job) -> Result<()> {
+    async fn update(&self, job: &Job, before_push: &dyn Fn(&Job) -> Result<()>) -> Result<()> {
         let say = |state: &str| output::say(&format!("{}: {state}", job.name));
         // The registry is authoritative: another operator or a bundle may have pushed the image.
         let pulled = !self.check && self.engine.pull(&job.reference()).await.is_ok();
@@ -140,6 +166,7 @@ impl Builder<'_> {
                 say("building");
                 self.build(job).await?;
             }
+            before_push(job)?;
             self.engine.push(&job.repository).await?;
             say(&format!("pushed {}", job.reference()));
         }

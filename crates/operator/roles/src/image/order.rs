@@ -4,12 +4,14 @@ use anyhow::{Result, ensure};
 
 use super::Job;
 
+/// Whether `job` is built from the image of `other`.
+pub(super) fn needs(job: &Job, other: &Job) -> bool {
+    let mut bases = job.source.references().iter();
+    bases.any(|base| *base == other.repository || *base == other.reference())
+}
+
 /// Groups jobs so that each depends only on earlier groups.
 pub(super) fn levels(jobs: &[Job]) -> Result<Vec<Vec<&Job>>> {
-    let needs = |job: &Job, other: &Job| {
-        let mut bases = job.source.references().iter();
-        bases.any(|base| *base == other.repository || *base == other.reference())
-    };
     let mut levels = Vec::new();
     let mut pending: Vec<&Job> = jobs.iter().collect();
     while !pending.is_empty() {

@@ -1,5 +1,5 @@
-# The hive definition: which machines there are. `hive bake` makes one sealed image of it, and
-# `hive run` starts its hosts on this machine.
+# The hive definition: the site's stages and their machines. After an edit, `hive check` validates
+# the site, `hive plan` shows what would change, and `hive apply` changes it.
 plugin: hive_inventory
 
 # The name of the hive is the domain part of every host name: the hosts of the private stage are
@@ -23,15 +23,15 @@ firewall:
 stages:
   # Up to three stages: `private` for trying things out, `staging`, `production`.
   private:
-    # Who makes the machines. `qemu` is built in and needs no root; others are vagrant, aws, azure,
+    # What creates the machines. `qemu` is built in and needs no root; others are vagrant, aws, azure,
     # gcp, openstack, prepared (machines that run already) and kickstart (bare metal).
     provider: qemu
 
     # The network of the hosts. The first host gets .4, the next .5, and so on.
     cidr: 192.168.77.0/24
 
-    # Three hosts, all of them hives: they host containers. With True the last one would be none, and
-    # kept for the repository.
+    # Three hosts, all of them swarm nodes. With True, the last one is outside the swarm and serves only
+    # as the repository host (registry, backups and logs).
     number_of_hosts: 3
     separate_repository: False
 
@@ -44,11 +44,11 @@ stages:
     mirrored_disk_size: 4
 
     # Where the DRBD module comes from. `kernel` is the 8.4 of Debian's kernel and works everywhere;
-    # DRBD 9, with a copy on each hive, is `linbit` (LINBIT's packages) or `deb` (your own).
+    # DRBD 9, with a replica on each node, is `linbit` (LINBIT's packages) or `deb` (your own).
     drbd:
       module: kernel
 
-    # Networks inside docker are cut from this one; without it docker chooses.
+    # The range of Docker's internal networks; without it, Docker chooses.
     # internal_cidr: 172.31.252.0/22
 
 # Further settings of the hosts are variables in inventory/group_vars/all.yml, such as:

@@ -1,0 +1,72 @@
+//! `hive apply`: makes the running stage match the site.
+
+use std::process::ExitCode;
+
+use clap::{Args as _, FromArgMatches as _};
+
+use super::build_volumes::BuildVolumes;
+use super::upgrade::Upgrade;
+use crate::args::Global;
+use crate::cluster::session;
+use crate::deployment::reveal::Reveal;
+use crate::deployment::waiting::PATIENCE;
+use crate::error::Result;
+use crate::plan::{self, Plan};
+use crate::site_folder::SiteFolder;
+use crate::{apply, confirmation, output};
+
+/// Arguments.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Shows the same plan as `hive plan`, asks once, and runs the phases that it needs, starting from an \
+     empty stage or any later state. Only services that it creates are initialized. It deletes no volume or \
+     machine, and reboots no host without --upgrade. After an interruption or a failure, run it again."
+)]
+pub struct Apply {
+    /// Also bake the host image and install it, rebooting one host at a time
+    #[arg(long)]
+    upgrade: bool,
+    /// Remove services, secrets and configs that are no longer in the inventory; volumes and networks are kept
+    #[arg(long)]
+    prune: bool,
+    /// Stop waiting for services after this many seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
+    timeout: u64,
+    #[command(flatten)]
+    reveal: Reveal,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Apply {
+    /// Plans, asks and applies.
+    pub fn run(self, global: &Global) -> Result<ExitCode> {
+        session::exit_on_signal_between_parts("interrupted; run the command again to finish")?;
+        let options = plan::Options {
+            prune: self.prune,
+            upgrade: self.upgrade,
+            reveal: self.reveal,
+        };
+        let folder = SiteFolder::open(global)?;
+        let plan = Plan::create::<BuildVolumes>(global, options)?;
+        output::data(&plan.to_string())?;
+        let upgrade = || {
+            let command = Upgrade::augment_args(clap::Command::new("upgrade"));
+            let confirmed =
+                Upgrade::from_arg_matches(&command.try_get_matches_from(["upgrade", "--yes"])?)?;
+            confirmed.run(global).map(drop)
+        };
+        let run = apply::Apply {
+            global,
+            folder: &folder,
+            plan: &plan,
+            prune: self.prune,
+            timeout: self.timeout,
+            upgrade: self.upgrade.then_some(&upgrade as &dyn Fn() -> Result<()>),
+        };
+        let question = format!("These changes will be applied to stage {}.", plan.stage);
+        run.run::<BuildVolumes>(|| confirmation::ask(&question, "apply", self.yes))?;
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,262 @@
+//! Applies a [`Plan`] by running the phases that it needs. Each phase is idempotent and the next plan lists what
+//! is left, so repeating the command finishes an interrupted run.
+
+use std::fs::File;
+
+use anyhow::{Context as _, anyhow};
+
+use crate::args::Global;
+use crate::deployment::waiting::{NotStarted, Waiting};
+use crate::deployment::{networks, services};
+use crate::desired::{self, Purpose};
+use crate::error::{CommandError, Interrupted, Result};
+use crate::pending::Pending;
+use crate::phase_context::{Context, Options};
+use crate::phase_inputs::Inputs;
+use crate::plan::{Action, Kind, Plan, Volumes};
+use crate::site_folder::SiteFolder;
+use crate::variables::definition::PHASES;
+use crate::{baking, infrastructure, output, phases, repository, roles, setup};
+
+/// One run of `hive apply`.
+pub struct Apply<'a> {
+    /// The global options.
+    pub global: &'a Global,
+    /// The site, opened before the plan was created.
+    pub folder: &'a SiteFolder,
+    /// What to do.
+    pub plan: &'a Plan,
+    /// Whether the plan was created with pruning.
+    pub prune: bool,
+    /// Seconds to wait for services.
+    pub timeout: u64,
+    /// Installs the baked image on all hosts. Without it, no host reboots.
+    pub upgrade: Option<&'a dyn Fn() -> Result<()>>,
+}
+
+impl Apply<'_> {
+    /// Calls `confirm` if there is anything to do, then does it.
+    ///
+    /// # Errors
+    /// The plan has conflicts, a phase fails, or the stage has a problem that remains.
+    pub fn run<V: Volumes>(&self, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
+        let plan = self.plan;
+        if plan
+            .changes
+            .iter()
+            .any(|change| change.action == Action::Blocked)
+        {
+            let error = anyhow!("the plan has conflicts; nothing was changed");
+            return Err(CommandError::from(error).hint("resolve the changes marked `! blocked`"));
+        }
+        if plan.facts.is_stuck {
+            return Err(self.problems("nothing was changed"));
+        }
+        let is_applied = |kind| kind != Kind::HostImage || self.upgrade.is_some();
+        let private = self.folder.context();
+        let mut _lock = None;
+        if plan.changes.iter().any(|change| is_applied(change.kind)) {
+            confirm()?;
+            let lock = File::create(private.made()?.path("apply.lock"))?;
+            lock.try_lock()
+                .context("another `hive apply` is running for this stage")?;
+            _lock = Some(lock);
+        }
+        let again = format!(
+            "after fixing this, run `hive -s {} apply` again",
+            plan.stage
+        );
+        self.phases::<V>()
+            .map_err(|error| match error.downcast_ref::<Interrupted>() {
+                Some(_) => error,
+                None => error.hint(again),
+            })?;
+        if self.upgrade.is_none() && plan.does(Action::Upgrade, Kind::HostImage) {
+            output::warn(&format!(
+                "hosts still run an outdated image; `hive -s {} apply --upgrade` reboots them one at a time",
+                plan.stage
+            ));
+        }
+        match plan.problems.is_empty() {
+            true => Ok(()),
+            false => Err(self.problems("the rest was applied")),
+        }
+    }
+
+    fn problems(&self, outcome: &str) -> CommandError {
+        let stage = &self.plan.stage;
+        let error = anyhow!(self.plan.problems.join("\n"))
+            .context(format!("stage {stage} has problems; {outcome}"));
+        CommandError::from(error).hint(format!("see `hive -s {stage} status`, and run `hive -s {stage} apply` again once they are fixed"))
+    }
+
+    fn phases<V: Volumes>(&self) -> Result<()> {
+        let (plan, facts) = (self.plan, &self.plan.facts);
+        let sets_up = self.hosts()?;
+        // A reinstalled repository host has an empty registry.
+        let builds =
+            plan.has(&[Kind::ContainerImage]) || (sets_up && facts.usable_hosts.is_empty());
+        self.phase("build-images", builds, roles::build::phase)?;
+        let needs = |kinds: &[Kind]| !facts.swarm_compared || plan.has(kinds);
+        self.phase(
+            "build-volumes",
+            needs(&[Kind::Volume, Kind::Machine]),
+            V::build,
+        )?;
+        self.phase("build-networks", needs(&[Kind::Network]), |context| {
+            networks::build(context, false)
+        })?;
+        let how = services::How {
+            waiting: Waiting {
+                detach: false,
+                timeout: self.timeout,
+            },
+            initialize_created: true,
+            confirmed: facts.swarm_compared.then(|| services::Confirmed {
+                pull: facts.pull.clone(),
+                prune: self.prune,
+            }),
+            ..services::How::default()
+        };
+        let deploys = needs(&[
+            Kind::BackupSettings,
+            Kind::Secret,
+            Kind::Config,
+            Kind::Service,
+        ]) || (builds && !Pending::load(&self.folder.context())?.deploy.is_empty());
+        if let Err(error) = self.phase("deploy-services", deploys, |context| {
+            services::deploy(context, &how)
+        }) {
+            if let Some(NotStarted { failed, .. }) = error.downcast_ref()
+                && let Err(also) = self.initialize(failed)
+            {
+                if also.downcast_ref::<Interrupted>().is_some() {
+                    return Err(also);
+                }
+                output::say(also.text().trim_end());
+            }
+            return Err(error);
+        }
+        self.initialize(&[])?;
+        let last = PHASES[PHASES.len() - 1];
+        if sets_up
+            || deploys
+            || self.folder.variables.text("start_phase") != Some(last)
+            || !plan.changes.is_empty()
+        {
+            self.folder.variables.save_start_phase(last)?;
+        }
+        if deploys {
+            self.verify_backup_settings()?;
+        }
+        Ok(())
+    }
+
+    /// Bakes, creates machines, sets hosts up and upgrades them. Returns whether they were set up.
+    fn hosts(&self) -> Result<bool> {
+        let plan = self.plan;
+        if plan.does(Action::Build, Kind::HostImage)
+            && (self.upgrade.is_some() || plan.does(Action::Create, Kind::Machine))
+        {
+            baking::implied(self.global)?;
+        }
+        let has_machines = plan.has(&[Kind::Machine]);
+        if has_machines {
+            // The next run then waits for hosts that are still booting.
+            self.folder.variables.save_start_phase(PHASES[0])?;
+        }
+        if plan.facts.machines_compared {
+            self.phase("build-infra", has_machines, infrastructure::build)?;
+        }
+        let set_up = || {
+            let options = Options::new(false, false, plan.facts.usable_hosts.clone());
+            phases::run_in(
+                self.folder,
+                self.global,
+                "setup-hosts",
+                options,
+                setup::phase,
+            )
+        };
+        let mut sets_up = plan.has(&[Kind::Seed, Kind::HostSettings]);
+        if sets_up {
+            set_up()?;
+        }
+        if let Some(upgrade) = self
+            .upgrade
+            .filter(|_| plan.does(Action::Upgrade, Kind::HostImage))
+        {
+            upgrade()?;
+            // The new image may support settings that the old one ignored.
+            set_up()?;
+            sets_up = true;
+        }
+        Ok(sets_up)
+    }
+
+    /// Runs a phase if it is needed. Otherwise the stage matches its inputs, which is recorded.
+    fn phase(
+        &self,
+        name: &'static str,
+        is_needed: bool,
+        work: impl FnOnce(&Context<'_>) -> Result<()>,
+    ) -> Result<()> {
+        match is_needed {
+            true => phases::run_in(self.folder, self.global, name, Options::default(), work),
+            false => Inputs::current(self.global, self.folder, name)?
+                .record(&self.folder.context(), name),
+        }
+    }
+
+    /// Initializes the services that this run or an earlier one created, except those that `failed` to start.
+    fn initialize(&self, failed: &[String]) -> Result<()> {
+        const PHASE: &str = "initialize-services";
+        let pending = Pending::load(&self.folder.context())?.initialize;
+        if pending.is_empty() {
+            return Ok(());
+        }
+        let context = Context::for_phase(self.global, self.folder, PHASE, Options::default())?;
+        let mut names = Vec::from_iter(
+            roles::initialize::services(&context)?
+                .into_iter()
+                .map(|service| service.name),
+        );
+        Pending::update(&context.private, |pending| {
+            pending.initialize.retain(|name| names.contains(name))
+        })?;
+        names.retain(|name| pending.contains(name) && !failed.contains(name));
+        if names.is_empty() {
+            return Ok(());
+        }
+        phases::run_in(
+            self.folder,
+            self.global,
+            PHASE,
+            Options::new(false, false, names),
+            roles::initialize::phase,
+        )
+    }
+
+    /// A deployment only warns if a host does not accept them.
+    fn verify_backup_settings(&self) -> Result<()> {
+        let context = Context::for_phase(
+            self.global,
+            self.folder,
+            "deploy-services",
+            Options::default(),
+        )?;
+        let (reading, ..) = desired::reading(&context, Purpose::Look)?;
+        let left = repository::config::differences(
+            &context,
+            &repository::config::of(&context, &reading.services)?,
+        )?;
+        match left.is_empty() {
+            true => Ok(()),
+            false => Err(anyhow!(left.join("; "))
+                .context(
+                    "services were deployed, but backup or monitoring settings were not delivered",
+                )
+                .into()),
+        }
+    }
+}

@@ -1,0 +1,349 @@
+//! Checks one stage with the code that its phases use to read the site.
+
+use std::path::Path;
+
+use hive_builder::bake::{self, relock};
+use hive_builder::cache::Cache;
+use hive_builder::lock::Lock;
+use hive_deploy::reachability;
+use hive_providers::cloud::Spec;
+use hive_roles::hosts::{addons, unsupported};
+use hive_site::service::model::{Material, Services};
+use hive_site::service::{ImageBase, Reading};
+use hive_site::{Diagnostics, SourceFile};
+
+use super::Finding;
+use crate::args::Global;
+use crate::desired::{self, Purpose};
+use crate::dry_run::Network;
+use crate::error::{CommandError, Result};
+use crate::phase_context::{Context, Options};
+use crate::site_folder::{self, SiteFolder};
+use crate::{baking, outside, repository, roles, service_names, zabbix};
+
+const DEPLOY: &str = "deploy-services";
+const INITIALIZE: &str = "initialize-services";
+
+/// How much to check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// What would stop a phase.
+    Phases,
+    /// Also the host image, Dockerfiles and addon roles.
+    Everything,
+}
+
+/// Checks the selected stage. That the site does not define it is an error only if `must_exist`.
+pub fn check(global: &Global, scope: Scope, must_exist: bool) -> Vec<Finding> {
+    let sources =
+        site_folder::variables(global).and_then(|variables| SiteFolder::sources(&variables));
+    let mut checker = Checker {
+        sources: sources.unwrap_or_default(),
+        findings: Vec::new(),
+    };
+    let opened = SiteFolder::open_dry(global, Network::Offline);
+    if let Some((folder, warnings)) = checker.run(Some(INITIALIZE), opened) {
+        checker
+            .findings
+            .extend(warnings.into_iter().map(Finding::from));
+        if must_exist || folder.stage(global).is_ok() {
+            let checked = checker.stage(global, &folder, scope);
+            checker.run(Some(INITIALIZE), checked);
+        }
+    }
+    checker.findings
+}
+
+struct Checker {
+    /// The files of the inventory.
+    sources: Vec<SourceFile>,
+    findings: Vec<Finding>,
+}
+
+impl Checker {
+    /// Records the error of a step that the phase `stops` also takes.
+    fn run<T>(&mut self, stops: Option<&'static str>, result: Result<T>) -> Option<T> {
+        let error = match result {
+            Ok(value) => return Some(value),
+            Err(error) => error,
+        };
+        for finding in self.describe(&error) {
+            self.findings.push(Finding { stops, ..finding });
+        }
+        None
+    }
+
+    /// An error without a place gets that of the variable that it names.
+    fn describe(&self, error: &CommandError) -> Vec<Finding> {
+        if let Some(diagnostics) = error.downcast_ref::<Diagnostics>() {
+            return diagnostics.iter().cloned().map(Finding::from).collect();
+        }
+        let text = error.text();
+        let (message, hint) = text.split_once("\n  hint: ").unwrap_or((&text, ""));
+        let message = message
+            .trim_start_matches("error: ")
+            .replace("\n  cause:", ":");
+        let mut finding = Finding::error(Vec::from_iter(message.split_whitespace()).join(" "));
+        if !hint.is_empty() {
+            finding = finding.help(Vec::from_iter(hint.split_whitespace()).join(" "));
+        }
+        let words = message.split(|c: char| !c.is_alphanumeric() && !"_.-".contains(c));
+        let place = words
+            .filter(|word| word.starts_with("hive_"))
+            .find_map(|setting| {
+                let line = |file: &SourceFile| line_of(&file.text, setting);
+                self.sources
+                    .iter()
+                    .find_map(|file| Some((&file.path, line(file)?)))
+            });
+        vec![match place {
+            Some((path, line)) => finding.at(path, line),
+            None => finding,
+        }]
+    }
+
+    fn stage(&mut self, global: &Global, folder: &SiteFolder, scope: Scope) -> Result<()> {
+        let context = |phase| Context::for_phase(global, folder, phase, Options::default());
+        let (setup, deploy) = (context("setup-hosts")?, context(DEPLOY)?);
+        let first = self.findings.len();
+        if setup.stage.provider.is_cloud() {
+            self.run(Some("build-infra"), cloud(&context("build-infra")?));
+        }
+        self.run(Some("setup-hosts"), host_settings(&setup));
+        let for_roles = self.run(Some(INITIALIZE), roles::selected(&context(INITIALIZE)?));
+        let generated = Generated::of(&deploy)?;
+        self.services(&deploy, &generated);
+        let missing = folder
+            .variables
+            .dry_run()
+            .map(|run| run.missing())
+            .unwrap_or_default();
+        if missing.iter().any(|path| generated.includes(path)) {
+            for finding in &mut self.findings[first..] {
+                if finding.stops.is_some() && may_come_from_lookup(finding, &missing) {
+                    *finding = finding.clone().deferred();
+                }
+            }
+        }
+        if scope == Scope::Everything {
+            if let Some((services, _)) = for_roles {
+                self.dockerfiles(&deploy, &services);
+            }
+            self.addon_roles(&setup);
+            let image = self.host_image(&setup);
+            self.run(None, image);
+        }
+        Ok(())
+    }
+
+    fn services(&mut self, context: &Context<'_>, generated: &Generated<'_>) {
+        let Some((reading, evaluation, registry)) =
+            self.run(Some(DEPLOY), desired::reading(context, Purpose::Look))
+        else {
+            return;
+        };
+        self.findings
+            .extend(reading.warnings.iter().cloned().map(Finding::from));
+        self.run(
+            Some(DEPLOY),
+            repository::config::of(context, &reading.services),
+        );
+        let has_contents = self.contents(context, &reading, generated);
+        let convert =
+            |purpose| desired::convert(context, reading.clone(), &evaluation, &registry, purpose);
+        let Some(wanted) = self.run(Some(DEPLOY), convert(Purpose::WithoutContents)) else {
+            return;
+        };
+        // Not everyone who edits the site has the key of its secrets.
+        if has_contents && let Err(error) = convert(Purpose::Look) {
+            for mut finding in self.describe(&error) {
+                finding.diagnostic.severity = hive_site::Severity::Warning;
+                self.findings.push(finding.stops(DEPLOY));
+            }
+        }
+        for service in &wanted.desired.services {
+            let findings = match reachability::check(service, context.stage) {
+                Ok(warnings) => warnings.into_iter().map(Finding::warning).collect(),
+                Err(error) => vec![Finding::error(error).stops(DEPLOY)],
+            };
+            let (path, line) = &reading.services.services[&service.name].defined;
+            self.findings
+                .extend(findings.into_iter().map(|finding| finding.at(path, *line)));
+        }
+    }
+
+    /// Returns whether the files and environment variables of all secrets and configs exist.
+    fn contents(
+        &mut self,
+        context: &Context<'_>,
+        reading: &Reading,
+        generated: &Generated<'_>,
+    ) -> bool {
+        let before = self.findings.len();
+        let services = &reading.services;
+        for (kind, materials) in [("secret", &services.secrets), ("config", &services.configs)] {
+            for (name, material) in materials {
+                let finding = match material {
+                    Material::File(path) if !context.folder.root.join(path).exists() => {
+                        let finding = Finding::error(format!("the file of {kind} `{name}` does not exist: {path}"))
+                            .help("create it, or correct the path, which is relative to the site directory");
+                        match generated.includes(path) {
+                            true => finding.deferred(),
+                            false => finding.stops(DEPLOY),
+                        }
+                    }
+                    Material::Environment(variable) if std::env::var_os(variable).is_none() => {
+                        Finding::warning(format!("{kind} `{name}` comes from the environment, where {variable} is not set"))
+                            .help(format!("set {variable} when deploying"))
+                            .stops(DEPLOY)
+                    }
+                    _ => continue,
+                };
+                self.findings
+                    .push(match reading.materials.get(&format!("{kind} {name}")) {
+                        Some((path, line)) => finding.at(path, *line),
+                        None => finding,
+                    });
+            }
+        }
+        self.findings.len() == before
+    }
+
+    fn dockerfiles(&mut self, context: &Context<'_>, services: &Services) {
+        for (name, service) in &services.services {
+            if let Some(ImageBase::Dockerfile(directory)) = service
+                .build_on(context.stage.name)
+                .map(|build| build.base())
+                && !["Dockerfile", "dockerfile"]
+                    .iter()
+                    .any(|file| context.folder.root.join(&directory).join(file).exists())
+            {
+                let finding = Finding::error(format!(
+                    "the directory `{directory}` of service `{name}` has no Dockerfile"
+                ))
+                .help("create one, or correct the path, which is relative to the site directory");
+                self.findings
+                    .push(finding.at(&service.defined.0, service.defined.1));
+            }
+        }
+    }
+
+    fn addon_roles(&mut self, context: &Context<'_>) {
+        for task in unsupported::find(&roles::ansible(context.folder, &context.variables)) {
+            let path = task
+                .file
+                .strip_prefix(&context.folder.root)
+                .unwrap_or(&task.file);
+            let finding = Finding::warning(format!(
+                "the addon task `{}` cannot work on hive's hosts",
+                task.task
+            ));
+            self.findings.push(
+                finding
+                    .help(task.obstacle.advice())
+                    .at(&path.to_string_lossy(), task.line),
+            );
+        }
+    }
+
+    fn host_image(&mut self, context: &Context<'_>) -> Result<()> {
+        // An unreadable lock is reported once for the whole site.
+        let Ok(lock) = Lock::load(&context.folder.root) else {
+            return Ok(());
+        };
+        let mut request = baking::request(context.folder, context.stage, Vec::new())?;
+        let stale = relock::stale(&request)?;
+        if lock.is_some() && !stale.is_empty() {
+            let message = format!(
+                "hive.lock does not match the packages requested for {}",
+                stale.join(", ")
+            );
+            self.findings.push(
+                Finding::warning(message)
+                    .help("run `hive lock`")
+                    .at("hive.lock", 1),
+            );
+        }
+        // Planning reads all files of the image. Empty directories keep it from reading baked images.
+        let scratch = tempfile::tempdir()?;
+        request.out = scratch.path().to_owned();
+        bake::plan_with(
+            &request,
+            &baking::layer(context.stage)?,
+            &Cache::open(Some(scratch.path()))?,
+        )?;
+        Ok(())
+    }
+}
+
+/// The line that defines a setting such as `hive_users.ann.uid`, or as much of it as is in block style.
+fn line_of(text: &str, setting: &str) -> Option<usize> {
+    let mut lines = (1..).zip(text.lines());
+    let find = |key: &str| {
+        let defines = |line: &str| {
+            line.split_once(':')
+                .is_some_and(|(name, _)| name.trim() == key)
+        };
+        lines
+            .find(|(_, line)| defines(line))
+            .map(|(number, _)| number)
+    };
+    setting.split('.').map_while(find).last()
+}
+
+fn cloud(context: &Context<'_>) -> Result<()> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    Spec::for_services(
+        context.stage,
+        &evaluation,
+        &desired::for_infrastructure(context)?,
+    )?;
+    Ok(())
+}
+
+fn host_settings(context: &Context<'_>) -> Result<()> {
+    for host in context.stage.hosts() {
+        roles::hosts::settings(context, host)?;
+    }
+    zabbix::wanted_image(context).map(drop)
+}
+
+/// Which missing files a phase may still generate.
+struct Generated<'a> {
+    context: &'a Context<'a>,
+    /// Roles can write anywhere.
+    has_roles: bool,
+}
+
+impl<'a> Generated<'a> {
+    fn of(context: &'a Context<'a>) -> Result<Self> {
+        let services = service_names::of_stage(&context.folder.site, context.stage.name)?;
+        let has_addons =
+            !addons::present(&roles::ansible(context.folder, &context.variables)).is_empty();
+        Ok(Self {
+            context,
+            has_roles: has_addons || services.iter().any(|service| service.built),
+        })
+    }
+
+    fn includes(&self, path: impl AsRef<Path>) -> bool {
+        self.has_roles
+            || self
+                .context
+                .folder
+                .root
+                .join(path)
+                .starts_with(self.context.private.path(""))
+    }
+}
+
+/// Whether the finding is about a template, or names one of the `missing` files.
+fn may_come_from_lookup(finding: &Finding, missing: &[String]) -> bool {
+    let diagnostic = &finding.diagnostic;
+    let names_file = |text: &String| missing.iter().any(|path| text.contains(path));
+    let is_template = diagnostic
+        .excerpt
+        .as_ref()
+        .is_some_and(|place| place.text.contains("lookup") || place.text.contains("query("));
+    is_template || names_file(&diagnostic.message) || diagnostic.notes.iter().any(names_file)
+}

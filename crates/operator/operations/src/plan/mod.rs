@@ -1,0 +1,183 @@
+//! Compares the site with the running stage. Changes nothing.
+
+mod change;
+mod hosts;
+mod swarm;
+mod volumes;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+
+pub use change::{Action, Change, Kind};
+pub use volumes::Volumes;
+
+use crate::args::Global;
+use crate::deployment::reveal::Reveal;
+use crate::dry_run::Network;
+use crate::error::Result;
+use crate::phase_context::{Context, Options as PhaseOptions};
+use crate::phase_inputs::{BUNDLE, Inputs};
+use crate::site_folder::SiteFolder;
+use crate::variables::definition::PHASES;
+use crate::{check, roles, site_status, ssh_files};
+
+/// What to compare and show.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Options {
+    /// Remove services, secrets and configs that are no longer in the inventory.
+    pub prune: bool,
+    /// Treat an image that was never baked on this machine as outdated.
+    pub upgrade: bool,
+    /// Whether to show values that may be secret.
+    pub reveal: Reveal,
+}
+
+/// The differences between a site and its stage.
+#[derive(Debug, Default, Serialize)]
+pub struct Plan {
+    /// The stage's name.
+    pub stage: String,
+    /// The differences, in the order of the phases.
+    pub changes: Vec<Change>,
+    /// What is wrong with the stage and cannot be fixed by applying the plan.
+    pub problems: Vec<String>,
+    /// What is kept although the site does not define it, or was not compared.
+    pub notes: Vec<String>,
+    /// What [`crate::apply`] needs besides the changes.
+    #[serde(skip)]
+    pub(crate) facts: Facts,
+}
+
+/// Results of the comparison that are not shown.
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    /// Whether the machines are known to match the inventory, apart from the listed changes.
+    pub machines_compared: bool,
+    /// Whether the swarm's objects were compared.
+    pub swarm_compared: bool,
+    /// Whether nothing can be applied, because the swarm has no quorum and no change restores it.
+    pub is_stuck: bool,
+    /// The hosts to set up, if others are down; empty for all.
+    pub usable_hosts: Vec<String>,
+    /// The services whose images must be pulled.
+    pub pull: BTreeSet<String>,
+}
+
+impl Plan {
+    /// Checks the site and compares it with the selected stage.
+    pub fn create<V: Volumes>(global: &Global, options: Options) -> Result<Self> {
+        let is_readable = check::require(global, PHASES[0])?;
+        let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
+        let context = |phase| Context::for_phase(global, &folder, phase, PhaseOptions::default());
+        let setup = context("setup-hosts")?;
+        let mut plan = Self {
+            stage: setup.stage.name.to_string(),
+            ..Self::default()
+        };
+        let statuses = site_status::ask(&setup.private, setup.stage)?;
+        let known = ssh_files::hosts(&setup.private)?;
+        hosts::machines(&mut plan, &context("build-infra")?, &statuses, &known)?;
+        hosts::image(&mut plan, &setup, &statuses, &known, options.upgrade)?;
+        let is_forming = hosts::setup(&mut plan, &setup, &statuses)?;
+        plan.container_images(&context("build-images")?, &statuses)?;
+
+        let deploy = context("deploy-services")?;
+        let has_quorum = statuses.iter().any(site_status::has_quorum);
+        if has_quorum && is_readable {
+            swarm::compare::<V>(&mut plan, &deploy, options)?;
+        } else if !has_quorum && !is_forming {
+            plan.facts.is_stuck = true;
+            plan.problems.push("no manager with quorum is reachable, so volumes, networks and services were not compared".into());
+        } else if is_readable
+            && crate::known_swarm::load(&deploy.private)?.is_none()
+            && (known.is_empty() || hosts::is_new(&deploy))
+        {
+            swarm::compare_with_empty(&mut plan, &deploy, options)?;
+        } else {
+            let detail = "volumes, networks and services are compared and applied once the hosts and images are ready";
+            plan.changes
+                .push(Change::new(Action::Update, Kind::Service, "(all)").with([detail]));
+        }
+        plan.changes
+            .sort_by_key(|change| (change.action == Action::Initialize, change.kind));
+        Ok(plan)
+    }
+
+    /// The engine that built an image knows its inputs exactly; other images are compared with the last build.
+    fn container_images(
+        &mut self,
+        context: &Context<'_>,
+        statuses: &[site_status::HostStatus],
+    ) -> Result<()> {
+        const PHASE: &str = "build-images";
+        let current = Inputs::current(context.global, context.folder, PHASE)?;
+        let mut outdated: BTreeSet<String> = current
+            .changed_since(&Inputs::recorded(&context.private, PHASE).unwrap_or_default())
+            .into_iter()
+            .collect();
+        outdated.retain(|name| current.has(name));
+        let has_engine = statuses.iter().any(|host| {
+            context
+                .stage
+                .repository()
+                .is_some_and(|repository| repository.name == host.host)
+                && host
+                    .status
+                    .as_ref()
+                    .is_some_and(|status| status.docker.is_some())
+        });
+        if has_engine && current != Inputs::default() {
+            for (name, is_outdated) in roles::build::outdated(context)? {
+                match is_outdated {
+                    true => outdated.insert(name),
+                    false => outdated.remove(&name),
+                };
+            }
+        }
+        for name in outdated {
+            let detail = match name == BUNDLE {
+                true => "its images are pushed to the site registry",
+                false => "the service is updated if the image changes",
+            };
+            self.changes
+                .push(Change::new(Action::Build, Kind::ContainerImage, name).with([detail]));
+        }
+        Ok(())
+    }
+
+    /// Whether there is a change of one of these kinds.
+    pub fn has(&self, kinds: &[Kind]) -> bool {
+        self.changes
+            .iter()
+            .any(|change| kinds.contains(&change.kind))
+    }
+
+    /// Whether there is a change of this kind and action.
+    pub fn does(&self, action: Action, kind: Kind) -> bool {
+        self.changes
+            .iter()
+            .any(|change| (change.action, change.kind) == (action, kind))
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.changes
+            .iter()
+            .try_for_each(|change| write!(f, "{change}"))?;
+        self.notes
+            .iter()
+            .try_for_each(|note| writeln!(f, "note: {note}"))?;
+        self.problems
+            .iter()
+            .try_for_each(|problem| writeln!(f, "problem: {problem}"))?;
+        match (self.changes.len(), self.problems.is_empty()) {
+            (0, true) => writeln!(f, "Stage {} matches the site.", self.stage),
+            (0, false) => Ok(()),
+            (1, _) => writeln!(f, "1 change in stage {}.", self.stage),
+            (count, _) => writeln!(f, "{count} changes in stage {}.", self.stage),
+        }
+    }
+}

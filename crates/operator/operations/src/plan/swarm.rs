@@ -1,0 +1,235 @@
+//! Compares volumes, networks, services and backup settings.
+
+use hive_deploy::actual::Actual;
+use hive_deploy::convergence::Goal;
+use hive_deploy::desired::VolumeSource;
+use hive_deploy::plan::{self, Images, Request};
+
+use super::{Action, Change, Kind, Options, Plan, Volumes};
+use crate::cluster::tasks::Running;
+use crate::cluster::{Cluster, session};
+use crate::deployment::connected::Connected;
+use crate::deployment::missing::{self, Needs};
+use crate::deployment::{pulls, waiting};
+use crate::desired::{self, Purpose, Wanted};
+use crate::error::{Result, Usage};
+use crate::pending::Pending;
+use crate::phase_context::Context;
+use crate::{repository, site_status};
+
+/// Compares the site with the running swarm.
+pub fn compare<V: Volumes>(plan: &mut Plan, context: &Context<'_>, options: Options) -> Result<()> {
+    let mut wanted = desired::of(context, Purpose::Look)?;
+    V::locate_shares(context, &mut wanted)?;
+    let work = async {
+        let cluster = Cluster::connect(&context.private, context.stage).await?;
+        let mut connected =
+            Connected::to_all(&cluster, "its images and volumes are not compared").await;
+        let images = pulls::survey(&mut connected, &wanted.desired.services, &[]).await?;
+        let actual = connected
+            .actual(!wanted.services.volumes.is_empty())
+            .await?;
+        add_steps(
+            plan,
+            &wanted,
+            &actual,
+            &images,
+            &Request::volumes(),
+            options,
+        )?;
+        add_unavailable_shares(plan, &wanted, &actual);
+        let (mirrored, leftovers) =
+            V::plan_mirrored(context, &mut connected, &actual, &wanted).await?;
+        add_mirrored(plan, &mirrored, &leftovers);
+        let services = add_services(plan, context, wanted, &actual, &images, options)?;
+
+        let mut awaited = waiting::awaited(&services, &actual);
+        awaited.retain(|(name, _)| {
+            !plan.changes.iter().any(|change| {
+                (change.kind, &change.name) == (Kind::Service, name)
+                    && change.action != Action::Initialize
+            })
+        });
+        if !awaited.is_empty() {
+            let problems =
+                site_status::services::problems(&Running::read(&*cluster.manager().await).await?);
+            for (name, goal) in awaited {
+                let detail = match problems.iter().find(|problem| problem.service == name) {
+                    Some(problem) => problem.to_string(),
+                    None if goal == Goal::Return => continue,
+                    None => "an update is in progress".to_owned(),
+                };
+                plan.facts.pull.insert(name.clone());
+                plan.changes
+                    .push(Change::new(Action::Wait, Kind::Service, name).with([detail]));
+            }
+        }
+        plan.facts.swarm_compared = true;
+        Ok(())
+    };
+    session::run_part(work, || "interrupted; nothing was changed".into())
+}
+
+/// Lists what a swarm that does not exist yet will get.
+pub fn compare_with_empty(plan: &mut Plan, context: &Context<'_>, options: Options) -> Result<()> {
+    let wanted = desired::of(context, Purpose::Look)?;
+    let volumes = wanted.services.volumes.keys();
+    plan.changes
+        .extend(volumes.map(|name| Change::new(Action::Create, Kind::Volume, name)));
+    add_services(
+        plan,
+        context,
+        wanted,
+        &Actual::default(),
+        &Images::default(),
+        options,
+    )
+    .map(drop)
+}
+
+/// Adds the steps of the requested kinds, and returns them.
+fn add_steps(
+    plan: &mut Plan,
+    wanted: &Wanted,
+    actual: &Actual,
+    images: &Images,
+    request: &Request,
+    options: Options,
+) -> Result<plan::Plan> {
+    let mut steps = plan::plan(&wanted.desired, actual, images, request)
+        .map_err(|error| Usage(error.to_string()))?;
+    let is_about_services = request.kinds.contains(&plan::Kind::Service);
+    // A request for services also covers the networks and volumes that they lack, which are listed already.
+    let is_listed =
+        |kind| is_about_services && matches!(kind, plan::Kind::Network | plan::Kind::Volume);
+    steps.steps.retain(|step| !is_listed(step.kind));
+    plan.changes.extend(
+        options
+            .reveal
+            .plan(&steps)
+            .steps
+            .iter()
+            .filter_map(Change::of_step),
+    );
+    for left in steps.leftovers.iter().filter(|left| !is_listed(left.kind)) {
+        let remedy = if is_about_services {
+            "; --prune removes it"
+        } else {
+            ""
+        };
+        plan.notes.push(format!(
+            "{} {} is no longer in the inventory and is kept{remedy}",
+            left.kind, left.name
+        ));
+    }
+    Ok(steps)
+}
+
+fn add_unavailable_shares(plan: &mut Plan, wanted: &Wanted, actual: &Actual) {
+    // Building the infrastructure may create the file server.
+    let action = if plan.has(&[Kind::Machine]) {
+        Action::Create
+    } else {
+        Action::Blocked
+    };
+    for volume in wanted
+        .desired
+        .volumes
+        .iter()
+        .filter(|volume| volume.source == VolumeSource::Elsewhere)
+    {
+        if let Some(cause) = missing::absent(&volume.name, &wanted.services, actual) {
+            let fix = "it needs the cloud's file server, which `hive build-infra` creates, or `hive_nfs_server`";
+            plan.changes
+                .push(Change::new(action, Kind::Volume, &volume.name).with([cause.as_str(), fix]));
+        }
+    }
+}
+
+fn add_mirrored(plan: &mut Plan, mirrored: &hive_volumes::plan::Plan, leftovers: &[String]) {
+    use hive_volumes::plan as volumes;
+    for line in &mirrored.lines {
+        let action = match line.action {
+            volumes::Action::Unchanged => continue,
+            volumes::Action::Create(_) => Action::Create,
+            _ => Action::Update,
+        };
+        let text = volumes::Plan {
+            lines: vec![line.clone()],
+        }
+        .to_string();
+        let detail = text
+            .trim_end()
+            .split_once(": ")
+            .map(|(_, detail)| format!("mirrored: {detail}"));
+        plan.changes
+            .push(Change::new(action, Kind::Volume, line.name.as_str()).with(detail));
+    }
+    let kept = |name| format!("volume {name} is no longer in the inventory and is kept");
+    plan.notes.extend(leftovers.iter().map(kept));
+}
+
+/// Adds networks, backup settings and services, and returns the steps of the services.
+fn add_services(
+    plan: &mut Plan,
+    context: &Context<'_>,
+    mut wanted: Wanted,
+    actual: &Actual,
+    images: &Images,
+    options: Options,
+) -> Result<plan::Plan> {
+    add_steps(plan, &wanted, actual, images, &Request::networks(), options)?;
+    let backup = repository::config::differences(
+        context,
+        &repository::config::of(context, &wanted.services)?,
+    )?;
+    if !backup.is_empty() {
+        plan.changes.push(
+            Change::new(
+                Action::Update,
+                Kind::BackupSettings,
+                context.stage.name.name(),
+            )
+            .with(backup),
+        );
+    }
+    let needs = Needs::of(&Vec::from_iter(&wanted.desired.services));
+    let mut request = needs.narrow(&mut wanted.desired, actual, Request::services());
+    request.prune = options.prune;
+    let steps = add_steps(plan, &wanted, actual, images, &request, options)?;
+
+    let pending = Pending::load(&context.private)?;
+    for step in steps
+        .steps
+        .iter()
+        .filter(|step| step.kind == plan::Kind::Service)
+    {
+        let (name, is_new) = (
+            &step.name,
+            matches!(step.action, plan::Action::Create { .. }),
+        );
+        let has_new_image = matches!(&step.action, plan::Action::Update { changes, .. } if changes.iter().any(|change| change.path == "image"));
+        if is_new || has_new_image {
+            plan.facts.pull.insert(name.clone());
+        }
+        if step.action == plan::Action::Unchanged && pending.deploy.contains(name) {
+            plan.changes.push(
+                Change::new(Action::Update, Kind::Service, name).with(["its image was rebuilt"]),
+            );
+        }
+        let roles = wanted
+            .services
+            .services
+            .get(name)
+            .map(|service| service.initialize_roles.join(", "));
+        if let Some(roles) =
+            roles.filter(|roles| !roles.is_empty() && (is_new || pending.initialize.contains(name)))
+        {
+            plan.changes.push(
+                Change::new(Action::Initialize, Kind::Service, name)
+                    .with([format!("roles: {roles}")]),
+            );
+        }
+    }
+    Ok(steps)
+}
