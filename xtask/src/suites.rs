@@ -98,6 +98,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests rollout").only("keys::").cluster(),
     ]),
     ("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
+        all("appliance access").only("retire::"),
         all("tests rollout").only("recovery::").cluster(),
     ]),
     ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[

@@ -4,4 +4,5 @@
 
 mod firewall;
 mod keys;
+mod retire;
 mod stage;

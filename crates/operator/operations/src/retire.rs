@@ -190,7 +190,9 @@ async fn evacuate(
         .into());
     }
     let may_manage = |other: &str| stage.host(other).is_some_and(|host| host.may_manage);
-    if !can_spare(&observed, name) && !observed.has_successor(name, may_manage) {
+    // After a host has gone, the others may not have registered with the new leader yet. The drain waits for that.
+    let is_up = observed.node(name).is_some_and(|node| node.is_up);
+    if is_up && !can_spare(&observed, name) && !observed.has_successor(name, may_manage) {
         let error = CommandError::from(anyhow!("the swarm would lose quorum without {name}"));
         return Err(error.hint(
             "start the managers that are down; with `number_of_managers: 1`, remove that setting and run `hive setup-hosts`",
