@@ -9,6 +9,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use hive_inventory::disk::GIB;
+use hive_inventory::image::{ImageSettings, KernelFlavour};
 use serde::Serialize;
 
 use crate::bake::{BakeRequest, ImageFile, packages};
@@ -64,6 +65,11 @@ pub struct Machine {
     pub disk_gib: u64,
 }
 
+/// Debian's cloud kernel has the `ahci` module from trixie on.
+fn has_sata(image: &ImageSettings) -> bool {
+    image.kernel != KernelFlavour::Cloud || image.suite != "bookworm"
+}
+
 /// An image to derive.
 #[derive(Debug, Clone)]
 pub struct VmImage<'a> {
@@ -95,6 +101,10 @@ impl VmImage<'_> {
         program: &Path,
         progress: &dyn Progress,
     ) -> Result<DerivedFile> {
+        ensure!(
+            self.format != VmFormat::Ova || has_sata(&request.image),
+            "an OVA has its disk on SATA, for which bookworm's cloud kernel has no driver; set `kernel: generic` or `suite: trixie` under `image`"
+        );
         let convert = |disk: &Path, options: &str| {
             let lock = Lock::load(&request.site)?.context("the site has no hive.lock")?;
             let tools = tools::ensure(request, &lock, packages::TOOLS, cache, progress)?;
