@@ -27,6 +27,7 @@ pub mod esp;
 pub mod follow;
 pub mod follow_status;
 pub mod handover;
+pub mod health;
 mod host_ports;
 mod image_cleanup;
 mod interfaces;

@@ -69,7 +69,7 @@ pub fn find_seed(
         image,
         usable: &usable,
     };
-    let metadata = Cloud::detect(cmdline).map_or(Ok(None), |cloud| {
+    let metadata = Cloud::probe(cmdline, drivers, console).map_or(Ok(None), |cloud| {
         let others = seed_source::search(cmdline, &boot_disk.info().name, &boot_disk.disks);
         cloud.seed(!others.is_empty(), drivers, console)
     });

@@ -40,6 +40,8 @@ hived upgrade keys | add-seed-key KEY | keep-seed-key KEY
                          the host's side of `hive keys rotate`
 hived handover begin | end
                          drain this node for a reboot, or reactivate it (hive-handover.service)
+hived health serve | stop
+                         respond to a load balancer's health checks, or fail them (hive-health.service)
 hived repository …       run backups, log collection and monitoring
 hived fence-peer         fence the other replica (DRBD's fence-peer handler)
 ";
@@ -73,6 +75,8 @@ fn main() -> ExitCode {
             .map_err(|e| format!("{e:#}")),
         ["handover", "begin"] => handover::begin(&paths),
         ["handover", "end"] => handover::end(&paths),
+        ["health", "serve"] => hive_appliance::health::serve(&paths),
+        ["health", "stop"] => hive_appliance::health::stop(&paths),
         ["disks"] => mirrored_disk::run(&paths),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["docker-prepare"] => hive_appliance::docker_storage::keep_store(&paths)

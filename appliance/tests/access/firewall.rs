@@ -29,6 +29,8 @@ const RUNTIME_RULES: &str = "add element inet hive peers4 { 192.0.2.4, 192.0.2.5
 add element inet hive peers6 { 2001:db8::5 }
 add element inet hive metrics_clients { 192.0.2.0/24 }
 add rule inet hive input ip saddr 192.0.2.0/24 tcp dport 2376 accept
+add rule inet hive input tcp dport 2373 accept
+add rule inet hive containers tcp dport 2373 drop
 add rule inet hive peers tcp dport 3128 accept";
 
 struct Row {

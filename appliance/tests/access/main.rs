@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod firewall;
+mod health;
 mod keys;
 mod retire;
 mod stage;

@@ -198,6 +198,11 @@ impl Stage {
         ]);
     }
 
+    /// Connects another machine to the hosts' network.
+    pub fn connect(&self, name: &str, machine: &Namespace) {
+        self.switch.connect(name, machine);
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Seek};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hive_fat::Volume;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
@@ -14,18 +14,27 @@ const MOUNT_POINT: &str = "/run/config-drive";
 
 /// The user data on the first config drive that has any.
 pub(super) fn user_data() -> Option<String> {
-    let bytes = fs::read_dir("/sys/block")
-        .ok()?
-        .flatten()
-        .find_map(|entry| {
-            let device = Path::new("/dev").join(entry.file_name());
-            let file = File::open(&device).ok()?;
-            match is_labelled_iso(&file) {
-                true => from_iso(&device),
-                false => from_fat(file),
-            }
-        })?;
+    let bytes = media().find_map(|(device, file)| match is_labelled_iso(&file) {
+        true => from_iso(&device),
+        false => from_fat(file),
+    })?;
     String::from_utf8(bytes).ok()
+}
+
+/// Whether there is a config drive that [`user_data`] can read only with the ISO 9660 driver.
+pub(super) fn is_iso() -> bool {
+    media().any(|(_, file)| is_labelled_iso(&file))
+}
+
+/// Empty drives are left out, because opening one can be slow.
+fn media() -> impl Iterator<Item = (PathBuf, File)> {
+    let entries = fs::read_dir("/sys/block").into_iter().flatten().flatten();
+    entries.filter_map(|entry| {
+        let size = fs::read_to_string(entry.path().join("size")).ok()?;
+        let device = Path::new("/dev").join(entry.file_name());
+        let file = (size.trim() != "0").then(|| File::open(&device))?.ok()?;
+        Some((device, file))
+    })
 }
 
 /// Reads the primary volume descriptor (ECMA-119, 8.4).

@@ -2,7 +2,9 @@
 
 use std::net::Ipv4Addr;
 
-use hive_inventory::cloud::{ETC_PLATFORM, Platform};
+use hive_inventory::cloud::{
+    ETC_PLATFORM, GCE_BALANCER_SET, GCE_HEALTH_SOURCES, HEALTH_PORT, Platform,
+};
 
 use super::{Cloud, METADATA, WIRE_SERVER};
 use crate::etc_layer::EtcFile;
@@ -34,6 +36,7 @@ impl Cloud {
                 "hive/firewall.d/15-metadata.nft",
                 filter(address.unwrap_or(METADATA)),
             ),
+            EtcFile::text("hive/firewall.d/17-health.nft", health_rules(self.platform)),
         ];
         if self.platform == Platform::Azure {
             files.push(EtcFile::text(
@@ -69,6 +72,26 @@ impl Cloud {
         }
         files
     }
+}
+
+/// Admits health checks; the cloud's firewall limits their sources.
+///
+/// Google's load balancer does not rewrite the destination, so `hived health` has to make its address local. The
+/// address is learned from the health checks, because the metadata is blocked. The reverse path excludes containers.
+pub fn health_rules(platform: Platform) -> String {
+    let mut text = format!(
+        "add rule inet hive input tcp dport {HEALTH_PORT} accept\n\
+         add rule inet hive containers tcp dport {HEALTH_PORT} drop\n"
+    );
+    if platform == Platform::Gce {
+        text += &format!(
+            "add set inet hive {GCE_BALANCER_SET} {{ type ipv4_addr; flags dynamic, timeout; timeout 10m; size 16; }}\n\
+             add rule inet hive prerouting ip saddr {{ {} }} tcp dport {HEALTH_PORT} fib saddr . iif oif exists \
+             update @{GCE_BALANCER_SET} {{ ip daddr }}\n",
+            GCE_HEALTH_SOURCES.join(", ")
+        );
+    }
+    text
 }
 
 /// Network-attached disks can pause for longer than the kernel's 30 s, and recover.

@@ -20,6 +20,7 @@ use crate::cmdline;
 use crate::console::Console;
 use crate::modules::Drivers;
 use crate::seed_source::{self, Class, Document, Source};
+pub use files::health_rules;
 use link::Link;
 
 /// The metadata service of every platform.
@@ -42,13 +43,25 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    /// Detects the cloud from the firmware tables, without using the network.
+    /// Like [`Self::detect`], after loading the driver that a config drive needs.
+    pub(crate) fn probe(cmdline: &str, drivers: &mut Drivers, console: &Console) -> Option<Self> {
+        while drivers.load_for_devices(console) {}
+        if config_drive::is_iso() {
+            drivers.load_alias("fs-iso9660", console);
+        }
+        Self::detect(cmdline)
+    }
+
+    /// Detects the cloud from the firmware tables, or from a config drive with a seed, without using the network.
     pub fn detect(cmdline: &str) -> Option<Self> {
         let dmi = |name: &str| {
             fs::read_to_string(format!("/sys/class/dmi/id/{name}")).unwrap_or_default()
         };
         let platform = Platform::from_dmi(&dmi("sys_vendor"), &dmi("product_name"))
-            .or_else(|| Platform::from_asset_tag(&dmi("chassis_asset_tag")))?;
+            .or_else(|| Platform::from_asset_tag(&dmi("chassis_asset_tag")))
+            .or_else(|| {
+                metadata::is_seed(&config_drive::user_data()?).then_some(Platform::Openstack)
+            })?;
         let firmware = seed_source::oem_values(ARG_METADATA).pop();
         let address = cmdline::value(cmdline, ARG_METADATA).or(firmware.as_deref());
         Some(Self::new(platform, address))

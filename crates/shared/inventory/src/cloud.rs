@@ -14,6 +14,12 @@ pub const GCE_SEED_KEY: &str = "hive-seed";
 pub const ARG_METADATA: &str = "hive.metadata";
 /// Below `/etc`: the [`Platform::id`] that `hive-init` detected. Absent outside a cloud.
 pub const ETC_PLATFORM: &str = "hive/platform";
+/// The TCP port at which a node responds to a load balancer's HTTP health check.
+pub const HEALTH_PORT: u16 = 2373;
+/// Google Cloud: the sources of the health checks of a passthrough load balancer.
+pub const GCE_HEALTH_SOURCES: [&str; 3] = ["35.191.0.0/16", "209.85.152.0/22", "209.85.204.0/22"];
+/// Google Cloud: the nftables set in which the firewall collects the addresses of load balancers.
+pub const GCE_BALANCER_SET: &str = "balancer_addresses";
 
 /// A cloud that the image adapts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +52,12 @@ impl Platform {
     pub fn from_asset_tag(tag: &str) -> Option<Self> {
         match tag.trim() {
             "7783-7084-3265-9085-8269-3286-77" => Some(Self::Azure),
-            "OpenStack Nova" | "OpenStack Compute" => Some(Self::Openstack),
+            "OpenStack Nova"
+            | "OpenStack Compute"
+            | "HUAWEICLOUD"
+            | "OpenTelekomCloud"
+            | "SAP CCloud VM"
+            | "Samsung Cloud Platform" => Some(Self::Openstack),
             _ => None,
         }
     }
