@@ -19,7 +19,7 @@ const DEFAULT_HOSTNAME: &str = "hive";
 /// characters, and prefix, number and dot want theirs.
 const LONGEST_NAMES: usize = 54;
 const INTERNAL_EXAMPLE: &str = "172.31.252.0/22";
-const FILESTORE_EXAMPLE: &str = "192.168.11.0/24";
+const FILESTORE_EXAMPLE: &str = "192.168.11.0/26";
 const IMAGE_NAME_KEYS: &[&str] = &[
     "publisher",
     "offer",

@@ -1,6 +1,7 @@
 //! Ports that the hosts of a stage need for themselves. A port that a service publishes in the swarm's mesh leads into
 //! its containers on all hosts, whoever listened there before, and Docker does not object.
 
+use hive_inventory::cloud::HEALTH_PORT;
 use hive_inventory::disk::HIVED_PORT;
 
 use super::stage::Stage;
@@ -24,6 +25,9 @@ impl Stage {
                 Some("logins, without which no command reaches them")
             }
             ("tcp", 2377) | ("tcp" | "udp", 7946) => Some("the swarm"),
+            ("tcp", HEALTH_PORT) if self.cloud.load_balancer => {
+                Some("the load balancer's health check")
+            }
             ("tcp", HIVED_PORT) => Some("their membership in the swarm"),
             ("udp", port) if port == self.data_path_port.unwrap_or(4789) => {
                 Some("the swarm's overlay networks")

@@ -5,6 +5,7 @@
 //! | `definition`, `stage_section`, `attributes` | the keys of a definition |
 //! | `provider`, `rules`, `stage_keys` | which key goes with which provider |
 //! | `layout`, `machine`, [`addresses`] | how many hosts, their roles, sizes, addresses, zones |
+//! | [`cloud`] | the keys that only clouds have |
 //! | `hardware` | which machine is which host |
 //! | [`internal`] | how `internal_cidr` is shared out |
 //! | `stage_settings`, `templated` | what of a stage depends on variables, and is a template itself |
@@ -12,6 +13,7 @@
 
 pub mod addresses;
 mod attributes;
+pub mod cloud;
 pub mod definition;
 mod firewall;
 pub mod hardware;

@@ -115,7 +115,17 @@ impl Provider {
                 self == Self::Azure,
                 Fit::Refuses("it applies only to `azure`"),
             ),
-            "filestore_cidr" => fits(self == Self::Gcp, Fit::Ignores),
+            "filestore_cidr" | "filestore_tier" => fits(self == Self::Gcp, Fit::Ignores),
+            "disk_type" | "tags" | "existing_network" | "public_addresses" | "jump_host" => {
+                fits(self.is_cloud(), Fit::Refuses("it applies only to clouds"))
+            }
+            "load_balancer" => fits(
+                matches!(self, Self::Aws | Self::Azure | Self::Gcp),
+                Fit::Refuses("use a virtual IP instead"),
+            ),
+            "load_balancer_subnets" => {
+                fits(self == Self::Aws, Fit::Refuses("it applies only to `aws`"))
+            }
             "kickstart_config" => fits(
                 self == Self::Kickstart,
                 Fit::Refuses("it applies only to `kickstart`"),

@@ -109,6 +109,8 @@ pub struct Stage {
     pub not_support_az: bool,
     /// GCP: network of Filestore.
     pub filestore_cidr: Option<Ipv4Net>,
+    /// Disk type, load balancer, tags and existing network.
+    pub cloud: super::cloud::CloudSettings,
     /// Vagrant: make a bridge of this name.
     pub bridge: Option<String>,
     /// Vagrant: attach to this bridge.

@@ -4,6 +4,7 @@ use hive_inventory::image::KernelFlavour;
 use hive_inventory::settings::HostSettings;
 
 use super::attributes;
+use super::cloud::CloudSettings;
 use super::hardware::{self, Hardware};
 use super::host::Host;
 use super::kickstart;
@@ -100,6 +101,7 @@ pub(crate) fn read(
 
     let provider = provider?;
     rules::provider_needs(&fields, provider, separate, report);
+    let mut cloud = CloudSettings::read(&fields, provider, report);
 
     let (mut layout, cidr) = (layout?, cidr?);
     let full_name = |index| format!("{}{custom_hostname}{index}.{}", name.prefix(), around.site);
@@ -139,6 +141,10 @@ pub(crate) fn read(
     let mut installs = vec![install; hosts.len()];
     let networks = kickstart.as_ref().map_or(&[][..], |k| &k.networks);
     options.interface_macs = hardware::read(&fields, &mut hosts, &mut installs, networks, report);
+    // With the retired hosts, so that retiring one changes no zone.
+    if provider == Provider::Aws {
+        cloud.take_zones_from_subnets(&mut hosts);
+    }
     let is_retired = |host: &Host| layout.retired.contains(&host.index);
     let (retired, hosts) = hosts.into_iter().partition(is_retired);
     let waiting = Waiting {
@@ -164,6 +170,7 @@ pub(crate) fn read(
         prepared_resource_group: prepared_resource_group.unwrap_or(false),
         not_support_az,
         filestore_cidr,
+        cloud,
         bridge,
         dev,
         kickstart,

@@ -114,7 +114,8 @@ fn of_host(stage: &Stage, host: &Host, node: &Node, place: Place) -> Vec<Entry> 
         text("hive_netmask", host.netmask().to_string(), place),
         text("hive_subnet", host.subnet.clone(), place),
     ];
-    if let Some(zone) = &host.zone {
+    let label = stage.cloud.zone_labels.get(&host.name);
+    if let Some(zone) = label.or(host.zone.as_ref()) {
         given.push(match zone.parse::<u64>() {
             Ok(zone) if stage.provider == Provider::Azure => {
                 number("hive_available_zone", zone, place)
