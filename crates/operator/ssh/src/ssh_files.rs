@@ -22,6 +22,8 @@ const BESIDE: &str = ".hive";
 const HOST_KEYS: &str = "ssh_host_keys";
 /// In the directory of a host that missed a rotation: the admin key that it still accepts.
 const OLD_ADMIN_KEY: &str = "old_admin_key";
+/// In the stage's directory: the destination through which its hosts are reached.
+const JUMP_HOST: &str = "jump_host";
 
 /// How one host is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,9 +127,43 @@ fn write_both(
         );
     }
     write(&known, 0o600, keys.as_bytes())?;
-    let text = with_old_admin_keys(context, &config(user, identity, &known, logins));
+    let text = with_jump_host(context, &config(user, identity, &known, logins));
+    let text = with_old_admin_keys(context, &text);
     let path = context.path(format!("{CONFIG}{ending}"));
     write(&path, 0o600, text.as_bytes())
+}
+
+/// Sets the ssh destination, `[USER@]HOST[:PORT]`, through which later configurations reach the hosts.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn set_jump_host(context: &ContextFolder, destination: Option<&str>) -> Result<()> {
+    let path = context.path(JUMP_HOST);
+    match destination {
+        Some(destination) => write(&path, 0o644, destination.as_bytes()),
+        None if path.exists() => Ok(fs::remove_file(path)?),
+        None => Ok(()),
+    }
+}
+
+/// `ProxyJump` would pass `-F` on, which hides the operator's own settings for the jump host.
+fn with_jump_host(context: &ContextFolder, config: &str) -> String {
+    let Ok(destination) = fs::read_to_string(context.path(JUMP_HOST)) else {
+        return config.to_owned();
+    };
+    let mut text = String::new();
+    for line in config.lines() {
+        let _ = writeln!(text, "{line}");
+        // Local VMs may stand in for the hosts.
+        if line.starts_with("  HostName ") && !line.starts_with("  HostName 127.") {
+            let _ = writeln!(
+                text,
+                "  ProxyCommand ssh -o BatchMode=yes -W %h:%p ssh://{}",
+                destination.trim()
+            );
+        }
+    }
+    text
 }
 
 /// Rewrites a file and its copy for later use, where they exist.
