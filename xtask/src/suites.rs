@@ -101,14 +101,18 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance access").only("retire::"),
         all("tests rollout").only("recovery::").cluster(),
     ]),
+    ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
+        all("appliance access").only("health::"),
+    ]),
     ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance three_engines").only("promotion::"),
     ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]),
-    ("cloud-api", "no VM: Azure and OpenStack with injected faults, Azurite, Azure's clients, Keystone, Glance", &[
+    ("cloud-api", "no VM: production settings, Azure and OpenStack with injected faults, Azurite, Azure's clients, Keystone, Glance", &[
         all("cli clouds").only("azure::"),
         all("cli clouds").only("openstack::"),
+        all("cli clouds").only("production::"),
     ]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),

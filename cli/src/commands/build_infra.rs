@@ -2,11 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_providers::Selection;
+use hive_providers::cloud::forget_account;
+
 use super::phase_options::{Check, HostLimit};
 use crate::args::Global;
-use crate::error::Result;
-use crate::infrastructure;
-use crate::phases::{self, Options};
+use crate::error::{Result, Usage};
+use crate::phases::{self, Context, Options};
+use crate::{cloud, infrastructure};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -33,6 +36,12 @@ pub struct BuildInfra {
     /// Delete the machines, or erase the drive in `iso_dest`, without asking for confirmation
     #[arg(long)]
     yes: bool,
+    /// With -D -l on a cloud, delete a host even if it may have the last current replica of a volume
+    #[arg(long, requires = "destroy")]
+    discard_replicas: bool,
+    /// Create a cloud stage with the current credentials and region, although it was created with others
+    #[arg(long, conflicts_with_all = ["halt", "destroy", "check", "takeover"])]
+    relocate: bool,
 }
 
 impl BuildInfra {
@@ -45,14 +54,37 @@ impl BuildInfra {
             check: self.check.check,
             destroy: self.destroy,
             halt: self.halt,
-            limit: self.limit.names,
+            limit: self.limit.names.clone(),
             ..Options::default()
         };
         phases::run(global, "build-infra", options, |context| {
+            self.guard_cloud(context)?;
             match self.takeover {
                 true => infrastructure::takeover::run(context),
                 false => infrastructure::build_confirmed(context, self.yes),
             }
         })
+    }
+
+    fn guard_cloud(&self, context: &Context<'_>) -> Result<()> {
+        let (stage, limit) = (context.stage, &self.limit.names);
+        if !stage.provider.is_cloud() {
+            return match self.relocate || self.discard_replicas {
+                true => Err(Usage(
+                    "--relocate and --discard-replicas apply only to cloud stages".into(),
+                )
+                .into()),
+                false => Ok(()),
+            };
+        }
+        if self.relocate {
+            forget_account(&context.private, stage)?;
+        }
+        if self.destroy && !limit.is_empty() && !self.discard_replicas {
+            cloud::for_infrastructure(context, false, |cloud| {
+                cloud.check_replicas(&Selection::new(stage, limit))
+            })?;
+        }
+        Ok(())
     }
 }

@@ -40,6 +40,8 @@ pub enum DoctorCommand {
     Volumes(DoctorVolumes),
     /// Test the ports and the MTU between hosts
     Network(super::doctor_network::DoctorNetwork),
+    /// Check a cloud's credentials, permissions, zones, instance types and quotas
+    Cloud(super::doctor_cloud::DoctorCloud),
 }
 
 /// Arguments of `hive doctor volumes`.
@@ -76,6 +78,7 @@ impl Doctor {
         let volumes = match command {
             DoctorCommand::Volumes(volumes) => volumes,
             DoctorCommand::Network(network) => return network.run(global),
+            DoctorCommand::Cloud(cloud) => return cloud.run(global),
         };
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;

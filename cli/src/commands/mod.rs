@@ -18,6 +18,7 @@ pub mod cp;
 pub mod decisions;
 pub mod deploy_services;
 pub mod doctor;
+pub mod doctor_cloud;
 mod doctor_local;
 pub mod doctor_network;
 pub mod exec;

@@ -109,7 +109,7 @@ pub fn lifecycle(site: &Site<'_>) {
 }
 
 /// Creates, halts, starts and destroys the stage under each fault, and compares with a clean run.
-fn cycle(site: &Site<'_>, faults: &[Fault], run: impl Fn(&str)) {
+pub fn cycle(site: &Site<'_>, faults: &[Fault], run: impl Fn(&str)) {
     site.ok("build-infra");
     let (counts, rules, image) = (site.counts(), site.rules(), site.bake(1));
     for &fault in faults {
@@ -142,12 +142,7 @@ fn cycle(site: &Site<'_>, faults: &[Fault], run: impl Fn(&str)) {
 
 pub fn a_rerun_converges_after_a_failure_at_each_call(site: &Site<'_>) {
     cycle(site, &[Fault::Rejected, Fault::Interrupted], |args| {
-        let mut injected = site.cloud.state().injected;
-        while let Err(error) = site.run(&mut site.command(args)) {
-            let before = std::mem::replace(&mut injected, site.cloud.state().injected);
-            assert!(before < injected && injected < 200, "no progress: {error}");
-            assert_contains(&error, "run the command again");
-        }
+        site.rerun(args)
     });
 }
 
@@ -189,7 +184,7 @@ pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
     );
     assert_contains(&after[1].user_data, "existingswarm");
 
-    site.ok("build-infra -D --yes -l p-hive0");
+    site.ok("build-infra -D --yes --discard-replicas -l p-hive0");
     assert_eq!(
         (site.counts()["instance"], site.counts()["address"]),
         (1, 2)
@@ -199,7 +194,7 @@ pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
         &site.ok("build-infra"),
         "instance p-hive1 is no longer in the inventory",
     );
-    site.ok("build-infra -D --yes -l p-hive1");
+    site.ok("build-infra -D --yes --discard-replicas -l p-hive1");
     assert_eq!(
         (site.counts()["instance"], site.counts()["address"]),
         (1, 1)
@@ -219,8 +214,13 @@ pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
 pub fn inventory_changes_never_delete_data(site: &Site<'_>) {
     site.ok("build-infra");
     let [small, large] = site.vendor.instance_types;
-    site.stage(1, "disk_size: 40");
-    site.changes_nothing("build-infra", "has disks 25 GiB + 10 GiB instead of 40 GiB");
+    site.stage(1, "disk_size: 20");
+    site.changes_nothing(
+        "build-infra",
+        "has 25 GiB instead of 20; disks cannot shrink",
+    );
+    site.edit("mirrored_disk_size: 10", "");
+    site.changes_nothing("build-infra", "has disks 25 GiB + 10 GiB instead of 20 GiB");
     site.edit(small, large);
     site.changes_nothing("build-infra", "build-infra -H -l p-hive0");
     site.record_swarm("existingswarm");
@@ -240,6 +240,7 @@ pub fn inventory_changes_never_delete_data(site: &Site<'_>) {
     site.fails("build-infra", "their keys are not in");
     site.edit("192.168.0.0", "192.168.9.0");
     site.fails("build-infra", "cannot be changed in place");
+    site.stage(1, "subnets: [{cidr: 192.168.0.0/25}]");
     site.ok(DESTROY);
     assert_eq!(site.counts(), [].into());
 }
@@ -266,6 +267,7 @@ pub fn other_stages_and_reserved_addresses_are_kept(site: &Site<'_>) {
     let before = site.cloud.state();
     site.edit("private:", "staging:");
     fs::rename(site.path(".hive/private"), site.path(".hive/staging")).unwrap();
+    fs::remove_file(site.path(".hive/staging/cloud.json")).unwrap();
     let publish_at = |ip| {
         site.write(
             "inventory/host_vars/s-hive0.hive.example.yml",
@@ -372,6 +374,7 @@ pub fn invalid_input_creates_nothing(site: &Site<'_>) {
         site.stage(1, "");
     }
     site.fails("build-infra -l typo", "has no host `typo`");
+    site.fails("build-infra --relocate -C", "cannot be used with");
     site.fails("build-infra -D --yes -l typo", "has no host `typo`");
     site.write(".hive/private/images/hive.raw", "seeded");
     site.fails("build-infra", "was modified after the bake");

@@ -1,14 +1,15 @@
 //! A site with a small stand-in image, and an empty emulated account.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hive_builder::cache::sha256_file;
 use hive_testkit::cloud::{Emulator, Vendor};
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub struct Site<'a> {
     pub vendor: &'a Vendor,
@@ -97,9 +98,30 @@ impl Site<'_> {
         self.write(".hive/private/swarm.json", record.to_string());
     }
 
+    /// Makes a host respond to status queries over ssh, with these members in its status.
+    pub fn respond(&self, host: &str, members: Value) {
+        let image = json!({
+            "version": 1, "site": "", "stage": "", "image_version": "", "kernel": "", "root_hash": "", "drbd": "",
+        });
+        let mut status = json!({
+            "version": 2, "host": host, "ready": true, "waiting_for": [], "root_verified": true,
+            "boot": {
+                "version": 2, "image": image, "disk": "", "slot": "", "first_boot": true,
+                "seed_source": "instance metadata", "notices": members.get("notices").unwrap_or(&json!([])),
+            },
+        });
+        status["volumes"] = members["volumes"].clone();
+        self.write(&format!("{host}.hive.example"), status.to_string());
+        let script = "#!/bin/sh\nshift $(($# - 4))\n[ \"$2 $3 $4\" = 'hived status --json' ] && exec cat \"$1\"\n";
+        self.write("fake/ssh", script);
+        fs::set_permissions(self.path("fake/ssh"), Permissions::from_mode(0o755)).unwrap();
+    }
+
     pub fn command(&self, args: &str) -> Command {
         let mut command = self.cloud.command(env!("CARGO_BIN_EXE_hive"));
         command.args(args.split(' ')).current_dir(self.dir.path());
+        let path = std::env::var("PATH").unwrap();
+        command.env("PATH", format!("{}:{path}", self.path("fake").display()));
         command
     }
 
@@ -134,6 +156,17 @@ impl Site<'_> {
         let before = self.cloud.state().writes;
         assert_contains(&self.run(&mut self.command(args)).unwrap_err(), expected);
         assert_eq!(self.cloud.state().writes, before);
+    }
+
+    /// Repeats a command while it fails at a fault that it has not met before.
+    #[track_caller]
+    pub fn rerun(&self, args: &str) {
+        let mut injected = self.cloud.state().injected;
+        while let Err(error) = self.run(&mut self.command(args)) {
+            let before = std::mem::replace(&mut injected, self.cloud.state().injected);
+            assert!(before < injected && injected < 300, "no progress: {error}");
+            assert_contains(&error, "run the command again");
+        }
     }
 
     /// The number of resources of each type.

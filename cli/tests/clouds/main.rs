@@ -10,6 +10,7 @@ mod fixture;
 mod gcp;
 mod nfs;
 mod openstack;
+mod production;
 
 #[cfg(not(feature = "aws"))]
 #[test]

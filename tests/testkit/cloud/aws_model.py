@@ -16,7 +16,9 @@ from emulator import Json, Request
 
 REGION = "us-east-1"
 CREDENTIALS = Credentials("test-key-id", "test-secret")
-EC2, EBS, EFS = map(botocore.session.get_session().get_service_model, ["ec2", "ebs", "efs"])
+NAMES = ["ec2", "ebs", "efs", "elbv2", "service-quotas", "sts"]
+MODELS = {model.signing_name: model for model in map(botocore.session.get_session().get_service_model, NAMES)}
+EC2 = MODELS["ec2"]
 
 
 def is_signed(request: Request, service: str) -> bool:
@@ -35,13 +37,13 @@ def scalar(shape: Shape, text: str) -> Any:
     return text if shape.type_name == "string" else json.loads(text)
 
 
-def from_query(shape: Shape, prefix: str, query: dict[str, str]) -> Any:
+def from_query(shape: Shape, prefix: str, query: dict[str, str], lists: str) -> Any:
     """Removes the parameters below `prefix` from `query` and returns their value."""
     if not any(f"{key}.".startswith(prefix) for key in query):
         return None
     if shape.type_name == "list":
         items: list[Any] = []
-        while (item := from_query(shape.member, f"{prefix}{len(items) + 1}.", query)) is not None:
+        while (item := from_query(shape.member, f"{prefix}{lists}{len(items) + 1}.", query, lists)) is not None:
             items.append(item)
         return items
     if shape.type_name != "structure":
@@ -49,7 +51,7 @@ def from_query(shape: Shape, prefix: str, query: dict[str, str]) -> Any:
     members = {}
     for name, member in shape.members.items():
         key = member.serialization.get("queryName") or member.serialization.get("name", name)
-        if (value := from_query(member, f"{prefix}{key[0].upper()}{key[1:]}.", query)) is not None:
+        if (value := from_query(member, f"{prefix}{key[0].upper()}{key[1:]}.", query, lists)) is not None:
             members[name] = value
     return members
 
@@ -79,11 +81,18 @@ def validated(shape: Shape, parameters: Json) -> Json:
     return parameters
 
 
-def decode_ec2(request: Request) -> tuple[str, Json]:
+def decode(model: ServiceModel, request: Request) -> tuple[str, Json]:
+    if model.protocol == "rest-json":
+        return decode_rest(model, request)
+    if "X-Amz-Target" in request.headers:
+        prefix, name = request.headers["X-Amz-Target"].split(".")
+        assert prefix == model.metadata["targetPrefix"]
+        assert request.headers["Content-Type"] == f"application/x-amz-json-{model.metadata['jsonVersion']}"
+        return name, validated(model.operation_model(name).input_shape, json.loads(request.body))
     query = dict(parse_qsl(request.body.decode(), keep_blank_values=True))
-    operation = EC2.operation_model(query.pop("Action"))
-    assert query.pop("Version") == EC2.api_version
-    parameters = from_query(operation.input_shape, "", query) or {}
+    operation = model.operation_model(query.pop("Action"))
+    assert query.pop("Version") == model.api_version
+    parameters = from_query(operation.input_shape, "", query, "" if model is EC2 else "member.") or {}
     assert not query, f"unknown parameters: {query}"
     return operation.name, validated(operation.input_shape, parameters)
 

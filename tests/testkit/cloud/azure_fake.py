@@ -1,6 +1,7 @@
 """Azure: a token endpoint, the Resource Manager's protocol and page blobs. azure_reference.py checks this fake."""
 
 import base64
+import copy
 import hashlib
 import json
 import re
@@ -10,7 +11,7 @@ from functools import partial
 from urllib.parse import parse_qsl, urlencode
 
 from azure_resources import CHILDREN, MIB, REGION, SUBSCRIPTION, Resources, error, parent, skus, type_of
-from emulator import GUIDES, Call, Emulator, Json, Request, Response, reply
+from emulator import CONSOLE, GUIDES, Call, Emulator, Json, Request, Response, reply
 
 VERBS = {"GET": "read", "PUT": "write", "PATCH": "write", "DELETE": "delete", "POST": "action"}
 TYPES = {
@@ -41,13 +42,13 @@ class Cloud(Emulator):
 
     def reset(self) -> None:
         super().reset()
-        self.resources = Resources(self.directory, self.read_blob)
+        self.resources = Resources(self.directory, self.read_blob, lambda: not self.is_release)
         self.operations: list[Operation] = []
         self.blobs: dict[str, bytearray] = {}
         self.tokens: set[str] = set()
         self.foreign: set[str] = set()
         lines = re.findall(r"^(Microsoft\.\S+)/\{?([\w,]+)", (GUIDES / "azure.md").read_text(), re.MULTILINE)
-        self.role = {f"{kind}/{verb}" for kind, verbs in lines for verb in verbs.split(",")}
+        self.permissions = {f"{kind}/{verb}" for kind, verbs in lines for verb in verbs.split(",")}
 
     def environment(self) -> dict[str, str]:
         return {
@@ -78,14 +79,22 @@ class Cloud(Emulator):
             return Call("token", "", False, partial(self.issue_token, request))
         if path.startswith("/blob/"):
             return Call("blob", request.headers["x-ms-range"], True, partial(self.put_page, request))
-        if request.headers["Authorization"] not in self.tokens:
+        if path == "/console":
+            assert "Authorization" not in request.headers
+            return Call("console", "", False, partial(Response, 200, CONSOLE.encode()))
+        if request.headers["Authorization"] not in self.tokens and not self.is_release:
             raise error(401, "ExpiredAuthenticationToken")
         if path.startswith("/operations/"):
             operation = self.operations[int(path.split("/")[2])]
             return Call("poll", operation.target, False, partial(self.poll, operation, path.endswith("/result")))
-        action, writes = permission(request.method, path), request.method != "GET"
+        if path.endswith("/providers/Microsoft.Authorization/permissions"):
+            role = {"actions": ["*"], "notActions": sorted(self.denied)}
+            return Call("permissions", "", False, partial(reply, 200, {"value": [role]}))
+        action = permission(request.method, path)
+        writes = request.method != "GET" and not path.endswith("/retrieveBootDiagnosticsData")
+        self.used.add(action)
         assert path.startswith(f"{SUBSCRIPTION}/") and request.query["api-version"]
-        assert action in self.role, f"the guide's role lacks {action}"
+        assert action in self.permissions, f"the guide's role lacks {action}"
         assert not (writes and self.foreign & {path, path.rsplit("/", 1)[0]}), "foreign resource"
         assert request.method != "POST" or "Content-Length" in request.headers
         return Call(action, request.method + path, writes, partial(self.dispatch, request, path))
@@ -114,7 +123,9 @@ class Cloud(Emulator):
             self.resources.delete(path)
         else:
             return reply(204)
-        if type_of(path) == "shares" or (type_of(path), request.method) == ("resourceGroups", "PUT"):
+        if type_of(path) == "shares" or path.endswith("/retrieveBootDiagnosticsData"):
+            return reply(200, result)
+        if (type_of(path), request.method) == ("resourceGroups", "PUT"):
             return reply(200, result)
         response = self.accept(Operation(request.method + path, result))
         if type_of(path) in ("resourceGroups", "storageAccounts"):
@@ -139,7 +150,11 @@ class Cloud(Emulator):
 
     def read(self, path: str, query: dict[str, str]) -> Json:
         if path.count("/") % 2 == 0:
-            return self.resources.get(path)
+            return self.visible(self.resources.get(path), query)
+        if path.endswith("/usages"):
+            names = ["cores", "standardDSFamily"] if "Microsoft.Compute" in path else ["PublicIPAddresses"]
+            usage = {"unit": "Count", "currentValue": 0, "limit": self.limit}
+            return {"value": [{"name": {"value": name}, **usage} for name in names]}
         scope, kind = parent(f"{path}/"), type_of(f"{path}/")
         if scope != SUBSCRIPTION:
             self.resources.get(scope)
@@ -155,14 +170,20 @@ class Cloud(Emulator):
                 if other.startswith(f"{scope}/") and type_of(other) not in CHILDREN
             ]
         else:
-            items = self.resources.all(kind, scope)
+            items = [self.visible(item, query) for item in self.resources.all(kind, scope)]
         start = int(query.get("$skiptoken", 0))
         end = start + self.page_size
         link = f"{self.url}{path}?{urlencode({**query, '$skiptoken': end})}"
         return {"value": items[start:end], **({"nextLink": link} if len(items) > end else {})}
 
+    def visible(self, item: Json, query: dict[str, str]) -> Json:
+        hidden = set() if query.get("$expand") == "userData" else {"userData"}
+        return {**item, "properties": {key: value for key, value in item["properties"].items() if key not in hidden}}
+
     def act(self, path: str, action: str, body: Json) -> Json | None:
         properties = self.resources.get(path)["properties"]
+        if action == "retrieveBootDiagnosticsData":
+            return {"serialConsoleLogBlobUri": f"{self.url}/console?sig=a"}
         if action == "beginGetAccess":
             assert body["access"] == "Write" and properties["diskState"] != "Unattached"
             self.create_blob(properties["uniqueId"], properties["creationData"]["uploadSizeBytes"])
@@ -210,6 +231,8 @@ class Cloud(Emulator):
         path = f"{scope}/providers/Microsoft.{relative}"
         for new in {scope, path} - self.resources.items.keys():
             self.resources.items[new] = {"id": new, "name": new.rsplit("/", 1)[1], "location": REGION, "properties": {}}
+            if type_of(new) in CHILDREN:
+                del self.resources.items[new]["location"]
             self.foreign.add(new)
         return self.resources.items[path]
 
@@ -222,6 +245,47 @@ class Cloud(Emulator):
     def reserve_address(self) -> str:
         address = self.add_foreign("operator", "Network/publicIPAddresses/reserved")
         return address["properties"].setdefault("ipAddress", str(next(self.resources.free_addresses)))
+
+    def add_network(self) -> str:
+        self.add_foreign("operator", "Network/virtualNetworks/shared")
+        subnet = self.add_foreign("operator", "Network/virtualNetworks/shared/subnets/apps")
+        subnet["properties"].update(addressPrefix="192.168.0.0/23", serviceEndpoints=[{"service": "Microsoft.Storage"}])
+        return "operator/shared"
+
+    def copy_instance(self, instance: str) -> str:
+        path, item = f"{instance}-{len(self.foreign)}", copy.deepcopy(self.resources.items[instance])
+        item["properties"].pop("networkProfile")
+        self.resources.items[path] = {**item, "id": path, "name": path.rsplit("/", 1)[1]}
+        self.foreign.add(path)
+        return path
+
+    def customize_interfaces(self) -> None:
+        for interface in self.resources.all("networkInterfaces"):
+            interface["properties"]["enableAcceleratedNetworking"] = True
+
+    def customized_interfaces(self) -> int:
+        return sum("enableAcceleratedNetworking" in i["properties"] for i in self.resources.all("networkInterfaces"))
+
+    def disk_types(self) -> list[str]:
+        return [disk["sku"]["name"] for disk in self.resources.all("disks")]
+
+    def tags(self) -> dict[str, dict[str, str]]:
+        # Azure creates a VM's disks, with the VM's tags.
+        items = (item for path, item in self.resources.items.items() if type_of(path) not in (*CHILDREN, "disks"))
+        return {item["id"]: item["tags"] for item in items if item["id"] not in self.foreign}
+
+    def balancer(self) -> Json | None:
+        for balancer in (item["properties"] for item in self.resources.all("loadBalancers")):
+            address = balancer["frontendIPConfigurations"][0]["properties"]["publicIPAddress"]
+            rules = [rule["properties"] for rule in balancer["loadBalancingRules"]]
+            interfaces = self.resources.all("networkInterfaces")
+            configurations = (item["properties"]["ipConfigurations"][0]["properties"] for item in interfaces)
+            return {
+                "address": self.resources.properties(address, "publicIPAddresses")["ipAddress"],
+                "ports": [f"{rule['frontendPort']}/{rule['protocol'].lower()}" for rule in rules],
+                "targets": [c["privateIPAddress"] for c in configurations if c.get("loadBalancerBackendAddressPools")],
+            }
+        return None
 
     def describe(self) -> Json:
         rules = []
@@ -242,16 +306,20 @@ class Cloud(Emulator):
         vm = self.resources.items[path]["properties"]
         interface = self.resources.properties(*vm["networkProfile"]["networkInterfaces"], "networkInterfaces")
         configuration, storage = interface["ipConfigurations"][0]["properties"], vm["storageProfile"]
+        address = configuration.get("publicIPAddress")
         return {
             "id": path,
             "running": self.resources.power[path] == "running",
             "instance_type": vm["hardwareProfile"]["vmSize"],
             "private_ip": configuration["privateIPAddress"],
-            "public_ip": self.resources.properties(configuration["publicIPAddress"], "publicIPAddresses")["ipAddress"],
+            "public_ip": address and self.resources.properties(address, "publicIPAddresses")["ipAddress"],
             "user_data": base64.b64decode(vm["userData"]).decode(),
             "image": str(self.resources.image_files[storage["imageReference"]["id"]]),
             "disks": [
-                {"device": f"lun{disk.get('lun', '')}", "gib": disk["diskSizeGB"]}
+                {
+                    "device": f"lun{disk.get('lun', '')}",
+                    "gib": self.resources.properties(disk["managedDisk"], "disks")["diskSizeGB"],
+                }
                 for disk in [storage["osDisk"], *storage["dataDisks"]]
             ],
         }

@@ -7,28 +7,32 @@ from collections.abc import Callable
 from enum import Enum
 from functools import cache
 from importlib import import_module
-from typing import Any, Union, get_args, get_origin, get_type_hints
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 from urllib.parse import urlsplit
 
 from emulator import Request, Response
 
 # By the last fixed segment of the path: the model, and the one for PATCH if it differs.
 MODELS = {
+    "availabilitysets": ["AvailabilitySet"],
     "begingetaccess": ["GrantAccessData"],
-    "disks": ["Disk"],
+    "disks": ["Disk", "DiskUpdate"],
     "galleries": ["Gallery"],
     "images": ["GalleryImage"],
     "instanceview": ["VirtualMachineInstanceView"],
+    "loadbalancers": ["LoadBalancer"],
     "networkinterfaces": ["NetworkInterface"],
     "networksecuritygroups": ["NetworkSecurityGroup"],
     "publicipaddresses": ["PublicIPAddress"],
     "resourcegroups": ["ResourceGroup"],
     "resources": ["GenericResourceExpanded"],
+    "retrievebootdiagnosticsdata": ["RetrieveBootDiagnosticsDataResult"],
     "securityrules": ["SecurityRule"],
     "shares": ["FileShare"],
     "skus": ["ResourceSku"],
     "storageaccounts": ["StorageAccount", "StorageAccountUpdateParameters"],
     "subnets": ["Subnet"],
+    "usages": ["Usage"],
     "versions": ["GalleryImageVersion"],
     "virtualmachines": ["VirtualMachine", "VirtualMachineUpdate"],
     "virtualnetworks": ["VirtualNetwork"],
@@ -66,6 +70,8 @@ def validate(hint: Any, value: Any, place: str, is_request: bool) -> None:
         assert type(value) is origin, place
         for item in value if origin is list else value.values():
             validate(arguments[-1], item, place, is_request)
+    elif origin is Literal:
+        assert value in arguments, f"{place}: {value}"
     elif hint.__name__ == "VirtualMachineSizeTypes":
         # This enumeration is deprecated and lacks newer sizes.
         validate(str, value, place, is_request)
@@ -101,7 +107,9 @@ def check(request: Request, execute: Callable[[], Response]) -> Response:
     if request.body:
         name = MODELS[kind][-1 if request.method == "PATCH" else 0]
         name += "CreateParameters" if name == "StorageAccount" else ""
-        validate(getattr(models, name), json.loads(request.body), name, is_request=True)
+        body = json.loads(request.body)
+        # A resource that is sent back as it was read may keep its read-only members.
+        validate(getattr(models, name), body, name, is_request="etag" not in body)
     response = execute()
     if response.body:
         body, name = json.loads(response.body), MODELS[kind][0]

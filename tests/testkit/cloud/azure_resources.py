@@ -9,17 +9,18 @@ from collections.abc import Callable
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
-from emulator import Json, Response, reply
+from emulator import HEALTH_PORT, Json, Response, reply
 
 SUBSCRIPTION = "/subscriptions/00000000-0000-0000-0000-000000000001"
 REGION = "japaneast"
 MIB = 1 << 20
-# Architecture and Hyper-V generations.
+# Architecture, Hyper-V generations and disk controllers.
 SIZES = {
-    "Standard_D2s_v5": ("x64", "V1,V2"),
-    "Standard_D4s_v5": ("x64", "V1,V2"),
-    "Standard_D2_v3": ("x64", "V1"),
-    "Standard_D2ps_v5": ("Arm64", "V2"),
+    "Standard_D2s_v5": ("x64", "V1,V2", "SCSI"),
+    "Standard_D4s_v5": ("x64", "V1,V2", "SCSI"),
+    "Standard_D2s_v6": ("x64", "V2", "NVMe"),
+    "Standard_D2_v3": ("x64", "V1", "SCSI"),
+    "Standard_D2ps_v5": ("Arm64", "V2", "SCSI"),
 }
 NAMES = {
     "galleries": r"[^\W_][\w.]{0,78}[^\W_]",
@@ -44,25 +45,28 @@ def parent(path: str) -> str:
 
 
 def skus() -> list[Json]:
-    names = ["CpuArchitectureType", "HyperVGenerations", "PremiumIO"]
+    names = ["CpuArchitectureType", "HyperVGenerations", "DiskControllerTypes", "PremiumIO", "vCPUs"]
     return [{"resourceType": "disks", "name": "Premium_LRS"}] + [
         {
             "resourceType": "virtualMachines",
             "name": size,
+            "family": "standardDSFamily",
             "locationInfo": [{"location": REGION, "zones": ["1", "2", "3", "4"]}],
             "restrictions": [{"type": "Zone", "restrictionInfo": {"zones": ["4"]}}],
-            "capabilities": [{"name": name, "value": value} for name, value in zip(names, [*values, "True"])],
+            "capabilities": [{"name": name, "value": value} for name, value in zip(names, [*values, "True", "2"])],
         }
         for size, values in SIZES.items()
     ]
 
 
 class Resources:
-    def __init__(self, directory: Path, read_blob: Callable[[str], bytes]) -> None:
+    def __init__(self, directory: Path, read_blob: Callable[[str], bytes], is_strict: Callable[[], bool]) -> None:
         self.directory = directory
         self.read_blob = read_blob
         self.items: dict[str, Json] = {}
         self.power: dict[str, str] = {}
+        # False while the last release is replayed.
+        self.is_strict: Callable[[], bool] = is_strict
         self.image_files: dict[str, Path] = {}
         self.free_addresses = ip_network("203.0.113.0/24").hosts()
 
@@ -90,7 +94,7 @@ class Resources:
         item = {"properties": {}, **body, "id": path, "name": name}
         if kind not in ("resourceGroups", "galleries", "networkSecurityGroups", "virtualNetworks"):
             getattr(self, f"put_{kind}")(path, item, item["properties"])
-        if kind != "shares":
+        if kind not in ("shares", "availabilitySets"):
             item["properties"]["provisioningState"] = "Succeeded"
         self.items[path] = item
         self.link_addresses()
@@ -109,6 +113,9 @@ class Resources:
     def put_versions(self, path: str, item: Json, properties: Json) -> None:
         disk = self.properties(properties["storageProfile"]["osDiskImage"]["source"], "disks")
         assert disk["diskState"] == "Unattached"
+        is_standard = {"name": "SecurityType", "value": "Standard"} in self.items[parent(path)]["properties"]["features"]
+        # A definition that has versions shows that this subscription does not apply the new default.
+        assert is_standard or self.siblings(path) or not self.is_strict(), "Trusted Launch accepts no managed disk as a source"
         vhd = self.read_blob(disk["uniqueId"])
         footer = vhd[-512:]
         checksum = ~sum(footer[:64] + footer[68:]) & 0xFFFFFFFF
@@ -138,18 +145,60 @@ class Resources:
         [configuration] = (entry["properties"] for entry in properties["ipConfigurations"])
         subnet = ip_network(self.properties(configuration["subnet"], "subnets")["addressPrefix"])
         assert subnet[4] <= ip_address(configuration["privateIPAddress"]) < subnet[-1]
-        user = self.properties(configuration["publicIPAddress"], "publicIPAddresses").get("ipConfiguration")
-        assert not user or parent(user["id"]) == path
+        if "publicIPAddress" in configuration:
+            user = self.properties(configuration["publicIPAddress"], "publicIPAddresses").get("ipConfiguration")
+            assert not user or parent(user["id"]) == path
+        for pool in configuration.get("loadBalancerBackendAddressPools", []):
+            assert pool["id"] in self.parts(parent(pool["id"]))
+        item["etag"] = uuid.uuid4().hex
+
+    def parts(self, balancer: str) -> set[str]:
+        lists = self.items[balancer]["properties"].items()
+        return {f"{balancer}/{kind}/{part['name']}" for kind, parts in lists if type(parts) is list for part in parts}
+
+    def put_loadBalancers(self, path: str, item: Json, properties: Json) -> None:
+        [frontend], [probe] = properties["frontendIPConfigurations"], properties["probes"]
+        self.properties(frontend["properties"]["publicIPAddress"], "publicIPAddresses")
+        assert item["sku"]["name"] == "Standard" and probe["properties"]["intervalInSeconds"] >= 5
+        assert (probe["properties"]["protocol"], probe["properties"]["port"]) == ("Http", HEALTH_PORT)
+        item["etag"] = uuid.uuid4().hex
+        self.items[path] = item
+        for rule in (rule["properties"] for rule in properties["loadBalancingRules"]):
+            references = {rule[key]["id"] for key in ("frontendIPConfiguration", "backendAddressPool", "probe")}
+            assert references <= self.parts(path)
+
+    def put_availabilitySets(self, path: str, item: Json, properties: Json) -> None:
+        assert item["sku"]["name"] == "Aligned" and properties["platformFaultDomainCount"] == 2
 
     def put_virtualMachines(self, path: str, item: Json, properties: Json) -> None:
         storage = properties["storageProfile"]
         self.properties(storage["imageReference"], "versions")
         self.properties(*properties["networkProfile"]["networkInterfaces"], "networkInterfaces")
-        assert SIZES[properties["hardwareProfile"]["vmSize"]] == ("x64", "V1,V2")
+        architecture, generations, controller = SIZES[properties["hardwareProfile"]["vmSize"]]
+        assert architecture == "x64" and "V2" in generations
+        storage["diskControllerType"] = controller
+        assert ("zones" in item) != ("availabilitySet" in properties), "nothing keeps the hosts apart"
+        if "availabilitySet" in properties:
+            self.properties(properties["availabilitySet"], "availabilitySets")
+        for index, disk in enumerate(self.attached(item)):
+            name = f"{item['name']}_disk{index}"
+            disk["managedDisk"]["id"] = f"{path.rsplit('/', 2)[0]}/disks/{name}"
+            self.items[disk["managedDisk"]["id"]] = {
+                "id": disk["managedDisk"]["id"],
+                "name": name,
+                "location": REGION,
+                "managedBy": path,
+                "sku": {"name": disk["managedDisk"]["storageAccountType"]},
+                "properties": {"diskSizeGB": disk.pop("diskSizeGB"), "uniqueId": ""},
+            }
         assert all(disk["deleteOption"] == "Delete" for disk in [storage["osDisk"], *storage["dataDisks"]])
         assert "osProfile" not in properties and item.get("zones") in (None, ["1"], ["2"], ["3"])
         assert len(properties["userData"]) <= 65536 and base64.b64decode(properties["userData"], validate=True)
         self.power[path] = "running"
+
+    def attached(self, vm: Json) -> list[Json]:
+        storage = vm["properties"]["storageProfile"]
+        return [storage["osDisk"], *storage["dataDisks"]]
 
     def put_storageAccounts(self, path: str, item: Json, properties: Json) -> None:
         assert item["kind"] == "FileStorage" and properties["supportsHttpsTrafficOnly"] is False
@@ -164,19 +213,29 @@ class Resources:
     def patch(self, path: str, body: Json) -> Json:
         item = self.get(path)
         assert body.keys() == {"properties"}
-        item["properties"].update(body["properties"])
-        if type_of(path) != "virtualMachines":
-            return self.put(path, item)
-        assert self.power[path] != "running", "a resize would restart the VM"
-        return item
+        properties, change = item["properties"], body["properties"]
+        if type_of(path) == "disks":
+            is_boot = self.attached(self.items[item["managedBy"]])[0]["managedDisk"]["id"] == path
+            assert change["diskSizeGB"] >= properties["diskSizeGB"]
+            assert not is_boot or self.power[item["managedBy"]] == "deallocated"
+        elif type_of(path) == "virtualMachines":
+            assert "hardwareProfile" not in change or self.power[path] != "running", "a resize would restart the VM"
+            properties["storageProfile"].update(change.pop("storageProfile", {}))
+            size = change.get("hardwareProfile", properties["hardwareProfile"])["vmSize"]
+            assert properties["storageProfile"]["diskControllerType"] == SIZES[size][2]
+        properties.update(change)
+        return item if type_of(path) in ("disks", "virtualMachines") else self.put(path, item)
 
     def delete(self, path: str) -> None:
         children = [other for other in self.items if other.startswith(f"{path}/")]
         assert all(type_of(child) in CHILDREN for child in children), f"{path} contains {children}"
         assert self.items[path]["properties"].get("diskState") != "ActiveUpload"
+        children += [disk["id"] for disk in self.all("disks") if disk.get("managedBy") == path]
         for deleted in [path, *children]:
             del self.items[deleted]
-            assert "Microsoft.Network" not in path or f'"{deleted}"' not in json.dumps(self.items), "still in use"
+            is_shared = "Microsoft.Network" in path or type_of(path) == "availabilitySets"
+            users = json.dumps([item for item in self.items.values() if type_of(item["id"]) != "publicIPAddresses"])
+            assert not (is_shared and re.search(f'"{re.escape(deleted)}["/]', users)), "still in use"
         self.link_addresses()
 
     def link_addresses(self) -> None:
@@ -184,5 +243,7 @@ class Resources:
             address["properties"].pop("ipConfiguration", None)
         for interface in self.all("networkInterfaces"):
             [configuration] = interface["properties"]["ipConfigurations"]
+            if "publicIPAddress" not in configuration["properties"]:
+                continue
             address = self.properties(configuration["properties"]["publicIPAddress"], "publicIPAddresses")
             address["ipConfiguration"] = {"id": f"{interface['id']}/ipConfigurations/{configuration['name']}"}

@@ -1,9 +1,12 @@
 """What the cloud emulators share: the HTTP server, fault injection and bookkeeping."""
 
+import base64
 import json
+import re
 import threading
 import time
 import traceback
+import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -16,6 +19,11 @@ from urllib.parse import parse_qsl, urlsplit
 Json = dict[str, Any]
 GIB = 1 << 30
 GUIDES = Path(__file__).parents[3] / "docs/guide"
+RELEASED = Path(__file__).parent / "released"
+HEALTH_PORT = 2373
+CONSOLE = "\x1b[0mBooting\r\nhive-init: no seed was found\r\n"
+# What an emulator generates at random: UUIDs, other hexadecimal IDs, and those of EC2.
+GENERATED_ID = re.compile(r"\b(?:[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{32}|[a-z]+-[0-9a-f]{8,17})\b")
 
 
 @dataclass
@@ -64,6 +72,8 @@ class Emulator(ABC):
 
     # The operation that the `quota` fault applies to.
     limited_operation: str
+    # What the cloud's guide lists.
+    permissions: set[str]
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -78,11 +88,43 @@ class Emulator(ABC):
         self.writes: list[str] = []
         self.page_size = 500
         self.latency = 0.0
+        self.denied: set[str] = set()
+        # The permissions that requests have used.
+        self.used: set[str] = set()
+        # The limit of every quota that a client can read.
+        self.limit = 1000
+        # While true, rules that the last release breaks are not enforced, and neither is authentication.
+        self.is_release = False
+        self.recording: list[tuple[Request, Response]] | None = None
         self.inject(None)
 
     def inject(self, fault: str | None) -> None:
         self.fault = fault
         self.failed: set[str] = set()
+
+    def deny(self, operations: list[str]) -> None:
+        self.denied = set(operations)
+
+    def set_limit(self, limit: int) -> None:
+        self.limit = limit
+
+    def unused_permissions(self) -> list[str]:
+        """What the guide lists, but no request has needed since the reset."""
+        return sorted(self.permissions - self.used)
+
+    def replay(self, provider: str) -> None:
+        """Repeats the writes with which the last release created a stage; see record_release.py."""
+        self.is_release, ids = True, {}
+        for entry in json.loads((RELEASED / f"{provider}.json").read_text())["writes"]:
+            headers = Message()
+            for name, value in entry["headers"].items():
+                headers[name] = value
+            target, text = (GENERATED_ID.sub(lambda m: ids.get(m[0], m[0]), entry[key]) for key in ("target", "text"))
+            body = zlib.decompress(base64.b64decode(entry["zlib"])) if "zlib" in entry else text.encode()
+            response = self.parse(Request(entry["method"], target, headers, body)).execute()
+            assert response.status < 300, response
+            ids |= zip(entry["ids"], GENERATED_ID.findall(response.body.decode()))
+        self.is_release = False
 
     def set_page_size(self, size: int) -> None:
         self.page_size = size
@@ -100,7 +142,12 @@ class Emulator(ABC):
         time.sleep(self.latency)
         with self.lock:
             try:
-                return self.execute(self.parse(request))
+                call = self.parse(request)
+                response = self.execute(call)
+                # The ID of a VPC's route table appears only in a read.
+                if self.recording is not None and (call.writes or call.operation == "ec2:DescribeRouteTables"):
+                    self.recording.append((request, response))
+                return response
             except Response as error:
                 return error
             except Exception:
@@ -108,6 +155,8 @@ class Emulator(ABC):
                 return Response(400, b"invalid request")
 
     def execute(self, call: Call) -> Response:
+        if call.operation in self.denied:
+            return self.failure("rejected", call)
         key = call.operation + ("" if self.fault == "expired" else call.identity)
         fault = None if key in self.failed else self.fault
         if fault == "quota" and call.operation != self.limited_operation:
@@ -150,6 +199,22 @@ class Emulator(ABC):
     @abstractmethod
     def reserve_address(self) -> str:
         """Reserves a public address as the operator would."""
+
+    @abstractmethod
+    def add_network(self) -> str:
+        """Creates the operator's network with the subnet 192.168.0.0/23, and returns its `existing_network`."""
+
+    @abstractmethod
+    def copy_instance(self, instance: str) -> str:
+        """Copies an instance with its tags into the same network, and returns the copy's identifier."""
+
+    @abstractmethod
+    def disk_types(self) -> list[str]:
+        """The types of all instances' disks."""
+
+    @abstractmethod
+    def tags(self) -> dict[str, dict[str, str]]:
+        """The tags of each resource that hive has to give the stage's `tags`."""
 
 
 class Server(ThreadingHTTPServer):

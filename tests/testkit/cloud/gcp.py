@@ -1,6 +1,7 @@
 """Google Cloud: a token endpoint, gcp-storage-emulator behind a validating proxy, and the Compute fake."""
 
 import base64
+import copy
 import json
 import re
 import time
@@ -22,7 +23,13 @@ from gcp_storage_emulator.server import create_server
 # Free, because the network namespace is private.
 STORAGE_PORT = 9023
 ACCOUNT = "hive@test-project.example"
-PERMISSIONS = {"insert": "create", "compose": "create", "aggregatedList": "list", "wait": "get"}
+# By method, where it is not the method's name.
+PERMISSIONS = {
+    **dict.fromkeys(["insert", "compose"], "create"),
+    **dict.fromkeys(["aggregatedList", "listInstances"], "list"),
+    **dict.fromkeys(["addInstances", "removeInstances", "patch"], "update"),
+    "wait": "get",
+}
 TYPES = {"addresses": "address", "filestore": "nfs", "subnetworks": "subnet"}
 
 
@@ -49,7 +56,8 @@ class Cloud(Emulator):
         self.storage._api.daemon = True
         self.storage.start()
         self.key = rsa.generate_private_key(65537, 2048)
-        self.guide = (GUIDES / "gcp.md").read_text()
+        block = (GUIDES / "gcp.md").read_text().split("```text")[1].split("```")[0]
+        self.permissions = set(re.findall(r"\w+\.\w+\.\w+", block))
 
     def reset(self) -> None:
         super().reset()
@@ -60,6 +68,7 @@ class Cloud(Emulator):
         # The storage emulator drops labels.
         self.buckets: dict[str, Json] = {}
         self.foreign: set[str] = set()
+        self.unreachable: list[str] = []
 
     def environment(self) -> dict[str, str]:
         key = {
@@ -74,6 +83,7 @@ class Cloud(Emulator):
             "GOOGLE_APPLICATION_CREDENTIALS": str(self.directory / "key.json"),
             "CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE": f"{self.url}/compute/v1/",
             "CLOUDSDK_API_ENDPOINT_OVERRIDES_FILE": self.url,
+            "CLOUDSDK_API_ENDPOINT_OVERRIDES_CLOUDRESOURCEMANAGER": self.url,
             "STORAGE_EMULATOR_HOST": self.url,
         }
 
@@ -101,12 +111,18 @@ class Cloud(Emulator):
     def parse(self, request: Request) -> Call:
         if request.target.endswith("/token"):
             return Call("token", "", False, partial(self.issue_token, request))
-        if request.headers["Authorization"] not in self.tokens:
+        if request.headers["Authorization"] not in self.tokens and not self.is_release:
             raise error(401, "authError")
         call = decode(request)
         collection, verb = call.method.rsplit(".", 1)
-        assert f"{collection}.{PERMISSIONS.get(verb, verb)}" in self.guide, f"the guide's role lacks {call.method}"
-        writes = request.method != "GET" and verb != "wait"
+        if verb == "testIamPermissions":
+            assert set(call.body["permissions"]) <= self.permissions and len(call.body["permissions"]) <= 100
+            granted = sorted(set(call.body["permissions"]) - self.denied)
+            return Call(call.method, "", False, partial(reply, 200, {"permissions": granted}))
+        permission = f"{collection}.{PERMISSIONS.get(verb, verb)}"
+        assert permission in self.permissions, f"the guide's role lacks {call.method}"
+        self.used.add(permission)
+        writes = request.method != "GET" and verb not in ("wait", "listInstances")
         assert not (writes and self.foreign & {call.path, call.path.rsplit("/", 1)[0]}), "foreign resource"
         identity = f"{call.path} {call.body.get('name')} {call.parameters.get('name')}"
         if verb == "wait":
@@ -132,9 +148,12 @@ class Cloud(Emulator):
             result = self.filestore.handle(call)
             validate(call.method, call.response_schema, result, "response", is_request=False)
             return reply(200, result)
+        if call.method == "compute.regions.get":
+            metrics = ["CPUS", "N2_CPUS", "STATIC_ADDRESSES", "SSD_TOTAL_GB"]
+            return reply(200, {"quotas": [{"metric": m, "limit": float(self.limit), "usage": 0.0} for m in metrics]})
         is_compute = call.method.startswith("compute")
         result = self.compute.handle(call) if is_compute else self.forward(call, request)
-        if call.method.lower().endswith("list"):
+        if call.method.lower().endswith(("list", "listinstances")):
             result = self.page(call, result.get("items", []))
         if is_compute:
             validate(call.method, call.response_schema, result, "response", is_request=False)
@@ -159,9 +178,15 @@ class Cloud(Emulator):
         page: Json = {"nextPageToken": str(end)} if len(items) > end else {}
         if call.method.endswith("aggregatedList"):
             page["items"] = {f"zones/{REGION}-f": {"warning": {"code": "NO_RESULTS_ON_PAGE"}}}
+            if self.unreachable:
+                if call.parameters.get("returnPartialSuccess") != "true":
+                    raise error(503, "backendError")
+                page["unreachables"] = self.unreachable
+            collection = call.path.rsplit("/", 1)[1]
             for item in items[start:end]:
-                zone = item["zone"].removeprefix(f"{LINK}{PROJECT}/")
-                page["items"].setdefault(zone, {"instances": []})["instances"].append(item)
+                zone = item["selfLink"].removeprefix(f"{LINK}{PROJECT}/").rsplit("/", 2)[0]
+                if zone not in self.unreachable:
+                    page["items"].setdefault(zone, {collection: []})[collection].append(item)
         elif items:
             page["items"] = items[start:end]
         return page
@@ -182,7 +207,52 @@ class Cloud(Emulator):
             self.foreign.add(path)
 
     def reserve_address(self) -> str:
-        return self.compute.insert(f"{PROJECT}/regions/{REGION}/addresses", {"name": "reserved"})["address"]
+        body = {"name": "reserved", "networkTier": "STANDARD"}
+        return self.compute.insert(f"{PROJECT}/regions/{REGION}/addresses", body)["address"]
+
+    def set_unreachable(self, zones: list[str]) -> None:
+        self.unreachable = [f"zones/{zone}" for zone in zones]
+
+    def is_protected(self, instance: str) -> bool:
+        return self.compute.items[instance].get("deletionProtection", False)
+
+    def add_network(self) -> str:
+        network = f"{PROJECT}/global/networks/shared"
+        subnet = {"name": "apps", "network": network, "ipCidrRange": "192.168.0.0/23"}
+        before = set(self.compute.items)
+        self.compute.insert(f"{PROJECT}/global/networks", {"name": "shared", "autoCreateSubnetworks": False})
+        self.compute.insert(f"{PROJECT}/regions/{REGION}/subnetworks", subnet)
+        self.foreign |= self.compute.items.keys() - before
+        return "shared"
+
+    def copy_instance(self, instance: str) -> str:
+        path, item = f"{instance}-{len(self.foreign)}", copy.deepcopy(self.compute.items[instance])
+        self.compute.items[path] = {**item, "name": path.rsplit("/", 1)[1], "selfLink": LINK + path}
+        self.foreign.add(path)
+        return path
+
+    def disks(self) -> list[Json]:
+        return [disk["initializeParams"] for item in self.compute.all("instances").values() for disk in item["disks"]]
+
+    def disk_types(self) -> list[str]:
+        return [disk["diskType"].rsplit("/", 1)[1] for disk in self.disks()]
+
+    def tags(self) -> dict[str, dict[str, str]]:
+        items = [*self.compute.all("instances").values(), *self.compute.all("images").values(), *self.disks()]
+        return {item.get("name") or item["diskName"]: item["labels"] for item in items}
+
+    def balancer(self) -> Json | None:
+        for service in self.compute.all("backendServices").values():
+            rules = self.compute.all("forwardingRules").values()
+            [address] = {rule["IPAddress"] for rule in rules}
+            groups = (backend["group"].removeprefix(LINK) for backend in service["backends"])
+            members = (self.compute.items[link.removeprefix(LINK)] for g in groups for link in self.compute.members[g])
+            return {
+                "address": address,
+                "ports": [f"{port}/{rule['IPProtocol'].lower()}" for rule in rules for port in rule["ports"]],
+                "targets": [member["networkInterfaces"][0]["networkIP"] for member in members],
+            }
+        return None
 
     def describe(self) -> Json:
         collections = {path: path.split("/")[-2] for path in self.compute.items} | dict.fromkeys(self.buckets, "buckets")
@@ -204,17 +274,17 @@ class Cloud(Emulator):
 
     def describe_instance(self, path: str, item: Json) -> Json:
         [nic] = item["networkInterfaces"]
-        [seed] = [entry["value"] for entry in item["metadata"]["items"] if entry["key"] == "hive-seed"]
+        seed = "".join(entry["value"] for entry in item["metadata"]["items"] if entry["key"] == "hive-seed")
         return {
             "id": path,
             "running": item["status"] == "RUNNING",
             "instance_type": item["machineType"].rsplit("/", 1)[1],
             "private_ip": nic["networkIP"],
-            "public_ip": nic["accessConfigs"][0]["natIP"],
+            "public_ip": next((access["natIP"] for access in nic["accessConfigs"]), None),
             "user_data": seed,
             "image": str(self.compute.image_files[item["disks"][0]["initializeParams"]["sourceImage"]]),
             "disks": [
-                {"device": disk.get("deviceName", ""), "gib": int(disk["initializeParams"]["diskSizeGb"])}
+                {"device": disk.get("deviceName", ""), "gib": int(disk["diskSizeGb"])}
                 for disk in item["disks"]
             ],
         }

@@ -7,13 +7,15 @@ from collections.abc import Callable
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 
-from emulator import GIB, Json, Response
+from emulator import CONSOLE, GIB, HEALTH_PORT, Json, Response
 from gcp_model import Decoded, error
 
 PROJECT = "projects/test-project"
 REGION = "us-central1"
 LINK = "https://www.googleapis.com/compute/v1/"
-ARCHITECTURES = {"n2-standard-2": "X86_64", "n2-standard-4": "X86_64", "t2a-standard-1": "ARM64"}
+GPU_TYPE, HYPERDISK_TYPE = "g2-standard-4", "n4-standard-2"
+X86_TYPES = ["n2-standard-2", "n2-standard-4", GPU_TYPE, HYPERDISK_TYPE]
+ARCHITECTURES = {**dict.fromkeys(X86_TYPES, "X86_64"), "t2a-standard-1": "ARM64"}
 
 
 class Compute:
@@ -23,6 +25,7 @@ class Compute:
         self.items: dict[str, Json] = {}
         self.operations: dict[str, Json] = {}
         self.waited: set[str] = set()
+        self.members: dict[str, set[str]] = {}
         self.image_files: dict[str, Path] = {}
         self.free_addresses = ip_network("203.0.113.0/24").hosts()
 
@@ -40,9 +43,14 @@ class Compute:
         if collection == "machineTypes":
             if call.parameters["machineType"] not in ARCHITECTURES:
                 raise error(404, "notFound", call.path)
-            return {"architecture": ARCHITECTURES[call.parameters["machineType"]]}
+            gpus = [{"guestAcceleratorCount": 1}] * (call.parameters["machineType"] == GPU_TYPE)
+            return {"architecture": ARCHITECTURES[call.parameters["machineType"]], "guestCpus": 2, "accelerators": gpus}
+        if verb == "getSerialPortOutput":
+            return {"contents": CONSOLE}
+        if verb == "listInstances":
+            return {"items": [{"instance": link} for link in sorted(self.members[call.path.rsplit("/", 1)[0]])]}
         if verb in ("list", "aggregatedList"):
-            return {"items": list(self.all(collection).values())}
+            return {"items": list(self.all(call.path.rsplit("/", 1)[1]).values())}
         if verb == "get":
             return self.get(call.path)
         if verb == "wait":
@@ -53,7 +61,20 @@ class Compute:
             if verb == "insert":
                 self.insert(call.path, call.body)
             elif verb == "delete":
+                if self.get(call.path).get("deletionProtection"):
+                    raise error(400, "resourceIsProtected", call.path)
                 self.delete(call.path)
+            elif verb == "patch":
+                assert call.body["fingerprint"] == self.get(call.path)["fingerprint"]
+                self.items[call.path].update(call.body)
+                self.insert_backendServices(call.path, self.items[call.path])
+            elif verb == "resize":
+                self.resize(call.path.rsplit("/", 1)[0], call.body["sizeGb"])
+            elif collection == "instanceGroups":
+                self.change_members(call.path.rsplit("/", 1)[0], verb, call.body)
+            elif verb == "setDeletionProtection":
+                is_protected = json.loads(call.parameters["deletionProtection"])
+                self.get(call.path.rsplit("/", 1)[0])["deletionProtection"] = is_protected
             else:
                 self.modify(self.get(call.path.rsplit("/", 1)[0]), verb, call.body)
             self.operations[path] = {"targetLink": f"{call.path}/{call.body.get('name')}"}
@@ -90,12 +111,50 @@ class Compute:
 
     def insert_firewalls(self, path: str, item: Json) -> None:
         assert item["network"] in self.all("networks")
+        assert "description" in self.items[item["network"]] or item["targetTags"], "it affects foreign instances"
         # An empty list of sources or ports would allow all of them.
         assert [ip_network(source) for source in item["sourceRanges"]]
         assert all(bool(rule["ports"]) == (rule["IPProtocol"] in ("tcp", "udp", "sctp")) for rule in item["allowed"])
 
     def insert_addresses(self, path: str, item: Json) -> None:
         item.update(address=str(next(self.free_addresses)), status="RESERVED")
+        item.setdefault("networkTier", "PREMIUM")
+
+    def insert_healthChecks(self, path: str, item: Json) -> None:
+        assert (item["type"], item["httpHealthCheck"]["port"]) == ("HTTP", HEALTH_PORT)
+        assert item["timeoutSec"] <= item["checkIntervalSec"]
+
+    def insert_instanceGroups(self, path: str, item: Json) -> None:
+        assert item["network"] in self.all("networks")
+        self.members[path] = set()
+
+    def insert_backendServices(self, path: str, item: Json) -> None:
+        assert (item["loadBalancingScheme"], item["protocol"]) == ("EXTERNAL", "UNSPECIFIED")
+        [check] = item["healthChecks"]
+        assert check in self.all("healthChecks")
+        for backend in item["backends"]:
+            assert backend["group"].startswith(LINK) and backend["group"].removeprefix(LINK) in self.items
+            assert backend["balancingMode"] == "CONNECTION"
+        item["fingerprint"] = uuid.uuid4().hex
+
+    def insert_forwardingRules(self, path: str, item: Json) -> None:
+        assert item["backendService"] in self.all("backendServices") and item["IPProtocol"] in ("TCP", "UDP")
+        assert item["networkTier"] == self.address(item["IPAddress"])["networkTier"]
+
+    def address(self, ip: str) -> Json:
+        [address] = (item for item in self.all("addresses").values() if item["address"] == ip)
+        return address
+
+    def change_members(self, group: str, verb: str, body: Json) -> None:
+        for link in (member["instance"] for member in body["instances"]):
+            assert self.get(link.removeprefix(LINK))["zone"] == LINK + group.rsplit("/", 2)[0]
+            assert (link in self.members[group]) == (verb == "removeInstances")
+            self.members[group] ^= {link}
+
+    def resize(self, path: str, gib: str) -> None:
+        [disk] = (d for item in self.all("instances").values() for d in item["disks"] if d["source"] == LINK + path)
+        assert int(gib) > int(disk["diskSizeGb"])
+        disk["diskSizeGb"] = gib
 
     def insert_images(self, path: str, item: Json) -> None:
         assert {"type": "UEFI_COMPATIBLE"} in item["guestOsFeatures"]
@@ -113,12 +172,24 @@ class Compute:
         assert ARCHITECTURES[item["machineType"].rsplit("/", 1)[1]] == "X86_64"
         assert item["disks"][0]["boot"] and item["disks"][0]["initializeParams"]["sourceImage"] in self.items
         assert all(disk["autoDelete"] for disk in item["disks"])
+        machine_type = item["machineType"].rsplit("/", 1)[1]
+        assert machine_type != GPU_TYPE or item["scheduling"]["onHostMaintenance"] == "TERMINATE"
+        for disk in item["disks"]:
+            parameters = disk["initializeParams"]
+            scope, disk_type = parameters.setdefault("diskType", "/pd-standard").rsplit("/", 1)
+            assert scope in ("", f"{zone.removeprefix(f'{PROJECT}/')}/diskTypes") and int(parameters["diskSizeGb"]) >= 10
+            assert disk_type.startswith("hyperdisk-" if machine_type == HYPERDISK_TYPE else "pd-")
+            disk.update(source=f"{LINK}{zone}/disks/{parameters['diskName']}", diskSizeGb=parameters["diskSizeGb"])
         [nic] = item["networkInterfaces"]
         subnet = ip_network(self.items[nic["subnetwork"]]["ipCidrRange"])
         assert subnet[2] <= ip_address(nic["networkIP"]) <= subnet[-3]
-        [address] = [a for a in self.all("addresses").values() if a["address"] == nic["accessConfigs"][0]["natIP"]]
-        assert not address.get("users")
-        address.update(users=[item["selfLink"]], status="IN_USE")
+        nic["network"] = LINK + self.items[nic["subnetwork"]]["network"]
+        for rule in self.all("firewalls").values():
+            assert set(rule.get("targetTags", [])) <= set(item.get("tags", {}).get("items", []))
+        for access in nic["accessConfigs"]:
+            address = self.address(access["natIP"])
+            assert not address.get("users") and address["networkTier"] == access.get("networkTier", "PREMIUM")
+            address.update(users=[item["selfLink"]], status="IN_USE")
         item.update(status="RUNNING", zone=LINK + zone)
         item["metadata"]["fingerprint"] = uuid.uuid4().hex
 
@@ -128,15 +199,20 @@ class Compute:
             instance["metadata"] = {**body, "fingerprint": uuid.uuid4().hex}
         elif verb == "setMachineType":
             assert instance["status"] == "TERMINATED"
+            assert body["machineType"].endswith(HYPERDISK_TYPE) == instance["machineType"].endswith(HYPERDISK_TYPE)
             instance.update(body)
         else:
             instance["status"] = {"start": "RUNNING", "stop": "TERMINATED"}[verb]
 
     def delete(self, path: str) -> None:
         referenced = "/images/" not in path and f'"{path}"' in json.dumps(list(self.items.values()))
+        referenced |= f'"group": "{LINK}{path}"' in json.dumps(list(self.items.values()))
+        referenced |= any(rule["IPAddress"] == self.get(path).get("address") for rule in self.all("forwardingRules").values())
         if self.get(path).get("users") or referenced:
             raise error(400, "resourceInUseByAnotherResource", path)
         del self.items[path]
+        for members in self.members.values():
+            members.discard(LINK + path)
         for address in self.all("addresses").values():
             if address.get("users") == [LINK + path]:
                 address.update(users=[], status="RESERVED")

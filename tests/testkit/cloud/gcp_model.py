@@ -11,9 +11,9 @@ from emulator import Json, Request, Response
 
 DOCUMENTS = {
     api: json.loads((files("googleapiclient") / f"discovery_cache/documents/{api}.v1.json").read_bytes())
-    for api in ["compute", "file", "storage"]
+    for api in ["cloudresourcemanager", "compute", "file", "storage"]
 }
-TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool}
+TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": float, "boolean": bool}
 
 
 @dataclass
@@ -36,8 +36,9 @@ def validate(method: str, schema: Json, value: Any, place: str, is_request: bool
     schema = DOCUMENTS[method.split(".")[0]]["schemas"].get(schema.get("$ref"), schema)
     assert type(value) is TYPES[schema["type"]], f"{place} is not of type {schema['type']}"
     assert value in schema.get("enum", [value]), f"{place}: {value}"
-    if pattern := r"\d+" if schema.get("format") == "int64" else schema.get("pattern"):
-        assert re.fullmatch(pattern, value), f"{place}: {value}"
+    if pattern := r"-?\d+" if schema.get("format") == "int64" else schema.get("pattern"):
+        # The pattern of a list applies to its items.
+        assert all(re.fullmatch(pattern, text) for text in (value if type(value) is list else [value])), place
     if isinstance(value, list):
         for item in value:
             validate(method, schema["items"], item, place, is_request)
@@ -80,15 +81,20 @@ def decode(request: Request) -> Decoded:
         for template, method in ROUTES
         if (method["httpMethod"], len(template)) == (request.method, len(segments))
         and all(part == segment or part.startswith("{") for part, segment in zip(template, segments))
-        and (":" in template[-1]) == (":" in segments[-1])
+        and template[-1].partition(":")[2] == segments[-1].partition(":")[2]
     ]
     assert request.method != "POST" or "Content-Length" in request.headers
     name = method["id"].replace(".projects.locations", "")
     parameters = {part[1:-1]: segment for part, segment in zip(template, segments) if part.startswith("{")}
     if "{+" in method["path"]:
         parameters = re.fullmatch(re.sub(r"{\+(\w+)}", r"(?P<\1>.+)", method["path"]), url.path[1:]).groupdict()
+    elif name.endswith(".testIamPermissions"):
+        parameters = {"resource": segments[-1].split(":")[0]}
     parameters.update(parse_qsl(url.query, keep_blank_values=True))
     known = {**DOCUMENTS[name.split(".")[0]]["parameters"], **method["parameters"]}
+    # The document recommends this parameter without listing it. Google's reference and client libraries have it.
+    if "`returnPartialSuccess`" in method["description"]:
+        known["returnPartialSuccess"] = {"type": "boolean"}
     assert all(key in parameters for key, schema in known.items() if schema.get("required"))
     for key, text in parameters.items():
         validate(name, known[key], text if known[key]["type"] == "string" else json.loads(text), key)

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import traceback
 from pathlib import Path
 
 routes = Path("/proc/net/route").read_text().splitlines()[1:]
@@ -19,4 +20,8 @@ with tempfile.TemporaryDirectory(prefix="hive-cloud-") as directory:
     for line in sys.stdin:
         method, *arguments = json.loads(line)
         with cloud.lock:
-            print(json.dumps(getattr(cloud, method)(*arguments)), flush=True)
+            try:
+                print(json.dumps(getattr(cloud, method)(*arguments)), flush=True)
+            except Exception:
+                # Not JSON, so the calling test fails. Later tests can still use the emulator.
+                print(ascii(traceback.format_exc()), flush=True)

@@ -1,4 +1,4 @@
-"""OpenStack's four APIs under one URL. openstack_reference.py replaces Keystone and Glance with the real ones."""
+"""OpenStack's APIs under one URL. openstack_reference.py replaces Keystone and Glance with the real ones."""
 
 import base64
 import hashlib
@@ -8,7 +8,7 @@ import uuid
 from functools import partial
 from urllib.parse import urlencode
 
-from emulator import Call, Emulator, Json, Request, Response, reply
+from emulator import CONSOLE, Call, Emulator, Json, Request, Response, reply
 from openstack_neutron import EXTERNAL, Neutron
 from openstack_nova import FLAVORS, ZONES, Nova, error
 
@@ -21,6 +21,8 @@ PASSWORD = "0123"
 
 class Cloud(Emulator):
     limited_operation = "POST /network/v2.0/floatingips"
+    # The guide names only a role.
+    permissions: set[str] = set()
     project = "p" * 32
     credential = "c" * 32
 
@@ -54,12 +56,15 @@ class Cloud(Emulator):
     def parse(self, request: Request) -> Call:
         if (request.method, request.path) == ("POST", "/identity/v3/auth/tokens"):
             return Call("token", "", False, partial(self.issue_token, request))
-        if request.headers["X-Auth-Token"] not in self.tokens:
+        if request.headers["X-Auth-Token"] not in self.tokens and not self.is_release:
             raise error(401, "The request you have made requires authentication")
         _, service, version, *path = request.path.split("/")
-        assert version == {"compute": "v2.1", "image": "v2", "network": "v2.0"}[service]
+        assert version == {"compute": "v2.1", "image": "v2", "network": "v2.0", "volume": "v3"}[service]
         writes, text = request.method != "GET", "" if path[-1] == "file" else request.body.decode()
-        assert not (writes and any(key in request.path + text for key in self.foreign)), "foreign resource"
+        writes &= "os-getConsoleOutput" not in text
+        # A new port may name the operator's network.
+        target = request.path + ("" if path == ["ports"] else text)
+        assert not (writes and any(key in target for key in self.foreign)), "foreign resource"
         if path[-1] == "file" and self.corrupts:
             self.corrupts, request.body = False, request.body[::-1]
         operation = f"{request.method} {re.sub(UUID, 'ID', request.path)}"
@@ -108,7 +113,7 @@ class Cloud(Emulator):
             {"type": name, "endpoints": [{"interface": "public", "region_id": REGION, "url": self.url + path}]}
             for name, path in SERVICES.items()
         ]
-        token = {"project": {"id": self.project}, "catalog": catalog}
+        token = {"project": {"id": self.project}, "catalog": catalog, "roles": [{"name": "member"}]}
         return reply(201, {"token": token}, {"X-Subject-Token": uuid.uuid4().hex})
 
     def issued_token(self) -> str:
@@ -145,6 +150,8 @@ class Cloud(Emulator):
 
     def network(self, request: Request, path: list[str]) -> Response:
         kind, body = path[0].replace("-", "_").removesuffix("s"), json.loads(request.body or "{}")
+        if path == ["quotas", self.project, "details"]:
+            return reply(200, {"quota": {"floatingip": {"used": 0, "limit": self.limit, "reserved": 0}}})
         match request.method, *path[1:]:
             case ["GET"]:
                 filters = {key: value for key, value in request.query.items() if key != "marker"}
@@ -166,7 +173,22 @@ class Cloud(Emulator):
         assert request.headers["OpenStack-API-Version"] == "compute 2.67"
         match request.method, *path:
             case "GET", "flavors", "detail":
-                return self.page(request, "flavors", FLAVORS)
+                return self.page(request, "flavors", [{**flavor, "vcpus": 2, "ram": 4096} for flavor in FLAVORS])
+            case "GET", "limits":
+                limits = {"totalCoresUsed": 0, "maxTotalCores": self.limit, "totalRAMUsed": 0, "maxTotalRAMSize": -1}
+                return reply(200, {"limits": {"absolute": limits}})
+            case "GET", "os-server-groups":
+                return reply(200, {"server_groups": list(self.nova.groups.values())})
+            case "POST", "os-server-groups":
+                group = {**json.loads(request.body)["server_group"], "id": str(uuid.uuid4()), "members": []}
+                assert group["policy"] == "soft-anti-affinity"
+                return reply(200, {"server_group": self.nova.groups.setdefault(group["id"], group)})
+            case "DELETE", "os-server-groups", key:
+                if not self.nova.groups.pop(key, None):
+                    raise error(404, "The group could not be found")
+                return reply(204)
+            case "POST", "servers", key, "action" if b"os-getConsoleOutput" in request.body:
+                return reply(200, {"output": CONSOLE})
             case "GET", "os-availability-zone":
                 return reply(200, {"availabilityZoneInfo": [{"zoneName": zone} for zone in ZONES]})
             case "GET", "servers", "detail":
@@ -174,7 +196,10 @@ class Cloud(Emulator):
             case "GET", "servers", key:
                 return reply(200, {"server": self.nova.show(key)})
             case "POST", "servers":
-                key = self.nova.create(json.loads(request.body)["server"], self.images().__getitem__)
+                body = json.loads(request.body)
+                group = body.get("os:scheduler_hints", {}).get("group")
+                assert group or self.is_release, "nothing keeps the hosts apart"
+                key = self.nova.create(body["server"], group, self.images().__getitem__)
                 return reply(202, {"server": {"id": key}})
             case "POST", "servers", key, "action":
                 self.nova.act(key, json.loads(request.body))
@@ -183,6 +208,54 @@ class Cloud(Emulator):
                 self.nova.delete(key)
                 return reply(204)
         raise AssertionError("unknown operation")
+
+    def volume(self, request: Request, path: list[str]) -> Response:
+        # Earlier versions enlarge only detached volumes.
+        assert request.headers["OpenStack-API-Version"] == "volume 3.42"
+        volumes = self.nova.volumes
+        match request.method, *path:
+            case "GET", "limits":
+                limits = {"totalGigabytesUsed": 0, "maxTotalVolumeGigabytes": self.limit}
+                return reply(200, {"limits": {"absolute": limits}})
+            case "GET", "volumes", "detail":
+                return self.page(request, "volumes", list(volumes.values()))
+            case _, "volumes", key, *_ if key not in volumes:
+                raise error(404, f"Volume {key} could not be found")
+            case "GET", "volumes", key:
+                return reply(200, {"volume": volumes[key]})
+            case "POST", "volumes", key, "action":
+                size = json.loads(request.body)["os-extend"]["new_size"]
+                assert size > volumes[key]["size"]
+                volumes[key]["size"] = size
+                return reply(202)
+        raise AssertionError("unknown operation")
+
+    def replay(self, provider: str) -> None:
+        super().replay(provider)
+        while self.nova.tasks:
+            self.nova.tasks.popitem()[1]()
+
+    def snapshot_volumes(self) -> None:
+        self.nova.snapshotted |= self.nova.volumes.keys()
+
+    def add_network(self) -> str:
+        network = self.neutron.add("network", {"name": "shared"})
+        pools = [{"start": "192.168.1.1", "end": "192.168.1.254"}]
+        subnet = {"network_id": network["id"], "cidr": "192.168.0.0/23", "allocation_pools": pools}
+        self.foreign |= {network["id"], self.neutron.add("subnet", subnet)["id"]}
+        return "shared"
+
+    def copy_instance(self, instance: str) -> str:
+        key, server = str(uuid.uuid4()), self.nova.servers[instance]
+        self.nova.servers[key] = {**server, "id": key, "name": f"{server['name']}-1", "volumes": []}
+        self.foreign.add(key)
+        return key
+
+    def disk_types(self) -> list[str]:
+        return [volume["volume_type"] for volume in self.nova.volumes.values()]
+
+    def tags(self) -> dict[str, dict[str, str]]:
+        return {key: server["metadata"] for key, server in self.nova.servers.items()}
 
     def lose_instance(self, instance: str) -> None:
         self.nova.remove(instance)
@@ -198,6 +271,7 @@ class Cloud(Emulator):
 
     def describe(self) -> Json:
         by_type = {**self.neutron.items, "image": self.images(), "instance": self.nova.servers}
+        by_type |= {"server group": self.nova.groups, "disk": self.nova.volumes}
         by_type["address"] = by_type.pop("floatingip")
         servers = self.nova.servers.values()
         return {
@@ -215,6 +289,7 @@ class Cloud(Emulator):
     def describe_instance(self, server: Json) -> Json:
         [port], disks = self.neutron.all("port", device_id=server["id"]), server["block_device_mapping_v2"]
         addresses = (ip["floating_ip_address"] for ip in self.neutron.all("floatingip", port_id=port["id"]))
+        volumes = (self.nova.volumes[key] for key in server["volumes"])
         return {
             "id": server["id"],
             "running": server["status"] == "ACTIVE",
@@ -223,5 +298,5 @@ class Cloud(Emulator):
             "public_ip": next(addresses, None),
             "user_data": base64.b64decode(server["user_data"]).decode(),
             "image": str(self.directory / disks[0]["uuid"]),
-            "disks": [{"device": disk.get("volume_type", "volume"), "gib": disk["volume_size"]} for disk in disks],
+            "disks": [{"device": volume["volume_type"], "gib": volume["size"]} for volume in volumes],
         }

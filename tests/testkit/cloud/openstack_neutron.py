@@ -33,7 +33,7 @@ class Neutron:
         self.free_addresses = ip_network("203.0.113.0/24").hosts()
 
     def all(self, kind: str, **filters: str) -> list[Json]:
-        return [item for item in self.items[kind].values() if all(item[key] == filters[key] for key in filters)]
+        return [item for item in self.items[kind].values() if all(item.get(key) == filters[key] for key in filters)]
 
     def get(self, kind: str, key: str) -> Json:
         if key not in self.items[kind]:
@@ -43,6 +43,8 @@ class Neutron:
     def search(self, kind: str, filters: dict[str, str]) -> list[Json]:
         if (kind, filters) == ("network", {"router:external": "true"}):
             return [{"id": EXTERNAL, "name": "public", "is_default": True}, {"id": "other", "name": "campus"}]
+        if filters == {"admin_state_up": "true"}:
+            return self.all(kind)
         if kind != "security_group":
             return self.all(kind, **filters)
         return [
@@ -104,7 +106,8 @@ class Neutron:
         assert list(fields) == [UPDATABLE[kind]]
         if port := fields.get("port_id"):
             assert not item["port_id"] and not self.all("floatingip", port_id=port)
-            assert self.router_ports(self.subnet_of(port)), "the external network is not reachable"
+            subnet = self.subnet_of(port)
+            assert self.router_ports(subnet) or not self.items["subnet"][subnet]["description"], "the external network is not reachable"
         item.update(fields)
         return item
 

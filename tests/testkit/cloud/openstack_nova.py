@@ -1,4 +1,4 @@
-"""A strict fake of Nova's servers. A task ends only after a client has seen it in progress."""
+"""A strict fake of Nova's servers and their Cinder volumes. A task ends only after a client has seen it in progress."""
 
 import base64
 import uuid
@@ -34,6 +34,9 @@ class Nova:
         self.neutron = neutron
         self.servers: dict[str, Json] = {}
         self.tasks: dict[str, Callable[[], None]] = {}
+        self.groups: dict[str, Json] = {}
+        self.volumes: dict[str, Json] = {}
+        self.snapshotted: set[str] = set()
 
     def get(self, key: str) -> Json:
         if key not in self.servers:
@@ -47,6 +50,9 @@ class Nova:
             "flavor": {"original_name": FLAVORS[int(server["flavorRef"])]["name"]},
             "OS-EXT-AZ:availability_zone": server.get("availability_zone", ZONES[0]),
             "OS-EXT-STS:task_state": "working" if key in self.tasks else None,
+            "os-extended-volumes:volumes_attached": [
+                {"id": volume, "delete_on_termination": True} for volume in server.get("volumes", [])
+            ],
         }
         if server["status"] == "ERROR":
             view["fault"] = {"code": 500, "message": "No valid host was found"}
@@ -54,7 +60,7 @@ class Nova:
             self.tasks.pop(key)()
         return view
 
-    def create(self, request: Json, image: Callable[[str], Json]) -> str:
+    def create(self, request: Json, group: str | None, image: Callable[[str], Json]) -> str:
         key, disks = str(uuid.uuid4()), request["block_device_mapping_v2"]
         assert {"status": "active", "hw_firmware_type": "uefi"}.items() <= image(disks[0]["uuid"]).items()
         assert disks[0]["boot_index"] == 0 and request.get("availability_zone", ZONES[0]) in ZONES
@@ -65,8 +71,23 @@ class Nova:
         if port["device_id"]:
             raise error(409, "Port is still in use")
         port["device_id"] = key
-        self.servers[key] = {**request, "id": key, "status": "BUILD"}
+        if group:
+            self.groups[group]["members"].append(key)
+        self.servers[key] = {**request, "id": key, "status": "BUILD", "volumes": [self.add_volume(d) for d in disks]}
         self.tasks[key] = partial(self.servers[key].update, status="ERROR" if request["flavorRef"] == "3" else "ACTIVE")
+        return key
+
+    def add_volume(self, disk: Json) -> str:
+        """By default, Nova names no zone, and Cinder uses its default one."""
+        key = str(uuid.uuid4())
+        self.volumes[key] = {
+            "id": key,
+            "status": "in-use",
+            "size": disk["volume_size"],
+            "bootable": str(disk["source_type"] == "image").lower(),
+            "volume_type": disk.get("volume_type", "volume"),
+            "availability_zone": ZONES[0],
+        }
         return key
 
     def act(self, key: str, body: Json) -> None:
@@ -79,6 +100,9 @@ class Nova:
         self.tasks[key] = partial(self.remove, self.get(key)["id"])
 
     def remove(self, key: str) -> None:
-        del self.servers[key]
+        for volume in self.servers.pop(key).get("volumes", []):
+            self.volumes[volume]["status"] = "available"
+            if volume not in self.snapshotted:
+                del self.volumes[volume]
         for port in self.neutron.all("port", device_id=key):
             port["device_id"] = ""

@@ -21,6 +21,8 @@ from service import Service
 
 # Importing the module would load all of Nova's API.
 SCHEMAS = runpy.run_path(f"{nova.__path__[0]}/api/openstack/compute/schemas/servers.py")
+GROUP_SCHEMAS = runpy.run_path(f"{nova.__path__[0]}/api/openstack/compute/schemas/server_groups.py")
+BODY_SCHEMAS = {"server": SCHEMAS["create_v267"], "resize": SCHEMAS["resize"], "server_group": GROUP_SCHEMAS["create_v264"]}
 KEYSTONE = "http://127.0.0.1:5000/v3"
 FILES = {
     "keystone.conf": """
@@ -147,8 +149,8 @@ class Cloud(openstack_fake.Cloud):
     def compute(self, request: Request, path: list[str]) -> Response:
         body = json.loads(request.body or "{}")
         # Nova has no schema for actions without arguments.
-        for key in (key for key, value in body.items() if value is not None):
-            _SchemaValidator(SCHEMAS[{"server": "create_v267", "resize": "resize"}[key]]).validate(body)
+        for key in body.keys() & BODY_SCHEMAS.keys():
+            _SchemaValidator(BODY_SCHEMAS[key]).validate(body)
         if path == ["servers", "detail"]:
             assert request.query.keys() <= SCHEMAS["query_params_v266"]["properties"].keys()
         return super().compute(request, path)

@@ -292,8 +292,10 @@ impl Emulator {
         BufReader::new(child.stdout.as_mut().unwrap())
             .read_line(&mut line)
             .unwrap();
+        // A failure must not poison the lock for later tests.
+        drop(child);
         serde_json::from_str(&line)
-            .unwrap_or_else(|error| panic!("the emulator failed at {request}: {error}"))
+            .unwrap_or_else(|error| panic!("the emulator failed at {request}: {error}: {line}"))
     }
 
     /// A command in the emulator's namespace that has only the emulator's credentials.

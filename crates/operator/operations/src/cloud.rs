@@ -1,16 +1,19 @@
 //! Connects a command to its stage's cloud.
 
-use hive_providers::cloud::{Cloud, Environment, Spec};
-use hive_site::Stage;
+use hive_providers::Selection;
+use hive_providers::cloud::{Cloud, Environment, Spec, is_recorded};
 use hive_site::service::model::Port;
+use hive_site::{Provider, Stage};
 
 use crate::baking;
 use crate::desired;
 use crate::error::{CommandError, Result, Usage};
+use crate::output;
 use crate::outside;
 use crate::phase_context::Context;
 use crate::progress::Reporter;
 use crate::site_folder::SiteFolder;
+use crate::site_status::HostStatus;
 
 /// Runs `work` on the stage's cloud. `bake` is called if an image is needed and there is none.
 pub fn with<T>(
@@ -51,6 +54,46 @@ pub fn for_infrastructure<T>(
     let evaluation = outside::evaluation(&folder.site, &folder.variables)?;
     let spec = Spec::for_services(context.stage, &evaluation, &services)?;
     connect(folder, &spec, &bake, work)
+}
+
+/// Whether `setup-hosts` has a reason to use the cloud's credentials, which it otherwise does not need.
+fn has_instances(context: &Context<'_>) -> bool {
+    !context.options.check
+        && context.stage.provider.is_cloud()
+        && is_recorded(&context.private)
+        && !hive_seeds::machines::are_here(&context.private, context.stage)
+}
+
+/// Removes the seeds that `hosts` booted with from their user data, where a running instance allows it.
+pub fn remove_seeds(context: &Context<'_>, hosts: &[HostStatus]) {
+    let mut sources =
+        (hosts.iter()).filter_map(|host| host.status.as_ref()?.boot.as_ref()?.seed_source.as_ref());
+    if has_instances(context)
+        && matches!(context.stage.provider, Provider::Azure | Provider::Gcp)
+        && sources.any(|source| source.ends_with("instance metadata"))
+        && let Err(error) = for_infrastructure(context, false, |cloud| cloud.remove_seeds())
+    {
+        output::warn(&format!(
+            "private keys may still be in the instances' user data; `hive build-infra` removes them ({})",
+            error.last_cause()
+        ));
+    }
+}
+
+/// What the cloud shows of the selected hosts that do not respond.
+pub fn console_logs(context: &Context<'_>, hosts: &[HostStatus]) -> Vec<String> {
+    if !has_instances(context) || hosts.iter().all(|host| host.status.is_some()) {
+        return Vec::new();
+    }
+    let selected = Selection::new(context.stage, &context.options.limit);
+    for_infrastructure(context, false, |cloud| cloud.silent_hosts(&selected)).unwrap_or_else(
+        |error| {
+            vec![format!(
+                "cannot read the console logs: {}",
+                error.last_cause()
+            )]
+        },
+    )
 }
 
 fn connect<T>(

@@ -7,7 +7,7 @@ use crate::phase_context::Context;
 use crate::repository::{self, alerts};
 use crate::site_status::{self, HostStatus};
 use crate::upgrade::seeds::Delivery;
-use crate::{output, zabbix};
+use crate::{cloud, output, zabbix};
 
 /// How long hosts are listened to before what is missing is judged again though none of them said anything.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -52,6 +52,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             if context.options.limit.is_empty() {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;
             }
+            cloud::remove_seeds(context, &hosts);
             crate::images::registry::set_up(context)?;
             crate::roles::hosts::apply(context, &hosts)?;
             set_up_repository(context)?;
@@ -65,6 +66,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
                 true => "now".to_owned(),
                 false => format!("after {timeout} s"),
             };
+            missing.extend(cloud::console_logs(context, &hosts));
             let error = anyhow::anyhow!(
                 "stage {} is not set up {when}:\n{}",
                 stage.name,

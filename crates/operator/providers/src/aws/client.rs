@@ -1,6 +1,7 @@
 //! Configures the SDK and sends its requests.
 
 use std::error::Error;
+use std::sync::{Mutex, OnceLock};
 
 use anyhow::{Context, Result, anyhow};
 use aws_config::retry::RetryConfig;
@@ -15,6 +16,7 @@ use aws_smithy_http_client::{Builder, Connector};
 
 use super::Aws;
 use super::profiles::Profiles;
+use crate::cloud::http;
 use crate::cloud::retry::{ApiError, CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, retry};
 use crate::cloud::spec::Spec;
 use crate::cloud::tls::{Bundle, is_rejection};
@@ -104,7 +106,7 @@ impl<'a> Aws<'a> {
         let provider = config
             .credentials_provider()
             .context("cannot load AWS credentials")?;
-        runtime.block_on(provider.provide_credentials()).map_err(|error| {
+        let credentials = runtime.block_on(provider.provide_credentials()).map_err(|error| {
             if let Some(invalid) = profiles.error {
                 return CommandError::from(invalid).about("cannot load AWS credentials");
             }
@@ -112,12 +114,18 @@ impl<'a> Aws<'a> {
                 "set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the variables `aws_access_key_id` and `aws_secret_access_key`",
             )
         })?;
+        let http = match ca_bundle {
+            Some(bundle) => http::client().tls_backend_preconfigured(bundle.config()?),
+            None => http::client(),
+        };
         Ok(Self {
             spec,
             ec2: aws_sdk_ec2::Client::new(&config),
             ebs: aws_sdk_ebs::Client::new(&config),
             config,
-            ca_bundle,
+            http: http.build().context("creating the HTTP client")?,
+            credentials: Mutex::new(credentials),
+            account: OnceLock::new(),
             runtime,
         })
     }
@@ -127,16 +135,22 @@ impl<'a> Aws<'a> {
         E: Error + ProvideErrorMetadata + Send + Sync + 'static,
         F: Future<Output = Result<T, SdkError<E>>>,
     {
-        retry(retries, || {
-            let mut outcome = None;
-            // One future type keeps `block_on` from being compiled once per operation.
-            let future: std::pin::Pin<Box<dyn Future<Output = ()> + '_>> =
-                Box::pin(async { outcome = Some(send().await) });
-            self.runtime.block_on(future);
-            Ok(outcome
-                .context("the request was not sent")?
-                .map_err(api_error)?)
-        })
+        retry(retries, || self.call_once(&send))
+    }
+
+    pub(super) fn call_once<T, E, F>(&self, send: impl Fn() -> F) -> Result<T>
+    where
+        E: Error + ProvideErrorMetadata + Send + Sync + 'static,
+        F: Future<Output = Result<T, SdkError<E>>>,
+    {
+        let mut outcome = None;
+        // One future type keeps `block_on` from being compiled once per operation.
+        let future: std::pin::Pin<Box<dyn Future<Output = ()> + '_>> =
+            Box::pin(async { outcome = Some(send().await) });
+        self.runtime.block_on(future);
+        Ok(outcome
+            .context("the request was not sent")?
+            .map_err(api_error)?)
     }
 }
 
@@ -195,11 +209,29 @@ pub(super) fn classify(code: &str, status: Option<u16>) -> Class {
         | "ConcurrentLimitExceededException"
         | "DependencyViolation"
         | "IncorrectInstanceState" => Class::Busy,
-        _ if has(&["Throttl", ".InUse", "FileSystemInUse"]) || status == Some(429) => Class::Busy,
+        _ if has(&[
+            "Throttl",
+            ".InUse",
+            "FileSystemInUse",
+            "ResourceInUse",
+            "TooManyRequests",
+        ]) || status == Some(429) =>
+        {
+            Class::Busy
+        }
         _ if has(&["Expired"]) => Class::Expired,
-        _ if has(&["LimitExceeded", "QuotaExceeded"]) => Class::Quota,
+        _ if has(&["LimitExceeded", "QuotaExceeded", "TooMany"]) => Class::Quota,
         _ if has(&["NotFound", "NotAttached", "InvalidAMIID.Unavailable"]) => Class::NotFound,
-        _ if has(&["Duplicate", "Already", "InvalidSubnet.Conflict"]) => Class::Exists,
+        _ if has(&[
+            "Duplicate",
+            "Already",
+            "InvalidSubnet.Conflict",
+            "MountTargetConflict",
+        ]) =>
+        {
+            Class::Exists
+        }
+        _ if has(&["AccessDenied"]) => Class::Denied,
         _ if has(&["InsufficientInstanceCapacity"]) => Class::Invalid,
         _ if has(&["RequestTimeout"]) => Class::Uncertain,
         _ => match status {

@@ -1,23 +1,22 @@
 //! Elastic File System, through its REST API.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
 
-use anyhow::{Context, Result, ensure};
-use aws_sdk_ec2::config::ProvideCredentials;
-use aws_sdk_ec2::types::AttributeBooleanValue;
-use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
-use aws_sigv4::sign::v4::SigningParams;
+use anyhow::{Result, ensure};
+
+use aws_sdk_ec2::types::{AttributeBooleanValue, VpcAttributeName};
+
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::client::{IDEMPOTENT, IDEMPOTENT_ON_NEW, classify, send};
+use super::client::{IDEMPOTENT, IDEMPOTENT_ON_NEW, send};
+use super::signed::{self, EFS, domain};
 use super::{Aws, network};
-use crate::cloud::http::{self, Reply, environment};
+use crate::cloud::http::Reply;
 use crate::cloud::nfs::{NfsExport, NfsService};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
-use crate::cloud::retry::{Class, allow, poll, retry};
+use crate::cloud::retry::{Class, allow, poll};
 use crate::cloud::tags::fingerprint;
 
 const MOUNT_OPTIONS: &str =
@@ -45,64 +44,25 @@ impl Item {
     }
 }
 
-fn domain(aws: &Aws<'_>) -> String {
-    let region = aws.spec.region;
-    let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
-    format!("{region}.amazonaws.com{suffix}")
-}
-
 /// Identifies the stage's file system: EFS creates only one per token.
 fn creation_token(aws: &Aws<'_>) -> String {
     format!("hive-{}", fingerprint(&aws.spec.name()))
 }
 
 fn request(aws: &Aws<'_>, method: &Method, path: &str, body: Option<&Value>) -> Result<Reply> {
-    let endpoint = environment(&["AWS_ENDPOINT_URL_EFS"])
-        .or_else(|| aws.config.endpoint_url().map(str::to_owned))
-        .unwrap_or_else(|| format!("https://elasticfilesystem.{}", domain(aws)));
-    let url = format!("{}/2015-02-01/{path}", endpoint.trim_end_matches('/'));
-    let body = body.map(Value::to_string).unwrap_or_default();
-    let provider = aws
-        .config
-        .credentials_provider()
-        .context("cannot load AWS credentials")?;
-    let client = match &aws.ca_bundle {
-        Some(bundle) => http::client().tls_backend_preconfigured(bundle.clone().config()?),
-        None => http::client(),
-    };
-    let client = client.build()?;
-    retry(IDEMPOTENT, || {
-        let identity = aws.runtime.block_on(provider.provide_credentials())?.into();
-        let parameters = SigningParams::builder()
-            .identity(&identity)
-            .region(aws.spec.region)
-            .name("elasticfilesystem")
-            .time(SystemTime::now())
-            .settings(SigningSettings::default())
-            .build()?;
-        let headers = [("content-type", "application/json")];
-        let signable = SignableRequest::new(
-            method.as_str(),
-            &url,
-            headers.into_iter(),
-            SignableBody::Bytes(body.as_bytes()),
-        )?;
-        let (signed, _) = sign(signable, &parameters.into())?.into_parts();
-        let mut request = client.request(method.clone(), &url).body(body.clone());
-        for (name, value) in signed.headers().chain(headers) {
-            request = request.header(name, value);
-        }
-        http::exchange(request, |reply| {
-            let class = match (
-                reply.header("x-amzn-ErrorType").unwrap_or_default(),
-                reply.status,
-            ) {
-                (code, _) if code.starts_with("MountTargetConflict") => Class::Exists,
-                (code, status) => classify(code, Some(status)),
-            };
-            reply.error(class, reply.excerpt())
-        })
-    })
+    let (path, body) = (
+        format!("{}/{path}", EFS.version),
+        body.map(Value::to_string),
+    );
+    let headers = [("content-type", "application/json")];
+    signed::request(
+        aws,
+        &EFS,
+        method,
+        &path,
+        &headers,
+        &body.unwrap_or_default(),
+    )
 }
 
 /// Waits until no item is being created or deleted. Each query here fits one page.
@@ -195,14 +155,7 @@ pub fn create(aws: &Aws<'_>, wanted: &Resource, observed: &Observed) -> Result<R
             "IpAddress": aws.spec.spare_addresses(&wanted.name)?.end(),
         })
     } else {
-        // The file system's name resolves only with this attribute.
-        let enabled = AttributeBooleanValue::builder().value(true).build();
-        let modify = aws
-            .ec2
-            .modify_vpc_attribute()
-            .vpc_id(shared(Kind::Network)?)
-            .enable_dns_hostnames(enabled);
-        send!(aws, IDEMPOTENT_ON_NEW, modify)?;
+        enable_dns_names(aws, shared(Kind::Network)?)?;
         file_system(aws)
     };
     let (path, key) = collection(wanted.kind);
@@ -219,19 +172,42 @@ pub fn create(aws: &Aws<'_>, wanted: &Resource, observed: &Observed) -> Result<R
     Ok(created)
 }
 
+/// The file system's name resolves only with this attribute.
+fn enable_dns_names(aws: &Aws<'_>, vpc: &str) -> Result<()> {
+    if aws.spec.borrowed_network().is_none() {
+        let enabled = AttributeBooleanValue::builder().value(true).build();
+        let modify = aws.ec2.modify_vpc_attribute().vpc_id(vpc);
+        return send!(aws, IDEMPOTENT_ON_NEW, modify.enable_dns_hostnames(enabled)).map(drop);
+    }
+    let describe = aws.ec2.describe_vpc_attribute().vpc_id(vpc);
+    let found = send!(
+        aws,
+        IDEMPOTENT,
+        describe.attribute(VpcAttributeName::EnableDnsHostnames)
+    )?;
+    ensure!(
+        found
+            .enable_dns_hostnames
+            .and_then(|attribute| attribute.value)
+            == Some(true),
+        "EFS needs DNS host names in {vpc}, which hive does not change; enable them, then run the command again"
+    );
+    Ok(())
+}
+
 fn file_system(aws: &Aws<'_>) -> Value {
     let (stage, name) = (aws.spec.stage, format!("efs-{}", aws.spec.name()));
-    let tags = aws.owner().into_iter().chain([("Name", name.as_str())]);
+    let tags = aws.common_tags().chain([("Name", name.as_str())]);
     let tags: Vec<_> = tags
         .map(|(key, value)| json!({"Key": key, "Value": value}))
         .collect();
-    let encrypted = stage
+    let has_own_key = stage
         .hosts()
         .iter()
         .any(|host| host.mirrored_disk_encrypted);
-    let mut body =
-        json!({"CreationToken": creation_token(aws), "Encrypted": encrypted, "Tags": tags});
-    if let Some(key) = stage.kms_key_id.as_deref().filter(|_| encrypted) {
+    // With the default, bursting, a small file system becomes slow when its credits are used up.
+    let mut body = json!({"CreationToken": creation_token(aws), "Encrypted": true, "ThroughputMode": "elastic", "Tags": tags});
+    if let Some(key) = stage.kms_key_id.as_deref().filter(|_| has_own_key) {
         body["KmsKeyId"] = key.into();
     }
     body

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Context, Result, bail};
 use aws_sdk_ebs::types::{ChecksumAggregationMethod, ChecksumAlgorithm, Tag};
@@ -20,7 +21,7 @@ use super::{Aws, ROOT_DEVICE};
 use crate::cloud::api::{UPLOAD, Upload};
 use crate::cloud::parallel;
 use crate::cloud::resource::{Kind, Resource};
-use crate::cloud::retry::poll;
+use crate::cloud::retry::{ApiError, Class, poll, retry};
 
 const BLOCK: u64 = 512 << 10;
 
@@ -163,7 +164,7 @@ fn write_snapshot(aws: &Aws<'_>, upload: &Upload<'_>) -> Result<String> {
         .snapshot_id
         .context("EBS returned no snapshot ID")?;
     upload.progress.begin(UPLOAD, &id);
-    let sent = AtomicU64::new(0);
+    let (sent, link) = (AtomicU64::new(0), RwLock::new(()));
     let blocks = Vec::from_iter(0..size.div_ceil(BLOCK));
     let checksums = parallel::map(&blocks, upload.jobs, |&block| {
         let length = BLOCK.min(size - block * BLOCK);
@@ -171,16 +172,19 @@ fn write_snapshot(aws: &Aws<'_>, upload: &Upload<'_>) -> Result<String> {
         file.read_exact_at(&mut data[..length as usize], block * BLOCK)?;
         let (checksum, index) = (digest(&SHA256, &data), block.try_into()?);
         let data = bytes::Bytes::from(data);
-        aws.call(IDEMPOTENT_ON_NEW, || {
-            aws.ebs
-                .put_snapshot_block()
-                .snapshot_id(&id)
-                .block_index(index)
-                .block_data(data.clone().into())
-                .data_length(BLOCK as i32)
-                .checksum(BASE64_STANDARD.encode(checksum))
-                .checksum_algorithm(ChecksumAlgorithm::ChecksumAlgorithmSha256)
-                .send()
+        put_block(&link, || {
+            aws.call_once(|| {
+                aws.ebs
+                    .put_snapshot_block()
+                    .snapshot_id(&id)
+                    .block_index(index)
+                    .block_data(data.clone().into())
+                    .data_length(BLOCK as i32)
+                    .checksum(BASE64_STANDARD.encode(checksum))
+                    .checksum_algorithm(ChecksumAlgorithm::ChecksumAlgorithmSha256)
+                    .send()
+            })
+            .map(drop)
         })?;
         upload.progress.advance(
             UPLOAD,
@@ -200,6 +204,32 @@ fn write_snapshot(aws: &Aws<'_>, upload: &Upload<'_>) -> Result<String> {
     send!(aws, IDEMPOTENT, request)?;
     upload.progress.end(UPLOAD);
     Ok(id)
+}
+
+/// EBS can take two minutes to know a new snapshot, and rejects blocks that arrive too slowly. So a block is
+/// repeated after any such error, and then has the `link` to itself.
+fn put_block(link: &RwLock<()>, send: impl Fn() -> Result<()>) -> Result<()> {
+    let mut is_first = true;
+    retry(&[], || {
+        let result = if std::mem::take(&mut is_first) {
+            let _shared = link.read().unwrap_or_else(PoisonError::into_inner);
+            send()
+        } else {
+            let _alone = link.write().unwrap_or_else(PoisonError::into_inner);
+            send()
+        };
+        result.map_err(|mut error| {
+            if let Some(ApiError {
+                class: class @ (Class::Invalid | Class::NotFound | Class::Uncertain),
+                ..
+            }) = error.downcast_mut()
+            {
+                *class = Class::Busy;
+            }
+            error
+        })
+    })
+    .context("cannot upload a block; on a slow link, lower `--jobs` of `hive publish`")
 }
 
 pub fn delete(aws: &Aws<'_>, resource: &Resource) -> Result<()> {

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, bail};
 use aws_sdk_ec2::types::{
-    DomainType, IpPermission, IpRange, ResourceType, RouteState, RouteTable, SecurityGroup,
-    UserIdGroupPair,
+    Address, DomainType, IpPermission, IpRange, ResourceType, RouteState, RouteTable,
+    SecurityGroup, Subnet, UserIdGroupPair,
 };
 
 use super::Aws;
@@ -21,13 +21,14 @@ pub fn observe(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
     let (ec2, spec) = (&aws.ec2, aws.spec);
     let shared =
         |kind, id: Option<&str>| Resource::new(kind, spec.name()).id(id.unwrap_or_default());
-    for vpc in pages!(aws, ec2.describe_vpcs(), vpcs) {
+    let vpcs = pages!(aws, ec2.describe_vpcs(), vpcs);
+    for vpc in &vpcs {
         match tag(vpc.tags(), "Name") {
             _ if aws.owns(vpc.tags()) => observed
                 .resources
                 .push(shared(Kind::Network, vpc.vpc_id()).with(Property::Cidr, vpc.cidr_block())),
             // Stages may share `hive_vpc_name`.
-            _ if tag(vpc.tags(), NAME).is_some() => {}
+            _ if tag(vpc.tags(), NAME).is_some() || spec.borrowed_network().is_some() => {}
             Some(name) if name == spec.network => observed.foreign(Kind::Network, name),
             Some(name) if name == spec.legacy_network() => observed.legacy_network(name),
             _ => {}
@@ -36,6 +37,21 @@ pub fn observe(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
     let vpc = observed
         .find(Kind::Network, &spec.name())
         .map(|vpc| vpc.id.clone());
+    if let Some(id) = spec.borrowed_network() {
+        let subnets: Vec<_> = subnets(aws, id)?.iter().map(|s| subnet(s, "")).collect();
+        let exists = vpcs.iter().any(|vpc| vpc.vpc_id() == Some(id));
+        spec.borrow(exists.then_some(id), &subnets, observed);
+    } else if let Some(vpc) = &vpc {
+        for found in subnets(aws, vpc)? {
+            match tag(found.tags(), NAME).filter(|_| aws.owns(found.tags())) {
+                Some(name) => observed.resources.push(subnet(&found, name)),
+                None => {
+                    (observed.dependents).push((Kind::Network, found.subnet_id.unwrap_or_default()))
+                }
+            }
+        }
+    }
+    review_zones(aws, observed);
     let found = &mut observed.resources;
     for gateway in pages!(
         aws,
@@ -51,27 +67,12 @@ pub fn observe(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
             found.push(shared(Kind::Attachment, gateway.internet_gateway_id()));
         }
     }
-    let Some(vpc) = vpc else {
-        return Ok(());
-    };
-    let table = main_route_table(aws, &vpc)?;
-    if default_route(&table).is_some_and(|state| state != RouteState::Blackhole) {
-        found.push(shared(Kind::Route, table.route_table_id()));
+    if let Some(vpc) = vpc {
+        let table = main_route_table(aws, &vpc)?;
+        if default_route(&table).is_some_and(|state| state != RouteState::Blackhole) {
+            found.push(shared(Kind::Route, table.route_table_id()));
+        }
     }
-    let subnets = pages!(
-        aws,
-        ec2.describe_subnets().set_filters(aws.owned()),
-        subnets
-    );
-    found.extend(subnets.iter().filter_map(|subnet| {
-        let resource =
-            Resource::new(Kind::Subnet, tag(subnet.tags(), NAME)?).id(subnet.subnet_id()?);
-        Some(
-            resource
-                .with(Property::Cidr, subnet.cidr_block())
-                .with(Property::Zone, subnet.availability_zone()),
-        )
-    }));
     for group in security_groups(aws)? {
         found.push(shared(Kind::SecurityGroup, group.group_id()));
         let rules = rules(&group)
@@ -82,9 +83,61 @@ pub fn observe(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
     Ok(())
 }
 
+pub fn subnets(aws: &Aws<'_>, vpc: &str) -> Result<Vec<Subnet>> {
+    let request = aws.ec2.describe_subnets().filters(filter("vpc-id", [vpc]));
+    Ok(pages!(aws, request, subnets))
+}
+
+fn subnet(found: &Subnet, name: &str) -> Resource {
+    Resource::new(Kind::Subnet, name)
+        .id(found.subnet_id().unwrap_or_default())
+        .with(Property::Cidr, found.cidr_block())
+        .with(Property::Zone, found.availability_zone())
+}
+
+/// Replicas are placed by the inventory's zones, which without `available_zone` are a guess.
+fn review_zones(aws: &Aws<'_>, observed: &mut Observed) {
+    for wanted in aws
+        .spec
+        .stage
+        .subnets
+        .iter()
+        .filter(|s| s.available_zone.is_none())
+    {
+        let assumed = zone(aws, &Resource::new(Kind::Subnet, &wanted.name));
+        let actual = host_zone(aws, &wanted.name, observed);
+        if let (Some(assumed), Some(actual)) = (assumed, actual)
+            && assumed != actual
+            && aws.spec.stage.subnets.len() > 1
+        {
+            observed.warnings.push(format!(
+                "subnet {} is in zone {actual}, but replicas are placed as if it were in {assumed}; set its `available_zone`",
+                wanted.name
+            ));
+        }
+    }
+}
+
+/// The zone in which the hosts of a subnet are, or will be.
+pub fn host_zone(aws: &Aws<'_>, subnet: &str, observed: &Observed) -> Option<String> {
+    let wanted = aws
+        .spec
+        .stage
+        .subnets
+        .iter()
+        .find(|wanted| wanted.name == subnet)?;
+    let planned =
+        Resource::new(Kind::Subnet, subnet).with(Property::Zone, wanted.available_zone.as_ref());
+    zone(aws, observed.find(Kind::Subnet, subnet).unwrap_or(&planned))
+}
+
+pub fn addresses(aws: &Aws<'_>) -> Result<Vec<Address>> {
+    Ok((send!(aws, IDEMPOTENT, aws.ec2.describe_addresses())?.addresses).unwrap_or_default())
+}
+
 /// Call after the instances have been observed.
-pub fn observe_addresses(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
-    for address in send!(aws, IDEMPOTENT, aws.ec2.describe_addresses())?.addresses() {
+pub fn observe_addresses(aws: &Aws<'_>, addresses: &[Address], observed: &mut Observed) {
+    for address in addresses {
         let association = address.association_id().filter(|id| !id.is_empty());
         let user = observed
             .all(Kind::Instance)
@@ -117,7 +170,6 @@ pub fn observe_addresses(aws: &Aws<'_>, observed: &mut Observed) -> Result<()> {
                 .push(Resource::new(Kind::Association, host).id(id));
         }
     }
-    Ok(())
 }
 
 pub fn create(aws: &Aws<'_>, wanted: &Resource, observed: &Observed) -> Result<Resource> {

@@ -30,12 +30,15 @@ impl Aws<'_> {
         )
     }
 
+    /// The tags of every resource: the owner and the stage's `tags`.
+    pub(super) fn common_tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        let own = self.spec.stage.cloud.tags.iter();
+        (self.owner().into_iter()).chain(own.map(|(key, value)| (key.as_str(), value.as_str())))
+    }
+
     pub(super) fn tags(&self, resource: ResourceType, more: &[(&str, &str)]) -> TagSpecification {
-        let owner = self.owner();
-        let tags = owner
-            .iter()
-            .chain(more)
-            .map(|(key, value)| Tag::builder().key(*key).value(*value).build());
+        let tags = (self.common_tags().chain(more.iter().copied()))
+            .map(|(key, value)| Tag::builder().key(key).value(value).build());
         TagSpecification::builder()
             .resource_type(resource)
             .set_tags(Some(tags.collect()))

@@ -22,7 +22,8 @@ use crate::error::CommandError;
 
 const ENDPOINT: &str = "https://management.azure.com";
 /// By a part of the path; the first match applies.
-const API_VERSIONS: [(&str, &str); 6] = [
+const API_VERSIONS: [(&str, &str); 7] = [
+    ("/providers/Microsoft.Authorization/", "2022-04-01"),
     ("/providers/Microsoft.Compute/disks", "2026-03-02"),
     ("/providers/Microsoft.Compute/galleries", "2026-03-03"),
     ("/providers/Microsoft.Compute/skus", "2021-07-01"),
@@ -144,7 +145,18 @@ impl<'a> Azure<'a> {
     /// Creates or replaces a resource in the stage's region, with its tags.
     pub(super) fn put(&self, path: &str, name: &str, mut body: Value) -> Result<()> {
         body["location"] = json!(self.location);
-        body["tags"] = json!(self.spec.tags(name));
+        body["tags"] = json!(self.spec.all_tags(name));
+        self.operate(&Method::PUT, path, Some(&body)).map(drop)
+    }
+
+    /// Changes part of a resource. PUT replaces, so everything else is sent back as it is.
+    pub(super) fn modify(
+        &self,
+        path: &str,
+        change: impl FnOnce(&mut Value) -> Result<()>,
+    ) -> Result<()> {
+        let mut body = self.get(path)?;
+        change(&mut body)?;
         self.operate(&Method::PUT, path, Some(&body)).map(drop)
     }
 

@@ -1,5 +1,7 @@
 //! Azure Files: a storage account per stage, and an NFS share per volume.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result};
 use reqwest::{Method, Url};
 use serde::{Deserialize, Serialize};
@@ -48,13 +50,21 @@ struct Share {
     share_quota: u64,
 }
 
-fn missing_rules(azure: &Azure<'_>, acls: &Acls) -> Vec<SubnetRule> {
-    let ids = azure
-        .spec
-        .stage
-        .subnets
-        .iter()
-        .map(|subnet| azure.id(Kind::Subnet, &subnet.name));
+fn missing_rules(azure: &Azure<'_>, acls: &Acls, observed: &Observed) -> Vec<SubnetRule> {
+    let id = |name: &str| {
+        (observed.id(Kind::Subnet, name))
+            .map_or_else(|_| azure.id(Kind::Subnet, name), str::to_owned)
+    };
+    // Several of the stage's subnets may be parts of one existing subnet.
+    let ids = BTreeSet::from_iter(
+        azure
+            .spec
+            .stage
+            .subnets
+            .iter()
+            .map(|subnet| id(&subnet.name)),
+    )
+    .into_iter();
     ids.filter(|id| {
         !acls
             .virtual_network_rules
@@ -97,9 +107,10 @@ impl NfsService for Azure<'_> {
         for (server, item) in self.owned_items::<Account>(Kind::NfsServer, &[""], observed)? {
             let account = item.properties();
             let url = Url::parse(&account.primary_endpoints.file).ok();
+            let is_current = missing_rules(self, &account.network_acls, observed).is_empty();
             observed.resources.push(
                 server
-                    .ready(missing_rules(self, &account.network_acls).is_empty())
+                    .ready(is_current)
                     .with(Property::Endpoint, url.as_ref().and_then(Url::host_str)),
             );
         }
@@ -149,7 +160,7 @@ impl NfsService for Azure<'_> {
     }
 }
 
-pub fn create(azure: &Azure<'_>, wanted: &Resource) -> Result<Resource> {
+pub fn create(azure: &Azure<'_>, wanted: &Resource, observed: &Observed) -> Result<Resource> {
     let id = azure.id(Kind::NfsServer, "");
     let sku = if azure.spec.stage.not_support_az {
         "Premium_LRS"
@@ -162,7 +173,7 @@ pub fn create(azure: &Azure<'_>, wanted: &Resource) -> Result<Resource> {
         "properties": {
             // The kernel's NFS client connects without TLS.
             "supportsHttpsTrafficOnly": false,
-            "networkAcls": {"defaultAction": "Deny", "virtualNetworkRules": missing_rules(azure, &Acls::default())},
+            "networkAcls": {"defaultAction": "Deny", "virtualNetworkRules": missing_rules(azure, &Acls::default(), observed)},
         },
     });
     azure.put(&id, &wanted.name, body)?;
@@ -170,13 +181,17 @@ pub fn create(azure: &Azure<'_>, wanted: &Resource) -> Result<Resource> {
 }
 
 /// Admits subnets that were added to the stage.
-pub fn allow_subnets(azure: &Azure<'_>, server: &Resource) -> Result<Resource> {
+pub fn allow_subnets(
+    azure: &Azure<'_>,
+    server: &Resource,
+    observed: &Observed,
+) -> Result<Resource> {
     let mut acls = azure
         .get::<Item<Account>>(&server.id)?
         .properties()
         .network_acls
         .clone();
-    let missing = missing_rules(azure, &acls);
+    let missing = missing_rules(azure, &acls, observed);
     acls.virtual_network_rules.extend(missing);
     azure.operate(
         &Method::PATCH,
@@ -188,8 +203,6 @@ pub fn allow_subnets(azure: &Azure<'_>, server: &Resource) -> Result<Resource> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]

@@ -25,11 +25,24 @@ const MIB: u64 = 1 << 20;
 const MIN_SIZE: u64 = 20 * MIB;
 const ACCESS_SECONDS: u32 = 24 * 3600;
 const BLOB_API_VERSION: &str = "2021-12-02";
+const SECURITY_TYPE: &str = "SecurityType";
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Disk {
     disk_state: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Definition {
+    features: Vec<Feature>,
+}
+
+#[derive(Deserialize)]
+struct Feature {
+    name: String,
+    value: String,
 }
 
 /// The result of `beginGetAccess`, which may be nested in `properties.output`.
@@ -87,12 +100,22 @@ fn ensure_definition(azure: &Azure<'_>) -> Result<()> {
         "hyperVGeneration": "V2",
         "architecture": "x64",
         "identifier": {"publisher": "hive", "offer": "hive", "sku": azure.spec.stage.name.name()},
-        "features": [{"name": "DiskControllerTypes", "value": "NVMe,SCSI"}],
+        "features": [
+            {"name": "DiskControllerTypes", "value": "NVMe,SCSI"},
+            // The default supports Trusted Launch, and accepts no managed disk as a source.
+            {"name": SECURITY_TYPE, "value": "Standard"},
+        ],
     }});
-    for (id, body) in [
-        (gallery.clone(), json!({})),
-        (format!("{gallery}/{DEFINITION}"), definition),
-    ] {
+    // An earlier release may have left a definition with that default. One that has versions is known to work.
+    let definition_id = format!("{gallery}/{DEFINITION}");
+    if let Some(existing) = azure.get_owned::<Definition>(&definition_id)?
+        && !(existing.properties().features.iter())
+            .any(|f| f.name == SECURITY_TYPE && f.value == "Standard")
+        && azure.items::<NoProperties>(Kind::Image)?.is_empty()
+    {
+        azure.operate(&Method::DELETE, &definition_id, None)?;
+    }
+    for (id, body) in [(gallery, json!({})), (definition_id, definition)] {
         let existing = azure.get_owned::<NoProperties>(&id)?;
         if !existing.is_some_and(|item| item.resource(Kind::Gallery, &name).ready) {
             azure.put(&id, &name, body)?;

@@ -1,22 +1,28 @@
-//! Virtual machines and their sizes.
+//! Virtual machines and their availability set.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use hive_inventory::cloud::AZURE_MIRROR_LUN;
+
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::Azure;
+use super::checks::size;
+use super::naming::{Item, NoProperties};
+use super::{Azure, disks};
 use crate::cloud::api::Launch;
-use crate::cloud::resource::{Kind, Observed, Property};
-use crate::cloud::retry::poll;
+use crate::cloud::http::{class_of_status, exchange};
+use crate::cloud::resource::{Kind, Observed, Property, Resource};
+use crate::cloud::retry::{Class, allow, poll};
 use crate::cloud::spec::Machine;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Vm {
     hardware_profile: Hardware,
+    storage_profile: disks::Storage,
+    availability_set: Option<Item>,
+    user_data: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -36,45 +42,16 @@ struct Status {
     code: String,
 }
 
-/// A resource SKU.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Size {
-    name: String,
-    resource_type: String,
-    capabilities: Vec<Capability>,
-    location_info: Vec<Zones>,
-    restrictions: Vec<Restriction>,
-}
-
-#[derive(Deserialize)]
-struct Capability {
-    name: String,
-    value: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Zones {
-    zones: Vec<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Restriction {
-    r#type: String,
-    restriction_info: Zones,
-}
-
-impl Size {
-    fn has(&self, name: &str, value: &str) -> bool {
-        self.capabilities
-            .iter()
-            .any(|capability| capability.name == name && capability.value.contains(value))
-    }
-}
-
 pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
+    // A role for an earlier release does not allow this request. Creating the set then reports it.
+    let sets = azure.owned_items::<NoProperties>(Kind::PlacementGroup, &[""], observed);
+    (observed.resources).extend(
+        allow(Class::Denied, sets)?
+            .into_iter()
+            .flatten()
+            .map(|(set, _)| set),
+    );
+    let all_disks = azure.items::<disks::Disk>(Kind::UploadDisk)?;
     for (resource, vm) in azure.owned_items::<Vm>(Kind::Instance, &azure.host_names(), observed)? {
         let power = poll("a VM to finish starting or stopping", || {
             let view: InstanceView = azure.get(&format!("{}/instanceView", vm.id))?;
@@ -95,6 +72,25 @@ pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
             .machine(&resource.name)
             .ok()
             .map(|machine| machine.instance_type);
+        let host = &resource.name;
+        azure
+            .spec
+            .review_tags(host, |key| tags.other.get(key)?.as_str(), observed);
+        if azure.spec.stage.not_support_az
+            && vm.zones.is_none()
+            && vm.properties().availability_set.is_none()
+        {
+            observed.warnings.push(format!(
+                "instance {host} is in no availability set and may share hardware with another host; only a replaced host joins the set"
+            ));
+        }
+        let storage = &vm.properties().storage_profile;
+        (observed.resources).extend(disks::of_vm(
+            host,
+            storage,
+            &all_disks,
+            power != "deallocated",
+        ));
         observed.resources.push(
             resource
                 .ready(power == "running")
@@ -113,95 +109,14 @@ pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
     Ok(())
 }
 
-fn size<'s>(azure: &'s Azure<'_>, name: &str) -> Result<&'s Size> {
-    let sizes = match azure.sizes.get() {
-        Some(sizes) => sizes,
-        None => {
-            let mut url = azure.url(&format!(
-                "{}/providers/Microsoft.Compute/skus",
-                azure.subscription
-            ));
-            url.query_pairs_mut()
-                .append_pair("$filter", &format!("location eq '{}'", azure.location));
-            let sizes = azure.pages(&url)?;
-            azure.sizes.get_or_init(|| sizes)
-        }
-    };
-    let size = sizes.iter().find(|size| {
-        size.resource_type == "virtualMachines" && size.name.eq_ignore_ascii_case(name)
-    });
-    size.with_context(|| {
-        format!(
-            "region {} has no VM size {name}; check `instance_type` and `region`",
-            azure.location
-        )
-    })
-}
-
-pub fn check(azure: &Azure<'_>, machine: &Machine<'_>) -> Result<()> {
-    let (name, zone) = (machine.instance_type, machine.host.zone.as_ref());
-    let size = size(azure, name)?;
-    ensure!(
-        !size.has("CpuArchitectureType", "Arm64"),
-        "VM size {name} is not x86-64; choose one such as Standard_D2s_v5"
-    );
-    ensure!(
-        size.has("HyperVGenerations", "V2"),
-        "VM size {name} does not support UEFI; choose one such as Standard_D2s_v5"
-    );
-    ensure!(
-        size.restrictions
-            .iter()
-            .all(|restriction| restriction.r#type != "Location"),
-        "VM size {name} is not available to this subscription in {}; choose another",
-        azure.location
-    );
-    if let Some(zone) = zone {
-        ensure!(
-            size.location_info
-                .iter()
-                .any(|info| info.zones.contains(zone))
-                && !size
-                    .restrictions
-                    .iter()
-                    .any(|restriction| restriction.restriction_info.zones.contains(zone)),
-            "VM size {name} is not available in zone {zone} of {}; set `available_zone` in the subnets, or `not_support_az: true`",
-            azure.location
-        );
-    }
-    Ok(())
-}
-
 pub fn launch(azure: &Azure<'_>, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
     let (machine, name) = (launch.machine, launch.machine.host.short_name());
-    let storage = match size(azure, machine.instance_type)?.has("PremiumIO", "True") {
-        true => "Premium_LRS",
-        false => "StandardSSD_LRS",
-    };
-    let disk = |source: &str, gib: u64, caching: &str| {
-        json!({
-            "createOption": source,
-            "deleteOption": "Delete",
-            "diskSizeGB": gib,
-            "caching": caching,
-            "managedDisk": {"storageAccountType": storage},
-        })
-    };
-    let mirror = machine.mirror_gib.map(|gib| {
-        let mut mirror = disk("Empty", gib, "None");
-        mirror["lun"] = AZURE_MIRROR_LUN.into();
-        mirror
-    });
     let mut body = json!({
         "location": azure.location,
         "tags": azure.spec.instance_tags(launch),
         "properties": {
             "hardwareProfile": {"vmSize": machine.instance_type},
-            "storageProfile": {
-                "imageReference": {"id": launch.image.id},
-                "osDisk": disk("FromImage", machine.disk_gib, "ReadWrite"),
-                "dataDisks": mirror.as_slice(),
-            },
+            "storageProfile": disks::profile(azure, launch)?,
             "networkProfile": {"networkInterfaces": [{"id": observed.id(Kind::Interface, name)?}]},
             // Trusted Launch would turn on Secure Boot with Microsoft's keys.
             "securityProfile": {"securityType": "Standard"},
@@ -212,17 +127,70 @@ pub fn launch(azure: &Azure<'_>, launch: &Launch<'_>, observed: &Observed) -> Re
     });
     if let Some(zone) = &machine.host.zone {
         body["zones"] = json!([zone]);
+    } else {
+        body["properties"]["availabilitySet"] =
+            json!({"id": observed.id(Kind::PlacementGroup, &azure.spec.name())?});
     }
     let id = azure.id(Kind::Instance, name);
     azure.operate(&Method::PUT, &id, Some(&body))?;
     Ok(id)
 }
 
-pub fn start(azure: &Azure<'_>, id: &str, machine: &Machine<'_>, seed: &str) -> Result<()> {
-    let body = json!({"properties": {
-        "hardwareProfile": {"vmSize": machine.instance_type},
-        "userData": BASE64_STANDARD.encode(seed),
-    }});
+pub fn create_set(azure: &Azure<'_>, wanted: &Resource) -> Result<Resource> {
+    let id = azure.id(Kind::PlacementGroup, "");
+    // Some regions have three fault domains, but all have two.
+    let properties = json!({"platformFaultDomainCount": 2, "platformUpdateDomainCount": 20});
+    azure.get_owned::<NoProperties>(&id)?;
+    azure.put(
+        &id,
+        &wanted.name,
+        json!({"sku": {"name": "Aligned"}, "properties": properties}),
+    )?;
+    Ok(wanted.clone().id(&id))
+}
+
+pub fn has_user_data(azure: &Azure<'_>, id: &str) -> Result<bool> {
+    let mut url = azure.url(id);
+    url.query_pairs_mut().append_pair("$expand", "userData");
+    let vm: Item<Vm> = azure.follow(url.as_str())?.json()?;
+    Ok((vm.properties().user_data.as_ref()).is_some_and(|text| !text.is_empty()))
+}
+
+pub fn console(azure: &Azure<'_>, id: &str) -> Result<String> {
+    let links: Value = (azure.operate(
+        &Method::POST,
+        &format!("{id}/retrieveBootDiagnosticsData"),
+        None,
+    )?)
+    .json()?;
+    let url = links["serialConsoleLogBlobUri"].as_str();
+    let request = azure.http.get(url.context("boot diagnostics are off")?);
+    let log = exchange(request, |reply| {
+        reply.error(class_of_status(reply.status), reply.excerpt())
+    })?;
+    Ok(log.text())
+}
+
+pub fn start(azure: &Azure<'_>, id: &str, machine: &Machine<'_>, seed: Option<&str>) -> Result<()> {
+    let mut body = json!({"properties": {"hardwareProfile": {"vmSize": machine.instance_type}}});
+    if let Some(seed) = seed {
+        body["properties"]["userData"] = BASE64_STANDARD.encode(seed).into();
+    }
+    // Sizes that do not list their controllers have only SCSI.
+    let supported = size(azure, machine.instance_type)?
+        .value("DiskControllerTypes")
+        .unwrap_or("SCSI");
+    let vm: Item<Vm> = azure.get(id)?;
+    let controller = vm
+        .properties()
+        .storage_profile
+        .disk_controller_type
+        .as_deref();
+    if !supported.contains(controller.unwrap_or("SCSI")) {
+        // Together with the size, the controller can change even if the VM is only powered off.
+        let controller = supported.split(',').next().map(str::trim);
+        body["properties"]["storageProfile"] = json!({"diskControllerType": controller});
+    }
     azure.operate(&Method::PATCH, id, Some(&body))?;
     azure.post(&format!("{id}/start"))
 }

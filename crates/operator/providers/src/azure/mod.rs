@@ -1,7 +1,10 @@
 //! Microsoft Azure, through the Resource Manager's REST API.
 
+mod balancer;
+mod checks;
 mod client;
 mod credentials;
+mod disks;
 mod failure;
 mod files;
 mod group;
@@ -15,7 +18,9 @@ use std::sync::{Mutex, OnceLock};
 use anyhow::Result;
 use reqwest::Method;
 
-use crate::cloud::api::{Api, Launch, Upload};
+use crate::cloud::api::{Api, Launch, SeedRemoval, Upload};
+use crate::cloud::balancer::BalancerService;
+use crate::cloud::doctor::{Permissions, Quota};
 use crate::cloud::http::Token;
 use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
@@ -31,16 +36,29 @@ pub struct Azure<'a> {
     http: reqwest::blocking::Client,
     credentials: credentials::Credentials,
     token: Token,
-    sizes: OnceLock<Vec<instance::Size>>,
+    sizes: OnceLock<Vec<checks::Size>>,
     /// A network or security group accepts one change at a time.
     parent_lock: Mutex<()>,
 }
 
 impl Api for Azure<'_> {
+    fn account(&self) -> Result<String> {
+        Ok(self.group_id(&self.group_name()).to_lowercase())
+    }
+
+    fn region(&self) -> &str {
+        &self.location
+    }
+
     fn extra_resources(&self) -> Vec<Resource> {
         self.spec
             .interfaces()
             .chain([Resource::new(Kind::SecurityGroup, self.spec.name())])
+            // Without zones, an availability set keeps hosts and their disks apart.
+            .chain(
+                (self.spec.stage.not_support_az)
+                    .then(|| Resource::new(Kind::PlacementGroup, self.spec.name())),
+            )
             .collect()
     }
 
@@ -65,7 +83,14 @@ impl Api for Azure<'_> {
     }
 
     fn check(&self, machine: &Machine<'_>) -> Result<()> {
-        instance::check(self, machine)
+        checks::check(self, machine)
+    }
+
+    fn check_new(&self, wanted: &Resource, _: &Observed) -> Result<()> {
+        match wanted.kind {
+            Kind::Instance => disks::storage_type(self, self.spec.machine(&wanted.name)?).map(drop),
+            _ => Ok(()),
+        }
     }
 
     fn publish(&self, upload: &Upload<'_>, _: &[Resource]) -> Result<Resource> {
@@ -75,14 +100,16 @@ impl Api for Azure<'_> {
 
     fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource> {
         match wanted.kind {
-            Kind::NfsServer => files::create(self, wanted),
+            Kind::NfsServer => files::create(self, wanted, observed),
+            Kind::PlacementGroup => instance::create_set(self, wanted),
             _ => network::create(self, wanted, observed),
         }
     }
 
     fn update(&self, existing: &Resource, observed: &Observed) -> Result<Resource> {
         match existing.kind {
-            Kind::NfsServer => files::allow_subnets(self, existing),
+            Kind::NfsServer => files::allow_subnets(self, existing, observed),
+            Kind::Interface => network::update_interface(self, existing, observed),
             _ => network::create(self, existing, observed),
         }
     }
@@ -91,12 +118,48 @@ impl Api for Azure<'_> {
         Some(self)
     }
 
+    fn balancer(&self) -> Option<&dyn BalancerService> {
+        Some(self)
+    }
+
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
         instance::launch(self, launch, observed)
     }
 
-    fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: &str) -> Result<()> {
+    fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: Option<&str>) -> Result<()> {
         instance::start(self, &instance.id, machine, seed)
+    }
+
+    fn grow(&self, disk: &Resource, gib: u64) -> Result<()> {
+        let body = serde_json::json!({"properties": {"diskSizeGB": gib}});
+        self.operate(&Method::PATCH, &disk.id, Some(&body))
+            .map(drop)
+    }
+
+    fn seed_removal(&self) -> SeedRemoval {
+        SeedRemoval::WhileRunning
+    }
+
+    fn has_seed(&self, instance: &Resource) -> Result<bool> {
+        instance::has_user_data(self, &instance.id)
+    }
+
+    fn remove_seed(&self, instance: &Resource) -> Result<()> {
+        let body = serde_json::json!({"properties": {"userData": ""}});
+        self.operate(&Method::PATCH, &instance.id, Some(&body))
+            .map(drop)
+    }
+
+    fn console(&self, instance: &Resource) -> Result<String> {
+        instance::console(self, &instance.id)
+    }
+
+    fn permissions(&self) -> Result<Permissions> {
+        checks::permissions(self)
+    }
+
+    fn quotas(&self, new: &[Resource]) -> Result<Vec<Quota>> {
+        checks::quotas(self, new)
     }
 
     /// A VM that is only powered off is still billed.

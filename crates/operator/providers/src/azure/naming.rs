@@ -21,7 +21,13 @@ pub struct Item<P: Default = NoProperties> {
     pub location: String,
     pub tags: Option<Tags>,
     pub zones: Option<Vec<String>>,
+    pub sku: Option<Sku>,
     properties: Properties<P>,
+}
+
+#[derive(Deserialize)]
+pub struct Sku {
+    pub name: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -101,6 +107,9 @@ impl Azure<'_> {
             Kind::Address => top("Network/publicIPAddresses", &format!("gip-{name}")),
             Kind::Interface => top("Network/networkInterfaces", &format!("{name}-primary")),
             Kind::Instance => top("Compute/virtualMachines", name),
+            Kind::PlacementGroup => top("Compute/availabilitySets", &stage),
+            Kind::BalancerAddress => top("Network/publicIPAddresses", &format!("lb-{stage}")),
+            Kind::Balancer => top("Network/loadBalancers", &format!("lb-{stage}")),
             _ => unreachable!("Azure has no {kind} in a resource group"),
         }
     }

@@ -9,6 +9,7 @@ use super::Azure;
 use super::naming::Item;
 use crate::cloud::firewall::{ALL, Source};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
+use crate::cloud::retry::{Class, allow};
 
 /// Lower numbers are left for the operator's rules, which then take precedence.
 const PRIORITIES: std::ops::RangeInclusive<u32> = 1000..=4096;
@@ -43,7 +44,10 @@ impl Fields {
 
 pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
     // The network and the group are never sent again, because a PUT without their children deletes those.
-    for (network, item) in azure.owned_items::<Fields>(Kind::Network, &[""], observed)? {
+    let wanted = azure.spec.borrowed_network().is_none().then_some("");
+    for (network, item) in
+        azure.owned_items::<Fields>(Kind::Network, wanted.as_slice(), observed)?
+    {
         observed.resources.push(
             network
                 .ready(true)
@@ -51,14 +55,21 @@ pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
         );
         for item in azure.items::<Fields>(Kind::Subnet)? {
             let mut names = azure.spec.stage.subnets.iter().map(|subnet| &subnet.name);
-            let name = names
-                .find(|name| azure.is(&item.id, Kind::Subnet, name))
-                .unwrap_or(&item.name);
+            let known = names.find(|name| azure.is(&item.id, Kind::Subnet, name));
+            // Subnets have no tags, so any other may be the operator's.
+            let Some(name) = known.or(has_default_name(azure, &item.name).then_some(&item.name))
+            else {
+                (observed.dependents).push((Kind::Network, format!("subnet {}", item.name)));
+                continue;
+            };
             observed.resources.push(
                 item.resource(Kind::Subnet, name)
                     .with(Property::Cidr, item.properties().cidr()),
             );
         }
+    }
+    if let Some(path) = azure.spec.borrowed_network() {
+        observe_borrowed(azure, path, observed)?;
     }
     for (group, _) in azure.owned_items::<Fields>(Kind::SecurityGroup, &[""], observed)? {
         observed.resources.push(group.ready(true));
@@ -83,14 +94,54 @@ pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
             .first()
             .map(Item::properties);
         let attached = configuration.and_then(|fields| fields.public_ip.as_ref());
-        interface.ready &= attached
-            .zip(observed.address(&interface.name))
-            .is_some_and(|(a, b)| a.id.eq_ignore_ascii_case(&b.id));
+        let is_private =
+            (azure.spec.machine(&interface.name)).is_ok_and(|machine| !machine.is_public);
+        interface.ready &= is_private
+            || attached
+                .zip(observed.address(&interface.name))
+                .is_some_and(|(a, b)| a.id.eq_ignore_ascii_case(&b.id));
         observed.resources.push(interface.with(
             Property::PrivateIp,
             configuration.and_then(|fields| fields.private_ip.as_ref()),
         ));
     }
+    Ok(())
+}
+
+/// Whether the inventory gives this name to a subnet that has none, as an earlier `subnets` may have done.
+fn has_default_name(azure: &Azure<'_>, name: &str) -> bool {
+    let stage = azure.spec.stage;
+    let number = name.strip_prefix(&format!("{}subnet", stage.name.prefix()));
+    name == format!("{}-default", stage.site) || number.is_some_and(|n| n.parse::<u16>().is_ok())
+}
+
+fn observe_borrowed(azure: &Azure<'_>, path: &str, observed: &mut Observed) -> Result<()> {
+    let (group, name) = path.split_once('/').unwrap_or_default();
+    let id = format!(
+        "{}/providers/Microsoft.Network/virtualNetworks/{name}",
+        azure.group_id(group)
+    );
+    let network: Option<Item> = allow(Class::NotFound, azure.get(&id))?;
+    if let Some(other) = network
+        .as_ref()
+        .filter(|n| !n.location.eq_ignore_ascii_case(&azure.location))
+    {
+        (observed.mismatches).push(format!(
+            "`existing_network` {path} is in {}",
+            other.location
+        ));
+    }
+    let subnets: Vec<_> = (azure
+        .pages::<Item<Fields>>(&azure.url(&format!("{id}/subnets")))?
+        .iter())
+    .map(|item| {
+        item.resource(Kind::Subnet, "")
+            .with(Property::Cidr, item.properties().cidr())
+    })
+    .collect();
+    azure
+        .spec
+        .borrow(network.map(|_| id.as_str()), &subnets, observed);
     Ok(())
 }
 
@@ -153,22 +204,25 @@ pub fn create(azure: &Azure<'_>, wanted: &Resource, observed: &Observed) -> Resu
         }
         Kind::SecurityGroup => json!({}),
         Kind::Rule => rule(azure, name)?,
-        Kind::Address => json!({"publicIPAllocationMethod": "Static"}),
+        Kind::Address | Kind::BalancerAddress => json!({"publicIPAllocationMethod": "Static"}),
         Kind::Interface => json!({
             "networkSecurityGroup": {"id": observed.id(Kind::SecurityGroup, &azure.spec.name())?},
             "ipConfigurations": [{"name": "primary", "properties": {
                 "subnet": {"id": observed.id(Kind::Subnet, &azure.spec.machine(name)?.host.subnet)?},
                 "privateIPAllocationMethod": "Static",
                 "privateIPAddress": wanted.get(Property::PrivateIp),
-                "publicIPAddress": {"id": observed.address(name).context("the host has no public address")?.id},
+
             }}],
         }),
         kind => bail!("{kind} is not an Azure network resource"),
     };
     let mut body = json!({"properties": properties});
+    if wanted.kind == Kind::Interface {
+        attach_address(azure, name, &mut body, observed)?;
+    }
     match wanted.kind {
         Kind::Subnet | Kind::Rule => drop(azure.operate(&Method::PUT, &id, Some(&body))?),
-        Kind::Address => {
+        Kind::Address | Kind::BalancerAddress => {
             body["sku"] = json!({"name": "Standard"});
             azure.put(&id, name, body)?;
             address = azure
@@ -180,6 +234,39 @@ pub fn create(azure: &Azure<'_>, wanted: &Resource, observed: &Observed) -> Resu
         _ => azure.put(&id, name, body)?,
     }
     Ok(wanted.clone().id(&id).with(Property::PublicIp, address))
+}
+
+/// The properties of an interface's first IP configuration, which is hive's.
+pub fn configuration(interface: &mut Value) -> Result<&mut Value> {
+    (interface.pointer_mut("/properties/ipConfigurations/0/properties"))
+        .context("the interface has no IP configuration")
+}
+
+fn attach_address(
+    azure: &Azure<'_>,
+    host: &str,
+    interface: &mut Value,
+    observed: &Observed,
+) -> Result<()> {
+    if azure.spec.machine(host)?.is_public {
+        let address = observed
+            .address(host)
+            .context("the host has no public address")?;
+        configuration(interface)?["publicIPAddress"] = json!({"id": address.id});
+    }
+    Ok(())
+}
+
+/// Keeps what the operator added, such as backend pools and further addresses.
+pub fn update_interface(
+    azure: &Azure<'_>,
+    interface: &Resource,
+    observed: &Observed,
+) -> Result<Resource> {
+    azure.modify(&interface.id, |body| {
+        attach_address(azure, &interface.name, body, observed)
+    })?;
+    Ok(interface.clone())
 }
 
 fn rule(azure: &Azure<'_>, name: &str) -> Result<Value> {

@@ -4,6 +4,8 @@ use anyhow::{Result, bail};
 use hive_builder::bake::ImageFile;
 use hive_builder::progress::Progress;
 
+use super::balancer::BalancerService;
+use super::doctor::{Permissions, Quota};
 use super::nfs::NfsService;
 use super::resource::{Observed, Resource};
 use super::spec::Machine;
@@ -28,9 +30,25 @@ pub struct Launch<'a> {
     pub seed: &'a str,
 }
 
+/// When a cloud allows removing the seed from an instance's user data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "aws"),
+    allow(dead_code, reason = "only EC2 needs a stop")
+)]
+pub enum SeedRemoval {
+    Never,
+    WhileRunning,
+    WhileStopped,
+}
+
 /// One cloud's API. Methods return when the change is complete. Resources must be tagged by the
 /// request that creates them, so that an interruption leaves nothing untagged.
 pub trait Api: Sync {
+    /// Identifies the account, project or resource group that the credentials select.
+    fn account(&self) -> Result<String>;
+    /// The region as the API writes it.
+    fn region(&self) -> &str;
     /// The resources that this cloud needs besides the common ones.
     fn extra_resources(&self) -> Vec<Resource>;
     /// The size limit of user data in bytes.
@@ -41,6 +59,10 @@ pub trait Api: Sync {
     fn observe(&self) -> Result<Observed>;
     /// Checks that the machine's instance type can boot the image.
     fn check(&self, machine: &Machine<'_>) -> Result<()>;
+    /// Checks what the cloud would refuse about a resource, before anything is created.
+    fn check_new(&self, _wanted: &Resource, _observed: &Observed) -> Result<()> {
+        Ok(())
+    }
     /// Uploads and registers an image, reusing what `existing` holds of an earlier attempt.
     fn publish(&self, upload: &Upload<'_>, existing: &[Resource]) -> Result<Resource>;
     /// Creates a resource other than an instance or image.
@@ -54,10 +76,28 @@ pub trait Api: Sync {
     }
     /// The cloud's service for `nfs` volumes.
     fn nfs(&self) -> Option<&dyn NfsService>;
+    /// The cloud's load balancer.
+    fn balancer(&self) -> Option<&dyn BalancerService>;
     /// Creates an instance with its disks, and returns its identifier.
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String>;
     /// Updates the instance type of a stopped instance and, where the cloud allows it, the seed. Then starts it.
-    fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: &str) -> Result<()>;
+    fn start(&self, instance: &Resource, machine: &Machine<'_>, seed: Option<&str>) -> Result<()>;
+    /// Enlarges a disk.
+    fn grow(&self, disk: &Resource, gib: u64) -> Result<()>;
+    fn seed_removal(&self) -> SeedRemoval;
+    /// Whether the user data still holds a seed.
+    fn has_seed(&self, _instance: &Resource) -> Result<bool> {
+        Ok(true)
+    }
+    fn remove_seed(&self, instance: &Resource) -> Result<()> {
+        bail!("the user data of {instance} cannot change")
+    }
+    /// The recent output of the serial console.
+    fn console(&self, instance: &Resource) -> Result<String>;
+    /// Tests the permissions that building the stage takes, without changing anything.
+    fn permissions(&self) -> Result<Permissions>;
+    /// The quotas that the `new` resources count against.
+    fn quotas(&self, new: &[Resource]) -> Result<Vec<Quota>>;
     /// Stops an instance.
     fn stop(&self, instance: &Resource) -> Result<()>;
     /// Deletes a resource.

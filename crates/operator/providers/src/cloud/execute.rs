@@ -8,7 +8,7 @@ use anyhow::Context;
 
 use super::api::{Api, Launch};
 use super::plan::{Action, Change};
-use super::resource::{Kind, Observed, Resource};
+use super::resource::{Kind, Observed, Property, Resource};
 use super::retry::{Class, allow, class};
 use super::{Cloud, Spec, parallel};
 use crate::error::{CommandError, Result};
@@ -106,6 +106,14 @@ fn perform(
     const CHANGED: &str = "the instance changed during this run; run the command again";
     let resource = &change.resource;
     let seed = || inputs.seeds.get(&resource.name).context(CHANGED);
+    if let Some(balancer) = api.balancer().filter(|_| resource.kind.is_balancing()) {
+        return match change.action {
+            Action::Delete => {
+                allow(Class::NotFound, balancer.remove(resource, observed)).map(|_| None)
+            }
+            _ => Ok(Some(balancer.apply(resource, observed)?.ready(true))),
+        };
+    }
     Ok(Some(match change.action {
         Action::Create if resource.kind == Kind::Instance => {
             let launch = Launch {
@@ -117,8 +125,15 @@ fn perform(
         }
         Action::Create => api.create(resource, observed)?,
         Action::Update => api.update(resource, observed)?.ready(true),
+        Action::Grow => {
+            let gib = spec.machine(&resource.name)?.gib(resource.kind);
+            api.grow(resource, gib.context(CHANGED)?)?;
+            resource.clone().with(Property::Capacity, gib)
+        }
         Action::Start => {
-            api.start(resource, spec.machine(&resource.name)?, seed()?)?;
+            // A seed that was removed from the user data does not return.
+            let seed = api.has_seed(resource)?.then_some(seed()?.as_str());
+            api.start(resource, spec.machine(&resource.name)?, seed)?;
             resource.clone().ready(true)
         }
         Action::Stop => {

@@ -130,6 +130,8 @@ pub fn rules(
         return Ok(rules);
     }
     rules.insert(Rule::new(ALL, None, Source::Hosts));
+    // "Fragmentation needed", without which path MTU discovery fails.
+    rules.insert(Rule::new("icmp", Some((3, 4)), anywhere()));
     if let Some(custom) = variables.of_stage::<Vec<Ec2Rule>>("hive_ec2_group_rules")? {
         for (index, rule) in custom.iter().enumerate() {
             rules.extend(rule.expand().with_context(|| {

@@ -63,9 +63,13 @@ impl Reply {
             .with_context(|| format!("parsing the response to {}", self.operation))
     }
 
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
     /// The start of the body, on one line.
     pub fn excerpt(&self) -> String {
-        let text = String::from_utf8_lossy(&self.body);
+        let text = self.text();
         format!("{:.300}", Vec::from_iter(text.split_whitespace()).join(" "))
     }
 

@@ -1,15 +1,20 @@
-//! The [`Provider`] for clouds: observe by tag, plan, execute. There is no state file.
+//! The [`Provider`] for clouds: observe by tag, plan, execute. Only the account is recorded locally.
 //!
 //! To add a cloud, implement `api::Api` and list it in [`Cloud::connect`].
 
+mod account;
 pub(crate) mod api;
+pub(crate) mod balancer;
+pub(crate) mod doctor;
 pub(crate) mod execute;
 pub(crate) mod firewall;
+mod hosts;
 pub(crate) mod http;
 pub(crate) mod nfs;
 pub(crate) mod parallel;
 mod plan;
 mod publish;
+mod replicas;
 pub(crate) mod resource;
 pub(crate) mod retry;
 pub(crate) mod spec;
@@ -26,6 +31,8 @@ use hive_seeds::admin_key::AdminKey;
 use hive_seeds::known_swarm;
 use hive_site::Provider as Vendor;
 
+pub use account::{forget_account, is_recorded};
+pub use doctor::{Check, Status};
 pub use nfs::NfsExport;
 pub use publish::{DEFAULT_JOBS, Published};
 pub use spec::Spec;
@@ -35,9 +42,9 @@ use crate::error::{CommandError, Result};
 use crate::seeds::{Machines, Seeder, logins};
 use crate::ssh_files::{self, Login};
 use crate::{Goal, Plan, Provider, Selection, machines, output};
-use api::Api;
+use api::{Api, SeedRemoval};
 use execute::{Inputs, explain};
-use plan::Change;
+use plan::{Action, Change};
 use resource::{Kind, Observed, Property, Resource};
 
 /// What a cloud provider needs from the operator's machine.
@@ -88,14 +95,15 @@ impl<'a> Cloud<'a> {
         Ok(Self { spec, local, api })
     }
 
-    fn wanted(&self) -> Vec<Resource> {
+    fn wanted(&self, observed: &Observed) -> Vec<Resource> {
         let image = self.baked().map(|(name, _)| name);
         let all = self
             .spec
             .resources()
             .into_iter()
             .chain(self.api.extra_resources())
-            .chain(self.wanted_nfs());
+            .chain(self.wanted_nfs())
+            .chain(self.wanted_balancer(observed));
         all.map(|resource| match resource.kind {
             Kind::Instance => resource.with(Property::Image, image.as_ref()),
             _ => resource,
@@ -113,11 +121,13 @@ impl<'a> Cloud<'a> {
         if with_images || self.spec.needs_nfs {
             self.observe_nfs(&mut observed)?;
         }
+        self.observe_balancer(&mut observed)?;
         for machine in &self.spec.machines {
             let name = machine.host.short_name();
             if let Some(ip) = machine
                 .reserved_ip
                 .filter(|_| observed.find(Kind::ReservedAddress, name).is_none())
+                .filter(|_| !observed.unknown_hosts.iter().any(|host| host == name))
             {
                 observed.conflicts.push(format!("`hive_published_ip` {ip} of {name} is in use elsewhere, or is not reserved in {}", self.spec.region));
             }
@@ -127,7 +137,16 @@ impl<'a> Cloud<'a> {
 
     /// Observes, plans, and makes every check that precedes the first change.
     fn prepare(&self, goal: Goal, hosts: &Selection) -> Result<(Observed, Vec<Change>)> {
+        let is_recorded = self.check_account()?;
         let mut observed = self.observe(goal == Goal::Destroyed)?;
+        if !is_recorded {
+            self.check_unrecorded(&observed)?;
+        }
+        if let Some(host) = (observed.unknown_hosts.iter()).find(|host| hosts.contains(host)) {
+            let error = anyhow!("the cloud cannot list the zone of host {host}");
+            return Err(CommandError::from(error)
+                .hint("select the hosts in other zones with `-l`, or try again later"));
+        }
         let exists = |name: &str| {
             observed
                 .resources
@@ -137,11 +156,13 @@ impl<'a> Cloud<'a> {
         hosts.check(self.spec.stage, |name| {
             goal != Goal::Running && exists(name)
         })?;
-        let wanted = self.wanted();
+        let wanted = self.wanted(&observed);
         let changes = plan::changes(goal, hosts, &wanted, &observed);
+        plan::guard(&changes, &observed)?;
         if goal == Goal::Running {
             observed.warnings = [
                 self.spec.warnings.clone(),
+                observed.copies.clone(),
                 plan::review(&wanted, &observed)?,
             ]
             .concat();
@@ -151,8 +172,17 @@ impl<'a> Cloud<'a> {
                     .with_context(|| format!("checking host {name}"))
                     .map_err(explain)?;
             }
+            for change in changes.iter().filter(|c| c.action == Action::Create) {
+                let new = &change.resource;
+                (self.api.check_new(new, &observed))
+                    .with_context(|| format!("checking {new}"))
+                    .map_err(explain)?;
+                if new.kind == Kind::Balancer && observed.all(Kind::Instance).next().is_some() {
+                    observed.warnings.push(balancer::OLD_HOSTS.into());
+                }
+            }
         } else {
-            observed.warnings = observed.conflicts.clone();
+            observed.warnings = [observed.conflicts.clone(), observed.copies.clone()].concat();
             if changes
                 .iter()
                 .any(|change| change.resource.kind == Kind::NfsServer)
@@ -215,7 +245,7 @@ impl<'a> Cloud<'a> {
                 .host(&i.name)
                 .is_none_or(|host| host.is_hive())
         };
-        match observed.all(Kind::Instance).any(is_member) {
+        match observed.all(Kind::Instance).any(is_member) || !observed.unknown_hosts.is_empty() {
             true => Ok(()),
             false => known_swarm::forget(self.local.context),
         }
@@ -223,16 +253,19 @@ impl<'a> Cloud<'a> {
 
     fn logins(&self, observed: &Observed) -> Result<Vec<Login>> {
         let login = |host: &hive_site::Host| {
-            let instance = observed.find(Kind::Instance, host.short_name())?;
-            let ip = instance
-                .get(Property::PublicIp)
-                .or_else(|| observed.address(&instance.name)?.get(Property::PublicIp))?;
-            Some(logins::at(
-                self.local.context,
-                self.spec.stage,
-                host,
-                ip.to_owned(),
-            ))
+            let name = host.short_name();
+            let instance = observed.find(Kind::Instance, name);
+            if instance.is_none() && !observed.unknown_hosts.iter().any(|other| other == name) {
+                return None;
+            }
+            let ip = match self.spec.machine(name).ok()?.is_public {
+                true => instance
+                    .and_then(|instance| instance.get(Property::PublicIp))
+                    .or_else(|| observed.address(name)?.get(Property::PublicIp))?
+                    .to_owned(),
+                false => host.private_ip.to_string(),
+            };
+            Some(logins::at(self.local.context, self.spec.stage, host, ip))
         };
         self.spec.stage.hosts().iter().filter_map(login).collect()
     }
@@ -244,6 +277,7 @@ impl<'a> Cloud<'a> {
         };
         let logins = self.logins(observed)?;
         logins::remember(context, stage, &logins)?;
+        ssh_files::set_jump_host(context, stage.cloud.jump_host.as_deref())?;
         match machines::are_here(context, stage) {
             true => Ok(()),
             false => ssh_files::save(context, &stage.settings.admin, &admin.file, &logins),
@@ -296,32 +330,50 @@ impl Provider for Cloud<'_> {
                 false => None,
             },
         };
-        let wanted = self.wanted();
+        let known = observed.warnings.clone();
+        self.record_account()?;
+        let wanted = self.wanted(&observed);
+        let running = self.running(&observed, hosts);
         self.converge(&mut observed, &inputs, &|now| {
             plan::changes(Goal::Running, hosts, &wanted, now)
         })?;
         if changes.is_empty() {
             output::say("No changes.");
         }
+        // Only now is it known where the cloud has put them.
+        if self.spec.stage.provider == Vendor::Openstack
+            && changes.iter().any(Change::creates_instance)
+        {
+            let warnings = self.api.observe().map_err(explain)?.warnings;
+            let new = warnings.iter().filter(|warning| !known.contains(warning));
+            new.for_each(|warning| self.local.progress.warn(warning));
+        }
         for login in self.logins(&observed)? {
             output::say(&format!("{} is at {}", login.host, login.address));
         }
-        self.save_logins(&observed)
+        if let Some(address) = self.balancer_address(&observed) {
+            output::say(&format!("The load balancer is at {address}"));
+        }
+        self.save_logins(&observed)?;
+        self.clear_user_data(&self.with_own_seed(running, SeedRemoval::WhileRunning)?)
     }
 
     fn halt(&self, hosts: &Selection) -> Result<()> {
         let _lock = self.lock()?;
         let (mut observed, _) = self.prepare(Goal::Halted, hosts)?;
         self.warn(&observed);
+        let running = self.running(&observed, hosts);
+        let seeded = self.with_own_seed(running, SeedRemoval::WhileStopped)?;
         self.converge(&mut observed, &Inputs::default(), &|now| {
             plan::changes(Goal::Halted, hosts, &[], now)
-        })
+        })?;
+        self.clear_user_data(&seeded)
     }
 
     fn destroy(&self, hosts: &Selection) -> Result<()> {
         let _lock = self.lock()?;
         let (mut observed, changes) = self.prepare(Goal::Destroyed, hosts)?;
-        let wanted = self.wanted();
+        let wanted = self.wanted(&observed);
         let result = self.converge(&mut observed, &Inputs::default(), &|now| {
             plan::changes(Goal::Destroyed, hosts, &wanted, now)
         });
@@ -333,10 +385,14 @@ impl Provider for Cloud<'_> {
             self.forget_lost_swarm(&observed)?;
             self.save_logins(&observed)?;
         }
+        if result.is_ok() && hosts.is_all() {
+            account::remove_record(self.local.context)?;
+        }
         result
     }
 
     fn addresses(&self) -> Result<Vec<Login>> {
+        self.check_account()?;
         self.logins(&self.observe(false)?)
     }
 }

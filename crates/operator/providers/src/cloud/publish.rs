@@ -36,6 +36,7 @@ impl Cloud<'_> {
     /// The image was modified after the bake, or a request fails.
     pub fn publish(&self, jobs: usize, prune: bool) -> Result<Published> {
         let _lock = self.lock()?;
+        self.check_account()?;
         let (image, uploaded) = self.ensure_image(jobs)?;
         let mut pruned = Vec::new();
         if prune {
@@ -61,6 +62,7 @@ impl Cloud<'_> {
     /// # Errors
     /// A request fails.
     pub fn plan_publish(&self, prune: bool) -> Result<Plan> {
+        self.check_account()?;
         let mut changes = Vec::new();
         let name = self.baked().map(|(name, _)| name).unwrap_or_default();
         if name.is_empty() {

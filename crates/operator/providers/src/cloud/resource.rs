@@ -36,18 +36,40 @@ pub enum Kind {
     NfsServer,
     /// The NFS server's address in the subnet of the same name.
     MountTarget,
+    /// Keeps hosts on separate hardware.
+    PlacementGroup,
     /// The operator's `hive_published_ip`: used, but never created or deleted.
     ReservedAddress,
     Address,
     Interface,
+    /// Disks are created and deleted with their instance. They are listed so that they can grow.
+    BootDisk,
+    MirrorDisk,
     Instance,
     Association,
+    BalancerAddress,
+    HealthCheck,
+    /// The hosts behind one port on AWS, or in one zone on Google Cloud.
+    TargetGroup,
+    Balancer,
+    Listener,
+    /// The references from network interfaces to the load balancer.
+    Membership,
 }
 
 impl Kind {
     /// Whether resources of this type belong to one host and have its short name.
     pub fn is_per_host(self) -> bool {
-        self >= Self::ReservedAddress
+        (Self::ReservedAddress..=Self::Association).contains(&self)
+    }
+
+    pub fn is_disk(self) -> bool {
+        matches!(self, Self::BootDisk | Self::MirrorDisk)
+    }
+
+    /// Whether resources of this type are part of the load balancer.
+    pub fn is_balancing(self) -> bool {
+        self >= Self::BalancerAddress
     }
 
     /// Whether publishing creates resources of this type.
@@ -86,6 +108,15 @@ impl fmt::Display for Kind {
             Self::Interface => "network interface",
             Self::Instance => "instance",
             Self::Association => "address association",
+            Self::PlacementGroup => "placement group",
+            Self::BootDisk => "boot disk",
+            Self::MirrorDisk => "mirror disk",
+            Self::BalancerAddress => "load balancer address",
+            Self::HealthCheck => "health check",
+            Self::TargetGroup => "target group",
+            Self::Balancer => "load balancer",
+            Self::Listener => "listener",
+            Self::Membership => "backend pool",
         })
     }
 }
@@ -105,6 +136,19 @@ pub enum Property {
     Capacity,
     /// Present on an instance that is powered off but still billed.
     Allocated,
+    DiskType,
+    /// Google's network tier of an address.
+    Tier,
+    /// Present on an instance whose user data holds a seed, where listing shows that.
+    Seed,
+    /// Present on a network or subnet of the operator, which is used but never changed.
+    Borrowed,
+    /// Present on a disk that can grow only while its instance is stopped.
+    InUse,
+    /// Present on an instance whose disks do not fit the wanted instance type.
+    FixedType,
+    /// Present on an instance that hive has to unprotect before deleting it.
+    Protected,
 }
 
 impl fmt::Display for Property {
@@ -119,6 +163,10 @@ impl fmt::Display for Property {
             Self::Endpoint => "endpoint",
             Self::Capacity => "capacity",
             Self::Allocated => "allocation",
+            Self::DiskType => "type",
+            Self::Tier => "network tier",
+            Self::Seed => "seed",
+            Self::Borrowed | Self::InUse | Self::FixedType | Self::Protected => "restriction",
             Self::Image => "image",
         })
     }
@@ -168,6 +216,19 @@ impl Resource {
         self.properties.get(&property).map(String::as_str)
     }
 
+    pub fn marked(self, property: Property, is_present: bool) -> Self {
+        self.with(property, is_present.then_some(true))
+    }
+
+    pub fn has(&self, property: Property) -> bool {
+        self.properties.contains_key(&property)
+    }
+
+    /// The size of a disk.
+    pub fn gib(&self) -> Option<u64> {
+        self.get(Property::Capacity)?.parse().ok()
+    }
+
     pub fn is(&self, kind: Kind, name: &str) -> bool {
         self.kind == kind && self.name == name
     }
@@ -185,6 +246,14 @@ pub struct Observed {
     pub resources: Vec<Resource>,
     /// Resources of others that prevent creating the stage.
     pub conflicts: Vec<String>,
+    /// Settings that do not fit the operator's network.
+    pub mismatches: Vec<String>,
+    /// Resources of others, each with the type of the stage's resource that contains it.
+    pub dependents: Vec<(Kind, String)>,
+    /// Warnings about copies of hosts.
+    pub copies: Vec<String>,
+    /// Hosts in zones that the cloud cannot list now.
+    pub unknown_hosts: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -219,6 +288,13 @@ impl Observed {
     pub fn foreign(&mut self, kind: Kind, name: &str) {
         self.conflicts.push(format!(
             "{kind} {name} exists, but hive did not create it for this stage"
+        ));
+    }
+
+    /// Records an instance that has the tags of a host, but that hive did not create.
+    pub fn copy(&mut self, id: &str, host: &str) {
+        self.copies.push(format!(
+            "instance {id} has the tags of {host}, but is a copy; hive leaves it unchanged"
         ));
     }
 

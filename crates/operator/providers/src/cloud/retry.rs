@@ -12,6 +12,9 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
 /// The limit for a resource to reach a state.
 const STATE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
+/// How long a request may be rejected for now. Azure reserves a deleted VM's interface for 180 s.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(210);
+
 /// How to react to a failed request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
@@ -46,15 +49,16 @@ pub fn class(error: &anyhow::Error) -> Option<Class> {
 
 /// Sends a request again while it is rejected for now or fails with a class in `also`.
 pub fn retry<T>(also: &[Class], mut send: impl FnMut() -> Result<T>) -> Result<T> {
-    let mut attempt = 0;
+    let (start, mut attempt) = (Instant::now(), 0);
     loop {
         let error = match send() {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
         let retries = match class(&error) {
-            // About two minutes.
-            Some(Class::Busy) => 20,
+            Some(Class::Busy) if start.elapsed() < BUSY_TIMEOUT => u32::MAX,
+            // A single request can take most of that time.
+            Some(Class::Busy) => 4,
             Some(Class::Expired) => 3,
             // About half a minute.
             Some(class) if also.contains(&class) => 10,

@@ -5,13 +5,15 @@ use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, ensure};
-use hive_site::service::model::{Port, Services, VolumeKind};
+use hive_site::service::model::{Mode, Port, PublishMode, Services, VolumeKind};
 use hive_site::{Evaluation, Host, Provider, Stage};
+use ipnet::Ipv4Net;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
+use super::balancer::{self, Forwarded};
 use super::firewall::{self, Rule};
-use super::resource::{Kind, Property, Resource};
+use super::resource::{Kind, Observed, Property, Resource};
 
 /// Leaves room for both slots and for container images.
 const DEFAULT_DISK_GIB: u64 = 25;
@@ -26,6 +28,8 @@ pub struct Spec<'a> {
     pub(crate) network: String,
     pub(crate) machines: Vec<Machine<'a>>,
     pub(crate) rules: BTreeSet<Rule>,
+    /// The ports of the load balancer.
+    pub(crate) forwarded: BTreeSet<Forwarded>,
     pub(crate) warnings: Vec<String>,
     /// Whether a service has an `nfs` volume, and the site no server of its own.
     pub(crate) needs_nfs: bool,
@@ -53,6 +57,8 @@ pub struct Machine<'a> {
     pub disk_gib: u64,
     pub mirror_gib: Option<u64>,
     pub reserved_ip: Option<Ipv4Addr>,
+    /// Whether it has a public address.
+    pub is_public: bool,
 }
 
 impl<'a> Spec<'a> {
@@ -115,8 +121,13 @@ impl<'a> Spec<'a> {
                 disk_gib: host.disk_gb.unwrap_or(DEFAULT_DISK_GIB),
                 mirror_gib: host.mirrored_disk_gb.filter(|_| host.mirrors),
                 reserved_ip,
+                is_public: reserved_ip.is_some() || !stage.cloud.is_private,
             });
         }
+        warnings.extend(single_zone_warning(stage));
+        let mut rules = firewall::rules(stage, &variables, published, &mut warnings)?;
+        let forwarded = balancer::ports(stage, published, &rules);
+        rules.extend(balancer::health_rules(stage));
         Ok(Self {
             stage,
             region: stage
@@ -127,7 +138,8 @@ impl<'a> Spec<'a> {
             network: variables
                 .of_stage("hive_vpc_name")?
                 .unwrap_or_else(|| format!("vpc-{}-{}", stage.site, stage.name)),
-            rules: firewall::rules(stage, &variables, published, &mut warnings)?,
+            rules,
+            forwarded,
             machines,
             warnings,
             needs_nfs: false,
@@ -159,6 +171,25 @@ impl<'a> Spec<'a> {
         let all = || services.services.values();
         let ports: Vec<_> = all().flat_map(|service| service.ports.clone()).collect();
         let mut spec = Self::new(stage, evaluation, &ports)?;
+        ensure!(
+            spec.forwarded.len() <= balancer::MAX_PORTS,
+            "the load balancer would have {} ports, but is limited to {}; narrow the ranges of `firewall.allow` or publish fewer ports",
+            spec.forwarded.len(),
+            balancer::MAX_PORTS
+        );
+        for (name, service) in &services.services {
+            let is_forwarded =
+                |port: &&Port| spec.forwarded.iter().any(|f| f.port == port.published);
+            let mut ports = service.ports.iter().filter(is_forwarded);
+            if let Some(port) = ports.find(|port| port.mode == PublishMode::Host)
+                && service.mode != Mode::Global
+            {
+                spec.warnings.push(format!(
+                    "service {name} publishes port {} only on its own hosts, but the load balancer uses all nodes; make the service global, or the port `ingress`",
+                    port.published
+                ));
+            }
+        }
         let own_server: Option<IgnoredAny> =
             Variables { stage, evaluation }.of_stage("hive_nfs_server")?;
         spec.needs_nfs = own_server.is_none()
@@ -208,6 +239,60 @@ impl<'a> Spec<'a> {
             Resource::new(Kind::Interface, host.short_name())
                 .with(Property::PrivateIp, Some(host.private_ip))
         })
+    }
+
+    /// A resource of this type for each host that has a public address.
+    pub(crate) fn for_public_hosts(&self, kind: Kind) -> impl Iterator<Item = Resource> {
+        let public = self.machines.iter().filter(|machine| machine.is_public);
+        public.map(move |machine| Resource::new(kind, machine.host.short_name()))
+    }
+
+    /// The swarm nodes.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &'a Host> {
+        self.stage.hosts().iter().filter(|host| host.is_hive())
+    }
+
+    /// `existing_network`.
+    pub(crate) fn borrowed_network(&self) -> Option<&'a str> {
+        self.stage.cloud.existing_network.as_deref()
+    }
+
+    /// Records the operator's network, if it was found, and those of its `subnets` that contain the stage's.
+    pub(crate) fn borrow(
+        &self,
+        network: Option<&str>,
+        subnets: &[Resource],
+        observed: &mut Observed,
+    ) {
+        let name = self.borrowed_network().unwrap_or_default();
+        let Some(network) = network else {
+            return (observed.mismatches).push(format!("`existing_network` {name} does not exist"));
+        };
+        let borrowed = |kind, name: &str, id| {
+            Resource::new(kind, name)
+                .id(id)
+                .marked(Property::Borrowed, true)
+        };
+        (observed.resources).push(borrowed(Kind::Network, &self.name(), network));
+        for wanted in &self.stage.subnets {
+            let contains = |subnet: &&Resource| {
+                let cidr = subnet
+                    .get(Property::Cidr)
+                    .and_then(|cidr| cidr.parse().ok());
+                cidr.is_some_and(|cidr: Ipv4Net| cidr.contains(&wanted.cidr))
+            };
+            match subnets.iter().find(contains) {
+                Some(subnet) => observed.resources.push(
+                    borrowed(Kind::Subnet, &wanted.name, &subnet.id)
+                        .with(Property::Zone, subnet.get(Property::Zone)),
+                ),
+                None => observed.mismatches.push(format!(
+                    "no subnet of {name} contains {}; it has: {}",
+                    wanted.cidr,
+                    Vec::from_iter(subnets.iter().filter_map(|s| s.get(Property::Cidr))).join(", ")
+                )),
+            }
+        }
     }
 
     /// `SITE-STAGE`: the name of the resources that a stage has one of.
@@ -261,8 +346,15 @@ impl<'a> Spec<'a> {
         );
         for machine in &self.machines {
             let name = machine.host.short_name();
-            if machine.reserved_ip.is_none() {
+            if machine.is_public && machine.reserved_ip.is_none() {
                 all.push(Resource::new(Kind::Address, name));
+            }
+            for kind in [Kind::BootDisk, Kind::MirrorDisk] {
+                all.extend(machine.gib(kind).map(|gib| {
+                    Resource::new(kind, name)
+                        .with(Property::Capacity, Some(gib))
+                        .with(Property::DiskType, self.stage.cloud.disk_type.as_ref())
+                }));
             }
             all.push(
                 Resource::new(Kind::Instance, name)
@@ -275,6 +367,24 @@ impl<'a> Spec<'a> {
         }
         all
     }
+}
+
+/// Splitting the network would change the hosts' addresses, so hive does not do it on its own.
+fn single_zone_warning(stage: &Stage) -> Option<String> {
+    let nodes: Vec<_> = stage.hosts().iter().filter(|host| host.is_hive()).collect();
+    let is_single = nodes.len() > 1 && nodes.iter().all(|host| host.zone == nodes[0].zone);
+    if !(is_single && stage.provider == Provider::Aws && stage.subnets.len() == 1) {
+        return None;
+    }
+    let parts = stage.cidr.subnets(stage.cidr.prefix_len() + 2).ok()?;
+    let parts: Vec<_> = parts
+        .take(3)
+        .map(|part| format!("{{cidr: {part}}}"))
+        .collect();
+    Some(format!(
+        "all swarm nodes are in one zone and fail with it; to spread a new stage, set `subnets: [{}]`",
+        parts.join(", ")
+    ))
 }
 
 /// The t3 type with the size of an EC2 t2 type, which hive-builder's project template uses.
@@ -294,6 +404,14 @@ fn t3_for(instance_type: &str) -> Option<&'static str> {
 }
 
 impl Machine<'_> {
+    /// The size of one of its disks.
+    pub fn gib(&self, disk: Kind) -> Option<u64> {
+        match disk {
+            Kind::BootDisk => Some(self.disk_gib),
+            _ => self.mirror_gib,
+        }
+    }
+
     /// A summary that is stored with the instance, to detect later changes to the inventory.
     pub fn disks(&self) -> String {
         let disk =

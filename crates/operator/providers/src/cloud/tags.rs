@@ -1,8 +1,12 @@
 //! Ownership, for APIs that store a JSON object of strings with a resource.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::api::Launch;
+use super::resource::Observed;
 use super::spec::Spec;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -19,6 +23,8 @@ pub struct Tags {
     pub image: Option<String>,
     #[serde(rename = "hive-disks", skip_serializing_if = "Option::is_none")]
     pub disks: Option<String>,
+    #[serde(flatten)]
+    pub other: BTreeMap<String, Value>,
 }
 
 impl Spec<'_> {
@@ -31,11 +37,41 @@ impl Spec<'_> {
         }
     }
 
+    /// With the stage's `tags`.
+    pub(crate) fn all_tags(&self, name: &str) -> Tags {
+        let own = self.stage.cloud.tags.iter();
+        Tags {
+            other: own
+                .map(|(key, value)| (key.clone(), value.as_str().into()))
+                .collect(),
+            ..self.tags(name)
+        }
+    }
+
+    /// Warns about an instance that was created before `tags` changed.
+    pub(crate) fn review_tags<'t>(
+        &self,
+        host: &str,
+        actual: impl Fn(&str) -> Option<&'t str>,
+        observed: &mut Observed,
+    ) {
+        let missing: Vec<_> = (self.stage.cloud.tags.iter())
+            .filter(|(key, value)| actual(key) != Some(value.as_str()))
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect();
+        if !missing.is_empty() {
+            observed.warnings.push(format!(
+                "instance {host} lacks the tags {}; hive tags only new resources, so add them with the cloud's tools",
+                missing.join(", ")
+            ));
+        }
+    }
+
     pub(crate) fn instance_tags(&self, launch: &Launch<'_>) -> Tags {
         Tags {
             image: Some(launch.image.name.clone()),
             disks: Some(launch.machine.disks()),
-            ..self.tags(launch.machine.host.short_name())
+            ..self.all_tags(launch.machine.host.short_name())
         }
     }
 

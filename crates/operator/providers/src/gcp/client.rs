@@ -1,5 +1,6 @@
 //! Authorized requests, paging and Compute Engine operations.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -20,6 +21,7 @@ use crate::error::CommandError;
 
 pub const STORAGE: &str = "https://storage.googleapis.com";
 const FILESTORE: &str = "https://file.googleapis.com";
+const RESOURCE_MANAGER: &str = "https://cloudresourcemanager.googleapis.com";
 const COMPUTE: &str = "https://compute.googleapis.com/compute/v1";
 
 #[derive(Deserialize)]
@@ -28,6 +30,8 @@ struct Page<T> {
     #[serde(alias = "instances")]
     items: Option<T>,
     next_page_token: Option<String>,
+    #[serde(default)]
+    unreachables: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -64,6 +68,10 @@ impl<'a> Gcp<'a> {
                 STORAGE,
             ),
             filestore: endpoint(&["CLOUDSDK_API_ENDPOINT_OVERRIDES_FILE"], FILESTORE),
+            resource_manager: endpoint(
+                &["CLOUDSDK_API_ENDPOINT_OVERRIDES_CLOUDRESOURCEMANAGER"],
+                RESOURCE_MANAGER,
+            ),
             credentials,
             project,
             token: Token::default(),
@@ -88,16 +96,58 @@ impl<'a> Gcp<'a> {
         url: &str,
         query: &[(&str, &str)],
     ) -> Result<Vec<T>> {
+        let pages = self.fetch_pages(|http| http.get(url).query(query))?;
+        Ok(pages.into_iter().filter_map(|page| page.items).collect())
+    }
+
+    /// Like [`Self::pages`], for a method that lists with POST.
+    pub(super) fn posted_pages<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>> {
+        let pages =
+            self.fetch_pages(|http| http.post(self.url(path)).json(&serde_json::json!({})))?;
+        Ok(pages.into_iter().filter_map(|page| page.items).collect())
+    }
+
+    fn fetch_pages<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(&Client) -> RequestBuilder,
+    ) -> Result<Vec<Page<T>>> {
         let (mut pages, mut token) = (Vec::new(), None);
         loop {
-            let page: Page<T> =
-                self.send(|http| Ok(http.get(url).query(query).query(&[("pageToken", &token)])))?;
-            pages.extend(page.items);
-            token = page.next_page_token.filter(|token| !token.is_empty());
+            let mut page: Page<T> =
+                self.send(|http| Ok(request(http).query(&[("pageToken", &token)])))?;
+            token = page
+                .next_page_token
+                .take()
+                .filter(|token| !token.is_empty());
+            pages.push(page);
             if token.is_none() {
                 return Ok(pages);
             }
         }
+    }
+
+    /// The items of a collection in all zones, and the zones that did not respond.
+    pub(super) fn aggregated<T: DeserializeOwned>(
+        &self,
+        collection: &str,
+    ) -> Result<(Vec<T>, Vec<String>)> {
+        let url = self.url(&self.path(&format!("aggregated/{collection}")));
+        let request = |http: &Client| http.get(&url).query(&[("returnPartialSuccess", true)]);
+        let (mut items, mut unreachable) = (Vec::new(), Vec::new());
+        for page in self.fetch_pages::<BTreeMap<String, Value>>(request)? {
+            unreachable.extend(
+                page.unreachables
+                    .iter()
+                    .map(|link| last_segment(link).to_owned()),
+            );
+            for (scope, list) in page.items.unwrap_or_default() {
+                if list["warning"]["code"] == "UNREACHABLE" {
+                    unreachable.push(last_segment(&scope).to_owned());
+                }
+                items.extend(Option::<Vec<T>>::deserialize(&list[collection])?.unwrap_or_default());
+            }
+        }
+        Ok((items, unreachable))
     }
 
     /// The identifier of a resource or collection of the project.
@@ -151,6 +201,10 @@ impl<'a> Gcp<'a> {
             Ok((operation.status == "DONE").then_some(operation))
         })
     }
+}
+
+pub fn last_segment(link: &str) -> &str {
+    link.rsplit('/').next().unwrap_or(link)
 }
 
 /// Strips the endpoint from a link, which always names the public one.

@@ -1,6 +1,7 @@
 //! Filestore.
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use ipnet::Ipv4Net;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -11,8 +12,10 @@ use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{ApiError, Class, poll};
 
 const SHARE: &str = "filestore_root";
-/// The minimum of the Enterprise tier.
+const DEFAULT_TIER: &str = "ENTERPRISE";
+/// The smallest sizes.
 const DEFAULT_CAPACITY_GIB: u64 = 1024;
+const BASIC_SSD_CAPACITY_GIB: u64 = 2560;
 const MOUNT_OPTIONS: &str =
     "hard,timeo=600,retrans=3,rsize=1048576,wsize=1048576,resvport,async,nolock";
 /// A value of `google.rpc.Code`.
@@ -24,6 +27,7 @@ struct Instance {
     name: String,
     description: String,
     state: String,
+    tier: Option<String>,
     networks: Vec<Network>,
     file_shares: Vec<Share>,
 }
@@ -59,8 +63,41 @@ fn url(gcp: &Gcp<'_>, path: &str) -> String {
     format!("{}/v1/{path}", gcp.filestore)
 }
 
-fn collection(gcp: &Gcp<'_>) -> String {
-    gcp.path(&format!("locations/{}/instances", gcp.spec.region))
+fn collection(gcp: &Gcp<'_>, location: &str) -> String {
+    gcp.path(&format!("locations/{location}/instances"))
+}
+
+fn tier<'a>(gcp: &Gcp<'a>) -> &'a str {
+    gcp.spec
+        .stage
+        .cloud
+        .filestore_tier
+        .as_deref()
+        .unwrap_or(DEFAULT_TIER)
+}
+
+/// The start of `filestore_cidr`, in the one size that the tier accepts.
+pub fn range(gcp: &Gcp<'_>) -> Result<Option<Ipv4Net>> {
+    let stage = gcp.spec.stage;
+    let Some(whole) = stage.filestore_cidr else {
+        return Ok(None);
+    };
+    let range = Ipv4Net::new(
+        whole.network(),
+        if stage.cloud.has_basic_filestore() {
+            29
+        } else {
+            26
+        },
+    )?;
+    for subnet in &stage.subnets {
+        ensure!(
+            !subnet.cidr.contains(&range) && !range.contains(&subnet.cidr),
+            "`filestore_cidr` {whole} overlaps the subnet {}; choose an unused range",
+            subnet.cidr
+        );
+    }
+    Ok(Some(range))
 }
 
 fn name(gcp: &Gcp<'_>) -> String {
@@ -73,17 +110,25 @@ impl NfsService for Gcp<'_> {
             .spec
             .options
             .gcp_capacity_gb
-            .unwrap_or(DEFAULT_CAPACITY_GIB);
+            .unwrap_or(match tier(self) {
+                "BASIC_SSD" => BASIC_SSD_CAPACITY_GIB,
+                _ => DEFAULT_CAPACITY_GIB,
+            });
         vec![
             Resource::new(Kind::NfsServer, self.spec.name())
-                .with(Property::Capacity, Some(capacity)),
+                .with(Property::Capacity, Some(capacity))
+                .with(
+                    Property::DiskType,
+                    self.spec.stage.cloud.filestore_tier.as_ref(),
+                ),
         ]
     }
 
     fn list(&self, observed: &mut Observed) -> Result<()> {
         let suffix = format!("/{}", name(self));
         let found = poll("Filestore", || {
-            let pages = self.pages::<Vec<Instance>>(&url(self, &collection(self)), &[])?;
+            // In all locations, because the tier decides between the region and a zone.
+            let pages = self.pages::<Vec<Instance>>(&url(self, &collection(self, "-")), &[])?;
             let found = pages
                 .into_iter()
                 .flatten()
@@ -99,6 +144,7 @@ impl NfsService for Gcp<'_> {
                     Resource::new(Kind::NfsServer, self.spec.name())
                         .id(&instance.name)
                         .ready(instance.state != "ERROR")
+                        .with(Property::DiskType, instance.tier.as_ref())
                         .with(
                             Property::Capacity,
                             instance.file_shares.first().map(|share| &share.capacity_gb),
@@ -136,17 +182,22 @@ impl NfsService for Gcp<'_> {
 
 pub fn create(gcp: &Gcp<'_>, wanted: &Resource) -> Result<Resource> {
     let mut network = json!({"network": gcp.name(Kind::Network, ""), "modes": ["MODE_IPV4"]});
-    if let Some(range) = gcp.spec.stage.filestore_cidr {
-        network["reservedIpRange"] = range.trunc().to_string().into();
+    if let Some(range) = range(gcp)? {
+        network["reservedIpRange"] = range.to_string().into();
     }
     let body = json!({
         "description": serde_json::to_string(&gcp.tags(&wanted.name))?,
         "labels": gcp.labels(),
-        "tier": "ENTERPRISE",
+        "tier": tier(gcp),
         "fileShares": [{"name": SHARE, "capacityGb": wanted.get(Property::Capacity)}],
         "networks": [network],
     });
-    let (collection, name) = (collection(gcp), name(gcp));
+    let location = match gcp.spec.stage.cloud.has_basic_filestore() {
+        true => (gcp.spec.nodes().find_map(|host| host.zone.as_deref()))
+            .context("the stage has no zone")?,
+        false => gcp.spec.region,
+    };
+    let (collection, name) = (collection(gcp, location), name(gcp));
     wait(
         gcp,
         &gcp.send(|http| {

@@ -14,6 +14,8 @@ use crate::cloud::retry::{ApiError, Class};
 pub struct Failure {
     message: String,
     errors: Vec<Detail>,
+    /// Only in the newer APIs, such as Filestore's.
+    details: Vec<serde_json::Value>,
 }
 
 #[derive(Default, Deserialize)]
@@ -34,7 +36,17 @@ impl Failure {
                 .map(|detail| detail.reason.replace('_', "").to_lowercase());
             reasons.any(|reason| parts.iter().any(|part| reason.contains(part)))
         };
+        let is_over_quota = self.details.iter().any(|detail| {
+            detail["@type"]
+                .as_str()
+                .is_some_and(|name| name.ends_with(".QuotaFailure"))
+        });
+        let is_throttled = self
+            .details
+            .iter()
+            .any(|detail| detail["reason"] == "RATE_LIMIT_EXCEEDED");
         let class = match status {
+            _ if is_over_quota && !is_throttled => Class::Quota,
             _ if has(&["ratelimitexceeded", "rateexceeded", "resourcenotready"]) => Class::Busy,
             _ if has(&["quotaexceeded"]) => Class::Quota,
             _ if has(&["poolexhausted"]) => Class::Invalid,
@@ -69,7 +81,7 @@ pub fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Result<T> {
             Ok(Envelope { error }) => error,
             Err(_) => Failure {
                 message: reply.excerpt(),
-                errors: Vec::new(),
+                ..Failure::default()
             },
         };
         failure.into_error(reply.operation.clone(), reply.status)

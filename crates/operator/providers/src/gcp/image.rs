@@ -84,7 +84,7 @@ pub fn list(gcp: &Gcp<'_>) -> Result<Vec<Resource>> {
         &[("project", &gcp.project), ("prefix", BUCKET_PREFIX)],
     )? {
         let owned = gcp
-            .labels()
+            .owner_labels()
             .iter()
             .all(|(key, value)| bucket.labels.get(key) == Some(value));
         if let Some(image) = bucket.labels.get(IMAGE_LABEL).filter(|_| owned) {

@@ -3,24 +3,20 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use hive_inventory::cloud::{GCE_MIRROR_DEVICE, GCE_SEED_KEY};
+use hive_inventory::cloud::GCE_SEED_KEY;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Gcp;
-use super::client::path_of;
-use super::naming::valid;
+use super::client::{last_segment, path_of};
+use super::{Gcp, checks, disks};
 use crate::cloud::api::Launch;
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
-use crate::cloud::retry::{Class, allow, poll};
+use crate::cloud::retry::poll;
 use crate::cloud::spec::Machine;
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Zone {
-    instances: Vec<Instance>,
-}
+/// A negative start selects the end of the log.
+const CONSOLE_START: &str = "-16384";
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -33,10 +29,15 @@ struct Instance {
     machine_type: String,
     metadata: Metadata,
     network_interfaces: Vec<Interface>,
+    disks: Vec<disks::Attached>,
+    labels: BTreeMap<String, String>,
+    deletion_protection: bool,
 }
 
 #[derive(Deserialize)]
 struct Interface {
+    #[serde(default)]
+    network: String,
     #[serde(rename = "networkIP")]
     private_ip: Option<String>,
     #[serde(rename = "accessConfigs", default)]
@@ -56,23 +57,14 @@ struct Metadata {
     items: Vec<Entry>,
 }
 
-#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Entry {
     key: String,
     value: String,
 }
 
-#[derive(Deserialize)]
-struct MachineType {
-    architecture: Option<String>,
-}
-
-fn last_segment(link: &str) -> &str {
-    link.rsplit('/').next().unwrap_or(link)
-}
-
-fn zone<'m>(machine: &Machine<'m>) -> Result<&'m str> {
+pub fn zone<'m>(machine: &Machine<'m>) -> Result<&'m str> {
     machine
         .host
         .zone
@@ -82,13 +74,8 @@ fn zone<'m>(machine: &Machine<'m>) -> Result<&'m str> {
 
 /// Searches all zones, so that a changed zone does not create a host twice.
 pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
-    let url = gcp.url(&gcp.path("aggregated/instances"));
-    let instances = poll("instances to finish starting or stopping", || {
-        let zones = gcp
-            .pages::<BTreeMap<String, Zone>>(&url, &[])?
-            .into_iter()
-            .flat_map(BTreeMap::into_values);
-        let instances: Vec<_> = zones.flat_map(|zone| zone.instances).collect();
+    let (instances, unreachable) = poll("instances to finish starting or stopping", || {
+        let (instances, unreachable) = gcp.aggregated::<Instance>("instances")?;
         let settled = |i: &Instance| {
             matches!(
                 i.status.as_str(),
@@ -98,7 +85,7 @@ pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
         Ok(instances
             .iter()
             .all(|i| settled(i) || gcp.owned(&i.description).is_none())
-            .then_some(instances))
+            .then_some((instances, unreachable)))
     })?;
     for instance in instances {
         // A clone has the description of its original, but another name.
@@ -115,6 +102,13 @@ pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
             {
                 observed.foreign(Kind::Instance, &instance.name);
             }
+            if let Some(tags) = gcp.owned(&instance.description) {
+                observed.copy(&instance.name, &tags.name);
+            }
+            let network = gcp.name(Kind::Network, "");
+            if (instance.network_interfaces.iter()).any(|i| last_segment(&i.network) == network) {
+                (observed.dependents).push((Kind::Network, format!("instance {}", instance.name)));
+            }
             continue;
         };
         let zone = last_segment(&instance.zone);
@@ -125,15 +119,35 @@ pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
             gcp.spec.region
         );
         let interface = instance.network_interfaces.first();
+        let machine_type = last_segment(&instance.machine_type);
+        let is_fixed = (gcp.spec.machine(&tags.name))
+            .is_ok_and(|machine| !disks::fit(&tags, machine_type, machine.instance_type));
+        disks::observe(&instance.disks, &tags, machine_type, observed);
+        (gcp.spec).review_tags(
+            &tags.name,
+            |key| instance.labels.get(key).map(String::as_str),
+            observed,
+        );
         observed.resources.push(
             Resource::new(Kind::Instance, tags.name)
                 .id(path_of(&instance.self_link))
+                .marked(Property::FixedType, is_fixed)
+                .marked(
+                    Property::Seed,
+                    instance
+                        .metadata
+                        .items
+                        .iter()
+                        .any(|entry| entry.key == GCE_SEED_KEY),
+                )
+                // Protection that the operator turned on for an older host is not hive's to remove.
+                .marked(
+                    Property::Protected,
+                    instance.deletion_protection && tags.disk_type.is_some(),
+                )
                 .ready(matches!(instance.status.as_str(), "RUNNING" | "REPAIRING"))
                 .with(Property::Zone, Some(zone))
-                .with(
-                    Property::InstanceType,
-                    Some(last_segment(&instance.machine_type)),
-                )
+                .with(Property::InstanceType, Some(machine_type))
                 .with(
                     Property::PrivateIp,
                     interface.and_then(|i| i.private_ip.as_ref()),
@@ -146,117 +160,124 @@ pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
                 .with(Property::Disks, tags.disks),
         );
     }
+    for host in gcp.spec.stage.hosts() {
+        let name = host.short_name();
+        if observed.find(Kind::Instance, name).is_none()
+            && host
+                .zone
+                .as_ref()
+                .is_some_and(|zone| unreachable.contains(zone))
+        {
+            observed.unknown_hosts.push(name.to_owned());
+        }
+    }
     Ok(())
 }
 
-fn is_in_region(gcp: &Gcp<'_>, zone: &str) -> bool {
+pub fn is_in_region(gcp: &Gcp<'_>, zone: &str) -> bool {
     zone.rsplit_once('-')
         .is_some_and(|(region, _)| region == gcp.spec.region)
-}
-
-/// Every x86-64 machine type supports UEFI.
-pub fn check(gcp: &Gcp<'_>, machine: &Machine<'_>) -> Result<()> {
-    let (zone, name) = (zone(machine)?, machine.instance_type);
-    ensure!(
-        is_in_region(gcp, zone),
-        "zone {zone} is not in region {}",
-        gcp.spec.region
-    );
-    ensure!(
-        valid(name) == name,
-        "`{name}` is not the name of a machine type; choose one such as n2-standard-2"
-    );
-    let found: Option<MachineType> = allow(
-        Class::NotFound,
-        gcp.get(&gcp.path(&format!("zones/{zone}/machineTypes/{name}"))),
-    )?;
-    let found = found.with_context(|| format!("zone {zone} has no machine type {name}; check `instance_type`, `available_zone` and `az_suffix_list`"))?;
-    ensure!(
-        found.architecture.as_deref() != Some("ARM64"),
-        "machine type {name} is not x86-64; choose one such as n2-standard-2"
-    );
-    Ok(())
 }
 
 pub fn launch(gcp: &Gcp<'_>, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
     let (machine, host) = (launch.machine, launch.machine.host);
     let (zone, name) = (zone(machine)?, gcp.name(Kind::Instance, host.short_name()));
-    // Unique, because Compute Engine attaches an existing disk of the same name, and later deletes it.
-    let disk_name = |role: &str| {
-        valid(&format!(
-            "{name}-{role}-{:08x}",
-            uuid::Uuid::new_v4().as_fields().0
-        ))
-    };
-    let mut disks = vec![json!({
-        "boot": true,
-        "autoDelete": true,
-        "initializeParams": {
-            "diskName": disk_name("boot"),
-            "sourceImage": launch.image.id,
-            "diskSizeGb": machine.disk_gib.to_string(),
-            "labels": gcp.labels(),
-        },
-    })];
-    if let Some(gib) = machine.mirror_gib {
-        disks.push(json!({
-            "deviceName": GCE_MIRROR_DEVICE,
-            "autoDelete": true,
-            "initializeParams": {
-                "diskName": disk_name("mirror"),
-                "diskSizeGb": gib.to_string(),
-                "labels": gcp.labels(),
-            },
-        }));
-    }
     let mut tags = gcp.tags(host.short_name());
     (tags.image, tags.disks) = (Some(launch.image.name.clone()), Some(machine.disks()));
-    let address = observed
-        .address(host.short_name())
-        .and_then(|address| address.get(Property::PublicIp));
-    let address = address.context("the host has no public address")?;
-    let body = json!({
+    tags.disk_type = Some(disks::disk_type(gcp, machine).to_owned());
+    let mut access = Vec::new();
+    if machine.is_public {
+        let address = observed.address(host.short_name());
+        let address = address.context("the host has no public address")?;
+        access.push(json!({
+            "type": "ONE_TO_ONE_NAT",
+            "natIP": address.get(Property::PublicIp),
+            "networkTier": address.get(Property::Tier).unwrap_or("PREMIUM"),
+        }));
+    }
+    let mut body = json!({
         "name": name,
         "description": serde_json::to_string(&tags)?,
         "labels": gcp.labels(),
         "machineType": format!("zones/{zone}/machineTypes/{}", machine.instance_type),
-        "disks": disks,
+        "disks": disks::requests(gcp, launch, &name, zone),
+        // Deleting it deletes its replicas.
+        "deletionProtection": true,
         "networkInterfaces": [{
             "subnetwork": observed.id(Kind::Subnet, &host.subnet)?,
             "networkIP": host.private_ip,
-            "accessConfigs": [{"type": "ONE_TO_ONE_NAT", "natIP": address}],
+            "accessConfigs": access,
         }],
         "metadata": {"items": [{"key": GCE_SEED_KEY, "value": launch.seed}]},
         "shieldedInstanceConfig": {"enableSecureBoot": false},
     });
+    if let Some(tag) = gcp.network_tag() {
+        body["tags"] = json!({"items": [tag]});
+    }
+    // Such instances cannot migrate.
+    if !checks::machine_type(gcp, machine)?.accelerators.is_empty() {
+        body["scheduling"] = json!({"onHostMaintenance": "TERMINATE"});
+    }
     let collection = gcp.path(&format!("zones/{zone}/instances"));
     gcp.operate(&Method::POST, &collection, Some(&body))?;
     Ok(format!("{collection}/{name}"))
 }
 
-pub fn start(gcp: &Gcp<'_>, id: &str, machine: &Machine<'_>, seed: &str) -> Result<()> {
+pub fn set_seed(gcp: &Gcp<'_>, id: &str, seed: Option<&str>) -> Result<()> {
+    let mut metadata = gcp.get::<Instance>(id)?.metadata;
+    let present = metadata
+        .items
+        .iter()
+        .find(|entry| entry.key == GCE_SEED_KEY);
+    if present.map(|entry| entry.value.as_str()) == seed {
+        return Ok(());
+    }
+    metadata.items.retain(|entry| entry.key != GCE_SEED_KEY);
+    metadata.items.extend(seed.map(|seed| Entry {
+        key: GCE_SEED_KEY.into(),
+        value: seed.into(),
+    }));
+    let body = serde_json::to_value(&metadata)?;
+    gcp.operate(&Method::POST, &format!("{id}/setMetadata"), Some(&body))
+}
+
+pub fn console(gcp: &Gcp<'_>, id: &str) -> Result<String> {
+    let log: serde_json::Value = gcp.get(&format!("{id}/serialPort?start={CONSOLE_START}"))?;
+    Ok(log["contents"].as_str().unwrap_or_default().to_owned())
+}
+
+pub fn delete(gcp: &Gcp<'_>, instance: &Resource) -> Result<()> {
+    if instance.has(Property::Protected) {
+        let path = format!(
+            "{}/setDeletionProtection?deletionProtection=false",
+            instance.id
+        );
+        gcp.operate(&Method::POST, &path, None)?;
+    }
+    gcp.operate(&Method::DELETE, &instance.id, None)
+}
+
+pub fn start(
+    gcp: &Gcp<'_>,
+    resource: &Resource,
+    machine: &Machine<'_>,
+    seed: Option<&str>,
+) -> Result<()> {
+    let id = &resource.id;
     let post = |action: &str, body: Option<serde_json::Value>| {
         gcp.operate(&Method::POST, &format!("{id}/{action}"), body.as_ref())
     };
-    let mut instance: Instance = gcp.get(id)?;
+    let instance: Instance = gcp.get(id)?;
     if instance.status == "SUSPENDED" {
         return post("resume", None);
     }
-    let seed = Entry {
-        key: GCE_SEED_KEY.into(),
-        value: seed.into(),
-    };
-    if !instance.metadata.items.contains(&seed) {
-        instance
-            .metadata
-            .items
-            .retain(|entry| entry.key != GCE_SEED_KEY);
-        instance.metadata.items.push(seed);
-        post(
-            "setMetadata",
-            Some(serde_json::to_value(&instance.metadata)?),
-        )?;
-    }
+    ensure!(
+        !resource.has(Property::FixedType),
+        "machine type {} does not support the host's disks; restore `instance_type`, or erase and replace the host with `hive build-infra -D -l {}`",
+        machine.instance_type,
+        resource.name
+    );
+    set_seed(gcp, id, seed)?;
     if last_segment(&instance.machine_type) != machine.instance_type {
         let link = format!(
             "zones/{}/machineTypes/{}",

@@ -22,6 +22,8 @@ pub struct Tags {
     pub image: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disks: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_type: Option<String>,
 }
 
 impl Gcp<'_> {
@@ -33,6 +35,7 @@ impl Gcp<'_> {
             name: name.to_owned(),
             image: None,
             disks: None,
+            disk_type: None,
         }
     }
 
@@ -43,7 +46,7 @@ impl Gcp<'_> {
     }
 
     /// For billing reports, and for finding buckets. Label values cannot contain dots.
-    pub(super) fn labels(&self) -> BTreeMap<String, String> {
+    pub(super) fn owner_labels(&self) -> BTreeMap<String, String> {
         let site = shorten(self.spec.stage.site.to_lowercase().replace('.', "_"));
         [
             ("hive-site".into(), site),
@@ -52,10 +55,27 @@ impl Gcp<'_> {
         .into()
     }
 
+    /// With the stage's `tags`.
+    pub(super) fn labels(&self) -> BTreeMap<String, String> {
+        let mut labels = self.owner_labels();
+        labels.extend(self.spec.stage.cloud.tags.clone());
+        labels
+    }
+
+    /// Limits firewall rules to the stage's instances, in a network that others use too.
+    pub(super) fn network_tag(&self) -> Option<String> {
+        (self.spec.borrowed_network()).map(|_| valid(&format!("hive-{}", self.spec.name())))
+    }
+
     /// A resource's name in the project. Instances are named as hive-builder names them.
     pub(super) fn name(&self, kind: Kind, name: &str) -> String {
         valid(&match kind {
-            Kind::Network => self.spec.network.clone(),
+            Kind::Network => self
+                .spec
+                .borrowed_network()
+                .unwrap_or(&self.spec.network)
+                .to_owned(),
+            Kind::BalancerAddress | Kind::HealthCheck | Kind::Balancer => format!("lb-{name}"),
             Kind::Instance => format!("{name}.{}", self.spec.stage.site),
             Kind::Address => format!("gip-{name}.{}", self.spec.stage.site),
             _ => format!("{}-{name}", self.spec.name()),

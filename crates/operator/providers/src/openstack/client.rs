@@ -25,11 +25,15 @@ use crate::error::CommandError;
 /// The Stein release, the first with a volume type in a block device mapping.
 const NOVA_MICROVERSION: &str = "compute 2.67";
 
+/// The Pike release, the first that enlarges attached volumes.
+const CINDER_MICROVERSION: &str = "volume 3.42";
+
 #[derive(Clone, Copy)]
 pub enum Service {
     Compute,
     Image,
     Network,
+    Volume,
 }
 
 #[derive(Deserialize)]
@@ -71,6 +75,14 @@ impl<'a> Openstack<'a> {
             Service::Compute => ("compute", ""),
             Service::Image => ("image", "/v2"),
             Service::Network => ("network", "/v2.0"),
+            Service::Volume if self.session.endpoint(&self.config, "volumev3").is_ok() => {
+                ("volumev3", "")
+            }
+            Service::Volume => ("block-storage", ""),
+        };
+        let microversion = match service {
+            Service::Volume => CINDER_MICROVERSION,
+            _ => NOVA_MICROVERSION,
         };
         let base = self.session.endpoint(&self.config, name)?;
         let url = format!(
@@ -85,7 +97,7 @@ impl<'a> Openstack<'a> {
                     .http
                     .request(method.clone(), &url)
                     .header("X-Auth-Token", token)
-                    .header("OpenStack-API-Version", NOVA_MICROVERSION)
+                    .header("OpenStack-API-Version", microversion)
                     .header(ACCEPT, "application/json");
                 http::exchange(finish(request)?, diagnose)
             },
@@ -119,7 +131,7 @@ impl<'a> Openstack<'a> {
         path: &str,
         query: &str,
     ) -> Result<Vec<T>> {
-        let key = path.trim_end_matches("/detail").replace('-', "_");
+        let key = (path.trim_start_matches("os-").trim_end_matches("/detail")).replace('-', "_");
         let (mut items, mut query) = (Vec::new(), query.to_owned());
         loop {
             let reply = self.get(service, &format!("{path}?{query}"))?;

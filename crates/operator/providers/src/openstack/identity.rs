@@ -14,7 +14,14 @@ use crate::cloud::retry::{Class, retry};
 #[derive(Deserialize)]
 pub struct Session {
     pub project: Project,
+    #[serde(default)]
+    pub roles: Vec<Role>,
     catalog: Vec<Service>,
+}
+
+#[derive(Deserialize)]
+pub struct Role {
+    pub name: String,
 }
 
 #[derive(Deserialize)]
@@ -36,6 +43,19 @@ struct Endpoint {
 }
 
 impl Session {
+    /// The region of the Nova endpoint, which is the same whether or not the credentials name it.
+    pub fn region(&self, config: &Config) -> &str {
+        let url = self.endpoint(config, "compute").unwrap_or_default();
+        let mut all = self.catalog.iter().flat_map(|entry| &entry.endpoints);
+        let found = all.find(|endpoint| {
+            endpoint.url.trim_end_matches('/') == url
+                && (config.region_name.is_none() || endpoint.region_id == config.region_name)
+        });
+        found
+            .and_then(|endpoint| endpoint.region_id.as_deref())
+            .unwrap_or_default()
+    }
+
     /// The URL of a service in the configured region, without a final slash.
     pub fn endpoint(&self, config: &Config, service: &str) -> Result<&str> {
         let interface = config

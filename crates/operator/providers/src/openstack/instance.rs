@@ -1,6 +1,6 @@
 //! Nova servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -8,14 +8,18 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Openstack;
 use super::client::Service::Compute;
 use super::client::member;
+use super::{Openstack, volumes};
 use crate::cloud::api::Launch;
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{Class, allow, poll};
 use crate::cloud::spec::Machine;
 use crate::cloud::tags::Tags;
+
+/// Nova's default quota for the members of a server group.
+const MAX_GROUP_MEMBERS: usize = 10;
+const CONSOLE_LINES: u32 = 200;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -30,12 +34,31 @@ struct Server {
     task: Option<String>,
     #[serde(rename = "OS-EXT-AZ:availability_zone")]
     zone: Option<String>,
+    #[serde(rename = "os-extended-volumes:volumes_attached")]
+    volumes: Vec<Attached>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Flavor {
+struct Attached {
     id: String,
+    delete_on_termination: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Group {
+    id: String,
+    name: String,
+    members: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Flavor {
+    id: String,
+    pub vcpus: u64,
+    pub ram: u64,
     #[serde(alias = "original_name")]
     name: String,
     extra_specs: BTreeMap<String, String>,
@@ -54,6 +77,15 @@ struct Zone {
 }
 
 impl Server {
+    /// The volumes that hive created, as opposed to those that the operator attached.
+    fn own_volumes(&self) -> Vec<String> {
+        let own = self
+            .volumes
+            .iter()
+            .filter(|volume| volume.delete_on_termination);
+        own.map(|volume| volume.id.clone()).collect()
+    }
+
     fn is_settled(&self) -> bool {
         self.task.is_none() && self.status != "BUILD"
     }
@@ -68,9 +100,31 @@ pub fn observe(cloud: &Openstack<'_>, observed: &mut Observed) -> Result<()> {
             .all(|server| server.is_settled() || !spec.owns(&server.metadata))
             .then_some(servers))
     })?;
+    let mut groups: Vec<Group> = cloud.list(Compute, "os-server-groups", "")?;
+    groups.retain(|group| group.name == group_name(cloud));
+    let resources = groups
+        .iter()
+        .map(|group| Resource::new(Kind::PlacementGroup, spec.name()).id(&group.id));
+    observed.resources.extend(resources);
+    let (mut placed, mut ungrouped) = (Vec::new(), Vec::new());
     for server in servers {
-        let tags = server.metadata;
-        if spec.owns(&tags) {
+        let (own_volumes, tags) = (server.own_volumes(), server.metadata);
+        if spec.owns(&tags) && server.name != format!("{}.{}", tags.name, spec.stage.site) {
+            observed.copy(&server.id, &tags.name);
+        } else if spec.owns(&tags) {
+            spec.review_tags(&tags.name, |key| tags.other.get(key)?.as_str(), observed);
+            if joins_group(cloud, &tags.name)
+                && groups
+                    .iter()
+                    .all(|group| !group.members.contains(&server.id))
+            {
+                ungrouped.push(tags.name.clone());
+            }
+            placed.push(volumes::Server {
+                host: tags.name.clone(),
+                zone: server.zone.clone(),
+                volumes: own_volumes,
+            });
             let has_zone = spec
                 .machine(&tags.name)
                 .is_ok_and(|machine| explicit_zone(cloud, machine).is_some());
@@ -95,7 +149,46 @@ pub fn observe(cloud: &Openstack<'_>, observed: &mut Observed) -> Result<()> {
             observed.foreign(Kind::Instance, &server.name);
         }
     }
-    Ok(())
+    let zones = BTreeSet::from_iter(placed.iter().map(|server| &server.zone));
+    if !ungrouped.is_empty() && zones.len() < placed.len() {
+        observed.warnings.push(format!(
+            "{} may share a hypervisor with another host; only a replaced host joins the stage's anti-affinity group",
+            ungrouped.join(", ")
+        ));
+    }
+    volumes::observe(cloud, &placed, observed)
+}
+
+/// Server groups have no metadata, so the name identifies the stage's.
+fn group_name(cloud: &Openstack<'_>) -> String {
+    format!("hive-{}", cloud.spec.name())
+}
+
+fn joins_group(cloud: &Openstack<'_>, host: &str) -> bool {
+    (cloud.spec.nodes().take(MAX_GROUP_MEMBERS)).any(|node| node.short_name() == host)
+}
+
+/// The soft policy also works in a cloud with fewer hypervisors than hosts.
+pub fn create_group(cloud: &Openstack<'_>, wanted: &Resource) -> Result<Resource> {
+    let body = json!({"server_group": {"name": group_name(cloud), "policy": "soft-anti-affinity"}});
+    let group: Group = member(
+        &cloud.write(Compute, &Method::POST, "os-server-groups", &body)?,
+        "server_group",
+    )?;
+    Ok(wanted.clone().id(&group.id))
+}
+
+pub fn console(cloud: &Openstack<'_>, id: &str) -> Result<String> {
+    let body = json!({"os-getConsoleOutput": {"length": CONSOLE_LINES}});
+    member(
+        &cloud.write(
+            Compute,
+            &Method::POST,
+            &format!("servers/{id}/action"),
+            &body,
+        )?,
+        "output",
+    )
 }
 
 /// The host's zone, unless it is the inventory's default of `REGION-a` to `REGION-c`, which few clouds have.
@@ -136,7 +229,7 @@ fn zone(cloud: &Openstack<'_>, machine: &Machine<'_>) -> Result<Option<String>> 
     }
 }
 
-fn flavor(cloud: &Openstack<'_>, name: &str) -> Result<Flavor> {
+pub fn flavor(cloud: &Openstack<'_>, name: &str) -> Result<Flavor> {
     let flavors: Vec<Flavor> = cloud.list(Compute, "flavors/detail", "")?;
     let found = flavors.into_iter().find(|flavor| flavor.name == name);
     found.with_context(|| format!("the cloud has no flavor {name}; set `instance_type` to a name from `openstack flavor list`"))
@@ -179,7 +272,8 @@ pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -
     for disk in &mut disks {
         disk["destination_type"] = "volume".into();
         disk["delete_on_termination"] = true.into();
-        if let Some(name) = &cloud.spec.options.openstack_volume_type {
+        let disk_type = cloud.spec.stage.cloud.disk_type.as_ref();
+        if let Some(name) = disk_type.or(cloud.spec.options.openstack_volume_type.as_ref()) {
             disk["volume_type"] = json!(name);
         }
     }
@@ -195,13 +289,13 @@ pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -
     if let Some(zone) = zone(cloud, machine)? {
         server["availability_zone"] = zone.into();
     }
+    let mut body = json!({"server": server});
+    if joins_group(cloud, host.short_name()) {
+        body["os:scheduler_hints"] =
+            json!({"group": observed.id(Kind::PlacementGroup, &cloud.spec.name())?});
+    }
     let created: Server = member(
-        &cloud.write(
-            Compute,
-            &Method::POST,
-            "servers",
-            &json!({"server": server}),
-        )?,
+        &cloud.write(Compute, &Method::POST, "servers", &body)?,
         "server",
     )?;
     let server = settled(cloud, &created.id)?;
@@ -280,6 +374,7 @@ fn expect(server: &Server, status: &str) -> Result<()> {
 }
 
 pub fn delete(cloud: &Openstack<'_>, id: &str) -> Result<()> {
+    let own_volumes = settled(cloud, id)?.own_volumes();
     cloud.remove(Compute, &format!("servers/{id}"))?;
     let mut remaining = allow(Class::NotFound, settled(cloud, id))?;
     // With deferred deletion, the server would keep its port and volumes.
@@ -289,5 +384,6 @@ pub fn delete(cloud: &Openstack<'_>, id: &str) -> Result<()> {
     {
         remaining = allow(Class::NotFound, act(cloud, id, "forceDelete", Value::Null))?;
     }
-    remaining.map_or(Ok(()), |server| expect(&server, "DELETED"))
+    remaining.map_or(Ok(()), |server| expect(&server, "DELETED"))?;
+    volumes::expect_deleted(cloud, &own_volumes)
 }

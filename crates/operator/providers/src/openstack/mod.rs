@@ -1,4 +1,4 @@
-//! OpenStack, through the REST APIs of Keystone, Glance, Neutron and Nova.
+//! OpenStack, through the REST APIs of Keystone, Glance, Neutron, Nova and Cinder.
 
 mod client;
 mod config;
@@ -6,10 +6,14 @@ mod identity;
 mod image;
 mod instance;
 mod network;
+mod quotas;
+mod volumes;
 
 use anyhow::Result;
 
-use crate::cloud::api::{Api, Launch, Upload};
+use crate::cloud::api::{Api, Launch, SeedRemoval, Upload};
+use crate::cloud::balancer::BalancerService;
+use crate::cloud::doctor::{Permissions, Quota};
 use crate::cloud::http::Token;
 use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
@@ -24,22 +28,27 @@ pub struct Openstack<'a> {
 }
 
 impl Api for Openstack<'_> {
+    fn account(&self) -> Result<String> {
+        Ok(format!("project {}", self.session.project.id))
+    }
+
+    fn region(&self) -> &str {
+        self.session.region(&self.config)
+    }
+
     fn extra_resources(&self) -> Vec<Resource> {
-        let (spec, stage) = (self.spec, self.spec.stage);
+        let spec = self.spec;
+        let ports = spec.stage.subnets.iter();
+        let routing = (ports.map(|subnet| Resource::new(Kind::RouterPort, &subnet.name)))
+            .chain([Resource::new(Kind::Router, spec.name())])
+            .filter(|_| spec.borrowed_network().is_none());
         spec.interfaces()
-            .chain([Kind::Router, Kind::SecurityGroup].map(|kind| Resource::new(kind, spec.name())))
             .chain(
-                stage
-                    .subnets
-                    .iter()
-                    .map(|subnet| Resource::new(Kind::RouterPort, &subnet.name)),
+                [Kind::SecurityGroup, Kind::PlacementGroup]
+                    .map(|kind| Resource::new(kind, spec.name())),
             )
-            .chain(
-                stage
-                    .hosts()
-                    .iter()
-                    .map(|host| Resource::new(Kind::Association, host.short_name())),
-            )
+            .chain(routing)
+            .chain(spec.for_public_hosts(Kind::Association))
             .collect()
     }
 
@@ -61,7 +70,10 @@ impl Api for Openstack<'_> {
 
     fn check(&self, machine: &Machine<'_>) -> Result<()> {
         instance::check(self, machine)?;
-        network::external(self).map(drop)
+        if machine.is_public {
+            network::external(self)?;
+        }
+        Ok(())
     }
 
     fn publish(&self, upload: &Upload<'_>, _: &[Resource]) -> Result<Resource> {
@@ -69,7 +81,10 @@ impl Api for Openstack<'_> {
     }
 
     fn create(&self, wanted: &Resource, observed: &Observed) -> Result<Resource> {
-        network::create(self, wanted, observed)
+        match wanted.kind {
+            Kind::PlacementGroup => instance::create_group(self, wanted),
+            _ => network::create(self, wanted, observed),
+        }
     }
 
     fn update(&self, existing: &Resource, _: &Observed) -> Result<Resource> {
@@ -80,13 +95,37 @@ impl Api for Openstack<'_> {
         None
     }
 
+    fn balancer(&self) -> Option<&dyn BalancerService> {
+        None
+    }
+
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
         instance::launch(self, launch, observed)
     }
 
     /// Nova changes user data only in a rebuild, which erases the boot disk. `setup-hosts` delivers new seeds.
-    fn start(&self, instance: &Resource, machine: &Machine<'_>, _seed: &str) -> Result<()> {
+    fn start(&self, instance: &Resource, machine: &Machine<'_>, _seed: Option<&str>) -> Result<()> {
         instance::start(self, &instance.id, machine)
+    }
+
+    fn grow(&self, disk: &Resource, gib: u64) -> Result<()> {
+        volumes::grow(self, &disk.id, gib)
+    }
+
+    fn seed_removal(&self) -> SeedRemoval {
+        SeedRemoval::Never
+    }
+
+    fn console(&self, instance: &Resource) -> Result<String> {
+        instance::console(self, &instance.id)
+    }
+
+    fn permissions(&self) -> Result<Permissions> {
+        quotas::permissions(self)
+    }
+
+    fn quotas(&self, new: &[Resource]) -> Result<Vec<Quota>> {
+        quotas::list(self, new)
     }
 
     fn stop(&self, instance: &Resource) -> Result<()> {
@@ -97,6 +136,10 @@ impl Api for Openstack<'_> {
         match resource.kind {
             Kind::Image => self.remove(client::Service::Image, &format!("images/{}", resource.id)),
             Kind::Instance => instance::delete(self, &resource.id),
+            Kind::PlacementGroup => self.remove(
+                client::Service::Compute,
+                &format!("os-server-groups/{}", resource.id),
+            ),
             _ => network::delete(self, resource, observed),
         }
     }

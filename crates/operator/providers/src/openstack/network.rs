@@ -26,6 +26,8 @@ struct Item {
     dns_nameservers: Vec<std::net::IpAddr>,
     security_group_rules: Vec<GroupRule>,
     device_id: String,
+    device_owner: String,
+    network_id: String,
     fixed_ips: Vec<FixedIp>,
     allowed_address_pairs: BTreeSet<AddressPair>,
     floating_ip_address: Option<String>,
@@ -152,13 +154,47 @@ pub fn observe(cloud: &Openstack<'_>, observed: &mut Observed) -> Result<()> {
             );
         }
     }
+    if let Some(name) = cloud.spec.borrowed_network() {
+        observe_borrowed(cloud, name, observed)?;
+    }
     observe_addresses(cloud, observed)
+}
+
+/// The network may belong to another project.
+fn observe_borrowed(cloud: &Openstack<'_>, name: &str, observed: &mut Observed) -> Result<()> {
+    let mut networks: Vec<Item> = cloud.list(Network, "networks", "admin_state_up=true")?;
+    networks.retain(|network| network.id == name || network.name.as_deref() == Some(name));
+    if networks.len() > 1 {
+        (observed.mismatches).push(format!("several networks are named {name}; write the ID"));
+    }
+    let id = networks.first().map(|network| network.id.as_str());
+    let mut subnets = Vec::new();
+    if let Some(id) = id {
+        let items: Vec<Item> = cloud.list(Network, "subnets", &format!("network_id={id}"))?;
+        subnets.extend(items.into_iter().map(|item| {
+            Resource::new(Kind::Subnet, "")
+                .id(&item.id)
+                .with(Property::Cidr, item.cidr)
+        }));
+    }
+    cloud.spec.borrow(id, &subnets, observed);
+    Ok(())
 }
 
 fn observe_untagged(cloud: &Openstack<'_>, kind: Kind, item: &Item, observed: &mut Observed) {
     let legacy = cloud.spec.legacy_network();
     if kind == Kind::Network && item.name.as_ref() == Some(&legacy) {
         observed.legacy_network(&legacy);
+    }
+    // Neutron removes its own ports with the network.
+    let is_added = kind == Kind::Subnet
+        || (kind == Kind::Interface && !item.device_owner.starts_with("network:"));
+    if is_added
+        && observed
+            .all(Kind::Network)
+            .any(|network| network.id == item.network_id)
+    {
+        (observed.dependents).push((Kind::Network, format!("{kind} {}", item.id)));
     }
     if observed
         .all(Kind::Router)

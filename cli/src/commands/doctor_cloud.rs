@@ -1,0 +1,56 @@
+//! `hive doctor cloud`: checks a cloud account before anything is created in it.
+
+use std::process::ExitCode;
+
+use hive_providers::cloud::{Check, Status};
+
+use crate::args::Global;
+use crate::error::{Result, Usage};
+use crate::phases::Context;
+use crate::site_folder::SiteFolder;
+use crate::{cloud, output};
+
+/// Arguments.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Sends only read-only and dry-run requests. For a host that does not respond, prints the \
+    end of its console log. Exits with status 1 if a check fails."
+)]
+pub struct DoctorCloud {
+    /// Print the checks as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl DoctorCloud {
+    /// Runs the checks and prints them.
+    pub fn run(self, global: &Global) -> Result<ExitCode> {
+        let folder = SiteFolder::open(global)?;
+        let context = Context::outside_phase(global, &folder)?;
+        let stage = context.stage;
+        if !stage.provider.is_cloud() {
+            return Err(Usage(format!(
+                "stage {} has provider {}; select an aws, azure, gcp or openstack stage with `-s STAGE`",
+                stage.name, stage.provider
+            ))
+            .into());
+        }
+        let checks = cloud::for_infrastructure(&context, true, |cloud| Ok(cloud.diagnose()))?;
+        match self.json {
+            true => output::json("checks", &checks)?,
+            false => output::data(&checks.iter().map(line).collect::<String>())?,
+        }
+        let failed = checks.iter().any(|check| check.status == Status::Error);
+        Ok(ExitCode::from(u8::from(failed)))
+    }
+}
+
+fn line(check: &Check) -> String {
+    let status = match check.status {
+        Status::Ok => "ok",
+        Status::Warning => "warning",
+        _ => "error",
+    };
+    let detail = check.detail.replace('\n', "\n         ");
+    format!("{status:8} {}: {detail}\n", check.name)
+}
