@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 /// A generator; `HIVE_SEED` starts it where an earlier one started.
 #[derive(Debug)]
-pub struct Random(u64);
+pub struct Random(fastrand::Rng);
 
 impl Random {
     /// Prints where it starts.
@@ -15,24 +15,16 @@ impl Random {
             now.unwrap().as_millis() as u64
         });
         println!("HIVE_SEED={seed}");
-        Self(seed)
+        Self(fastrand::Rng::with_seed(seed))
     }
 
     /// A number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
-        // Numerical Recipes' linear congruential generator.
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
+        self.0.u64(..bound)
     }
 
-    /// Puts a list into some order (Fisher and Yates).
+    /// Puts a list into a random order.
     pub fn shuffle<T>(&mut self, list: &mut [T]) {
-        for last in (1..list.len()).rev() {
-            let other = self.below(last as u64 + 1) as usize;
-            list.swap(last, other);
-        }
+        self.0.shuffle(list);
     }
 }

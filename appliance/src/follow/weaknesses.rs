@@ -1,4 +1,4 @@
-//! What the predecessor of this program did wrong, one test for each, named after it. Where several files
+//! One test for each bug of this program's predecessor, named after the correct behavior. Where several files
 //! stand against one, the test here is the whole decision; the rest is beside the code it is about. What it did
 //! wrong with rules and with text of `ip` and `iptables` is in the tests of `hive-links`, what needs
 //! partitions and crashes in `tests/follow_simulation`.
@@ -182,7 +182,7 @@ impl Bench {
 }
 
 #[test]
-fn stale_address_after_a_crash() {
+fn an_address_left_by_a_crash_is_removed() {
     let mut bench = Bench::new(view(vec![running(
         "web",
         "2",
@@ -194,7 +194,7 @@ fn stale_address_after_a_crash() {
 }
 
 #[test]
-fn stale_node_labels_after_a_nodes_death() {
+fn the_labels_of_a_dead_node_are_removed() {
     let mut view = view(vec![running("web", "2", &[("HIVE_MARK", "web")])]);
     let stale = [("web", "true"), ("hive.mark.web", "id-web")];
     view.nodes[2].labels = stale.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
@@ -206,7 +206,7 @@ fn stale_node_labels_after_a_nodes_death() {
 }
 
 #[test]
-fn a_cut_off_host_goes_on_holding() {
+fn a_partitioned_host_releases_its_addresses() {
     let mut bench = Bench::holding(&[]);
     let last = bench.now;
     while bench.addresses.contains(&ip()) {
@@ -222,7 +222,7 @@ fn a_cut_off_host_goes_on_holding() {
 }
 
 #[test]
-fn no_duplicate_detection_and_failures_ignored() {
+fn a_duplicate_address_and_failures_are_reported() {
     let mut bench = Bench::new(view(vec![web(&[])]));
     let (ip, turn, order) = bench.until_orders().remove(0);
     assert!(matches!(order, Order::Probe(_)));
@@ -243,7 +243,7 @@ fn no_duplicate_detection_and_failures_ignored() {
 }
 
 #[test]
-fn several_replicas_give_several_owners() {
+fn several_replicas_have_one_owner() {
     let mut service = web(&[]);
     service.single = false;
     service.tasks.push(task("a-younger", "2", Stage::Running));
@@ -260,7 +260,7 @@ fn several_replicas_give_several_owners() {
 }
 
 #[test]
-fn two_services_with_one_address_are_not_noticed() {
+fn two_services_with_one_address_are_reported() {
     let mut second = web(&[]);
     (second.id, second.name) = ("z".into(), "mail".into());
     let mut bench = Bench::new(view(vec![web(&[]), second]));
@@ -269,7 +269,7 @@ fn two_services_with_one_address_are_not_noticed() {
 }
 
 #[test]
-fn one_announcement_only_and_none_for_what_is_there_already() {
+fn an_existing_address_is_announced_repeatedly() {
     let mut bench = Bench::new(view(vec![web(&[("HIVE_ROUTER", "10.0.0.1")])]));
     bench.addresses.insert(ip());
     let orders = bench.live(70);
@@ -285,7 +285,7 @@ fn one_announcement_only_and_none_for_what_is_there_already() {
 }
 
 #[test]
-fn the_address_follows_what_is_desired_instead_of_what_runs() {
+fn the_address_follows_the_running_task() {
     let mut service = web(&[]);
     service.tasks[0].stage = Stage::Coming;
     let mut bench = Bench::new(view(vec![service]));
@@ -298,7 +298,7 @@ fn the_address_follows_what_is_desired_instead_of_what_runs() {
 }
 
 #[test]
-fn a_task_replaced_on_the_same_node_keeps_the_dead_containers_address() {
+fn nat_follows_a_task_replaced_on_the_same_node() {
     let mut bench = Bench::holding(&[("HIVE_DNAT_PORTS", "80")]);
     let leads = |bench: &mut Bench| bench.decide().leads.unwrap();
     assert_eq!(leads(&mut bench)[0].container.to_string(), "172.18.0.2");
@@ -309,7 +309,7 @@ fn a_task_replaced_on_the_same_node_keeps_the_dead_containers_address() {
 }
 
 #[test]
-fn changed_labels_are_ignored_and_a_service_made_again_is_forgotten() {
+fn changed_labels_and_recreated_services_take_effect() {
     let mut bench = Bench::holding(&[]);
     let mut view = bench.view();
     let labels = &mut view.services[0].labels;
@@ -329,7 +329,7 @@ fn changed_labels_are_ignored_and_a_service_made_again_is_forgotten() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_to_docker_ends_the_daemon() {
+async fn a_lost_connection_to_docker_is_a_recoverable_error() {
     let engine = super::engine::Engine::new(&Paths::below(Path::new("/nowhere")));
     let lost = engine.membership().await.unwrap_err();
     assert!(lost.contains("/nowhere/run/docker.sock"), "{lost}");
@@ -338,7 +338,7 @@ async fn a_lost_connection_to_docker_ends_the_daemon() {
 }
 
 #[test]
-fn a_version_conflict_at_a_label_drops_everything() {
+fn a_version_conflict_at_a_label_keeps_the_addresses() {
     let mut bench = Bench::holding(&[("HIVE_MARK", "web")]);
     // Set since the start, and never seen to be carried out.
     bench.follower.relabelled(bench.moment(), "1");
@@ -354,7 +354,7 @@ fn a_version_conflict_at_a_label_drops_everything() {
 }
 
 #[test]
-fn it_works_on_managers_only() {
+fn a_worker_holds_addresses_too() {
     let mut view = view(vec![web(&[])]);
     view.nodes[0].manager = false;
     view.nodes[0].leader = false;
@@ -364,7 +364,7 @@ fn it_works_on_managers_only() {
 }
 
 #[test]
-fn a_clock_that_is_set_loses_something() {
+fn setting_the_clock_releases_nothing() {
     let mut bench = Bench::holding(&[]);
     for wall in [0, u64::MAX / 2] {
         bench.wall = wall;
@@ -374,7 +374,7 @@ fn a_clock_that_is_set_loses_something() {
 }
 
 #[test]
-fn nothing_is_compared_with_how_it_is() {
+fn an_address_removed_by_hand_is_restored() {
     let mut bench = Bench::holding(&[]);
     bench.addresses.clear();
     bench.live(2);
@@ -382,7 +382,7 @@ fn nothing_is_compared_with_how_it_is() {
 }
 
 #[test]
-fn a_router_that_is_silent_delays_every_other_address() {
+fn an_unreachable_router_delays_no_other_address() {
     let mut other = running("mail", "1", &[("HIVE_VIP", "10.0.0.102")]);
     other.tasks[0].stage = Stage::Coming;
     let mut bench = Bench::new(view(vec![web(&[("HIVE_ROUTER", "10.0.0.1")]), other]));
@@ -416,7 +416,7 @@ fn a_router_that_is_silent_delays_every_other_address() {
 }
 
 #[test]
-fn stopping_the_daemon_drops_all_addresses() {
+fn a_restarted_daemon_keeps_its_addresses() {
     let mut bench = Bench::holding(&[]);
     let report = bench.report();
     bench.follower = Follower::resumed(&report, |_| Some(17));
@@ -445,7 +445,7 @@ fn stopping_the_daemon_drops_all_addresses() {
 }
 
 #[test]
-fn an_invalid_place_crashes() {
+fn an_invalid_address_is_reported() {
     let mut bad = running(
         "bad",
         "1",
@@ -467,7 +467,7 @@ fn an_invalid_place_crashes() {
 
 /// Not even with everything wrong at once is there more than one complaint for a cause.
 #[test]
-fn complaints_are_told_once() {
+fn warnings_are_logged_once() {
     let mut bench = Bench::new(view(vec![web(&[("HIVE_VIP9", "x")])]));
     bench.live(10);
     let report = bench.report();

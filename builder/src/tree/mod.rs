@@ -4,6 +4,7 @@
 mod bytecode;
 pub mod configure;
 pub mod database;
+mod erofs_options;
 pub mod finish;
 pub mod ground;
 pub mod scrub;
@@ -126,16 +127,14 @@ fn kernel_release(root: &Path) -> Result<String> {
 /// Files are compressed separately. `-Efragments` would join the small ones into one stream, where an
 /// added file changes the compressed bytes of the others and enlarges what `hive upgrade` sends.
 fn erofs(task: &RootTask, root: &Path) -> Result<()> {
+    let [cluster, extent, workers] = erofs_options::EROFS_OPTIONS;
     let command = [
         "mkfs.erofs",
         "--quiet",
         &format!("-z{}", task.compression),
-        // An extent that always fits its cluster is compressed once. Otherwise mkfs.erofs searches
-        // for the longest input that fits, which takes over ten times as long with zstd.
-        "-C131072",
-        "--max-extent-bytes=126976",
-        // Two workers on any machine: the bytes must not depend on the number of cores.
-        "--workers=2",
+        cluster,
+        extent,
+        workers,
         "-T0",
         "-U7b5d6a1e-0000-4000-8000-686976650001",
         "-Lhive-root",

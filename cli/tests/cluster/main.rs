@@ -24,7 +24,7 @@ fn err(output: &Output) -> String {
 #[test]
 fn commands_reach_tasks_on_all_hosts_and_leave_nothing_behind() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -175,7 +175,7 @@ fn exec(swarm: &Swarm) {
         err(&ninth)
     );
     if which("script").is_none() {
-        eprintln!("SKIPPED: exec at a terminal: script is not installed");
+        hive_testkit::skip("exec at a terminal: script is not installed");
         return;
     }
     let typed = swarm.hive_at_terminal("exec -it web.1 -- sh", "tty; exit 5\r");

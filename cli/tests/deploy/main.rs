@@ -21,7 +21,7 @@ use serde_json::Value;
 #[test]
 fn a_sites_services_are_deployed_and_stay_as_its_files_say() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let operator = Operator::start();

@@ -145,7 +145,7 @@ fn bash_completes_with_the_printed_script() {
         .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
         .output();
     let Ok(output) = output else {
-        println!("SKIPPED: there is no bash here");
+        hive_testkit::skip("there is no bash here");
         return;
     };
     let text = String::from_utf8_lossy(&output.stdout);

@@ -45,7 +45,7 @@ const FILE: &str = "shop/compose.yml";
 #[test]
 fn a_stack_is_deployed_changed_listed_and_removed() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let operator = Operator::start();

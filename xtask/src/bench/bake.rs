@@ -3,6 +3,9 @@
 //! One round. `HIVE` names the CLI to measure instead of a release build, and `HIVE_BEFORE` an earlier
 //! release to compare it with.
 
+#[path = "../../../builder/src/tree/erofs_options.rs"]
+mod erofs_options;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,8 +16,6 @@ use super::{lock, room, row, size};
 use crate::step::{self, Result, program, read, target};
 use crate::{build, debian};
 
-/// How the root is packed: as the builder does it, with the compression that its record names.
-const EROFS: [&str; 3] = ["-C131072", "--max-extent-bytes=126976", "--workers=2"];
 /// The options of release 0.1.0, against which the target for a cold bake is defined.
 const EROFS_BASELINE: [&str; 3] = ["-C65536", "-Efragments,ztailpacking", "--workers=2"];
 /// A small package that no image has.
@@ -60,7 +61,7 @@ pub fn run() -> Result {
     let hook = format!(
         "rm -rf \"$TREE\"/var/cache/apt/* \"$TREE\"/var/lib/apt/lists/*; {} && {}",
         pack(EROFS_BASELINE, "baseline"),
-        pack(EROFS, "alike")
+        pack(erofs_options::EROFS_OPTIONS, "alike")
     );
     let total = step::timed(&mut archive.mmdebstrap(Path::new("/dev/null"), &[with_tree(&hook)])?)?;
     let baseline = milliseconds(&out.join("baseline"))?;
@@ -173,19 +174,4 @@ fn compressed(path: &Path) -> Result<u64> {
             .arg(path),
     )?;
     length(&out)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn both_sides_are_compressed_alike() {
-        for option in EROFS {
-            assert!(
-                include_str!("../../../builder/src/tree/mod.rs").contains(option),
-                "{option}"
-            );
-        }
-    }
 }

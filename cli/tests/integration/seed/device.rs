@@ -22,7 +22,7 @@ impl Stick {
                 String::from_utf8(output.stdout).unwrap().trim().to_owned(),
             )),
             _ => {
-                println!("SKIPPED: no loop devices here, or this is not root");
+                hive_testkit::skip("no loop devices here, or this is not root");
                 None
             }
         }

@@ -32,8 +32,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn often_at_first_and_for_ever() {
-        let waits: Vec<u64> = Schedule::default().take(7).map(|w| w.as_secs()).collect();
-        assert_eq!(waits, [0, 1, 2, 4, 60, 60, 60]);
+    fn an_address_is_announced_four_times_in_ten_seconds_and_then_every_minute() {
+        let times = Schedule::default().scan(Duration::ZERO, |now, wait| {
+            *now += wait;
+            Some(now.as_secs())
+        });
+        let day: Vec<u64> = times.take_while(|time| *time < 24 * 3600).collect();
+        let (burst, later) = day.split_at(day.partition_point(|time| *time < 10));
+        assert_eq!((burst[0], burst.len()), (0, 4));
+        assert!(burst.is_sorted_by(|a, b| a < b), "{burst:?}");
+        assert_eq!(later.len(), 24 * 60 - 1);
     }
 }

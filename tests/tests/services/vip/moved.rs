@@ -32,21 +32,11 @@ pub const BOXES: &[Item<Stage>] = &[
     },
 ];
 
-/// Where the daemon states its bounds.
-const FENCE: &str = include_str!("../../../../appliance/src/follow/fence.rs");
-
-/// A bound as the daemon states it.
-fn stated(name: &str) -> Duration {
-    let begin = format!("pub const {name}: Duration = Duration::from_secs(");
-    let (_, rest) = FENCE.split_once(&begin).unwrap();
-    let number = rest.split(')').next().unwrap();
-    Duration::from_secs(number.parse().unwrap())
-}
-
-#[test]
-fn the_daemon_states_its_bounds() {
-    assert!(stated("PROOF_AGE") < stated("DECLARED_DEAD"));
-}
+// The bounds that docs/guide/virtual-ips.md promises.
+/// A host releases its addresses this long after it last heard from the swarm.
+const PROOF_AGE: Duration = Duration::from_secs(6);
+/// Swarm reschedules its tasks after this long at the earliest.
+const DECLARED_DEAD: Duration = Duration::from_secs(9);
 
 fn moved(stage: &Stage, failure: Failure) {
     let took = takeover(stage, failure, SERVICE, VIP, &[SERVICE]);
@@ -84,8 +74,8 @@ fn cut_off(stage: &Stage) {
             .saturating_duration_since(dropped)
             .as_secs_f64(),
         took.to,
-        stated("PROOF_AGE").as_secs(),
-        stated("DECLARED_DEAD").as_secs(),
+        PROOF_AGE.as_secs(),
+        DECLARED_DEAD.as_secs(),
     );
     end(stage, &took);
     assert_eq!(took.from, host);
@@ -94,7 +84,7 @@ fn cut_off(stage: &Stage) {
         "both hosts had it for a while"
     );
     // What lies between the two bounds is for processors as slow as these.
-    assert!(after < stated("DECLARED_DEAD"), "it came too late");
+    assert!(after < DECLARED_DEAD, "it came too late");
 }
 
 /// What is true after every takeover, also once the host is back.

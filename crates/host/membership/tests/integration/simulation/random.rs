@@ -1,31 +1,29 @@
-//! Numbers that follow from a seed (splitmix64).
+//! Seeded random choices.
 
-pub struct Random(u64);
+#[derive(Debug, Clone)]
+pub struct Random(fastrand::Rng);
 
 impl Random {
     pub fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0xA076_1D64_78BD_642F) ^ 0xE703_7ED1_A0B4_28DB)
+        Self(fastrand::Rng::with_seed(seed))
     }
 
     pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
+        self.0.u64(..)
     }
 
-    /// From `low` up to and with `high`.
+    /// From `low` to `high`, both included.
     pub fn within(&mut self, low: u64, high: u64) -> u64 {
-        low + self.next() % (high - low + 1)
+        self.0.u64(low..=high)
     }
 
-    /// True so many times of a thousand.
+    /// True so many times in a thousand.
     pub fn chance(&mut self, per_mille: u64) -> bool {
-        self.next() % 1000 < per_mille
+        self.0.u64(..1000) < per_mille
     }
 
+    /// Below `len`.
     pub fn index(&mut self, len: usize) -> usize {
-        (self.next() % len as u64) as usize
+        self.0.usize(..len)
     }
 }
