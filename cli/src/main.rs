@@ -6,11 +6,6 @@ mod commands;
 mod docs_tests;
 mod help;
 mod reference;
-mod site_status;
-#[cfg(test)]
-#[allow(dead_code, reason = "the library's tests use the rest")]
-#[path = "../../crates/operator/operations/src/test_stages.rs"]
-mod test_stages;
 
 use std::process::ExitCode;
 

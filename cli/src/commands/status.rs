@@ -4,13 +4,14 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use hive_site::Stage;
+use hive_storage::status as volumes;
 
 use crate::args::Global;
 use crate::error::Result;
 use crate::mirrored::reports;
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
-use crate::site_status::{self, HostStatus, services, volumes};
+use crate::site_status::{self, HostStatus, services};
 use crate::upgrade::outdated::Notices;
 use crate::{output, roles};
 

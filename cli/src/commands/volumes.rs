@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use hive_storage::status as volumes;
 
 use super::verify::Verify;
 use super::volume_changes::{Accept, Adopt, Move, Snapshot, open};
@@ -14,7 +15,6 @@ use crate::error::{Result, Usage};
 use crate::mirrored::reports::Asker;
 use crate::mirrored::there;
 use crate::output;
-use crate::site_status::volumes;
 use hive_site::Stage;
 
 /// Arguments.

@@ -2,9 +2,8 @@
 //! swarm's records.
 
 mod nfs;
-mod removal;
-
 mod planning;
+mod removal;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;

@@ -13,8 +13,8 @@ use hive_ssh::remote;
 use hive_system::{Failure, Program};
 
 use crate::desired::Wanted;
-use crate::desired::hive_wide::Variables;
 use crate::error::Result;
+use crate::hive_variables::Variables;
 use crate::phases::Context;
 use crate::{cloud, machines, output, outside, ssh_files};
 

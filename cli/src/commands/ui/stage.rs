@@ -7,13 +7,14 @@ use std::time::Duration;
 use hive_repository::backup::Listing;
 use hive_repository::request::Request;
 use hive_site::Stage;
+use hive_storage::status as volumes;
 use hive_ui::stage::{self as page, Backup, HostImage, VirtualIp, Volume};
 use hive_ui::watch::Board;
 
 use crate::context_folder::ContextFolder;
 use crate::mirrored::reports;
 use crate::repository::Remote;
-use crate::site_status::{self, HostStatus, volumes};
+use crate::site_status::{self, HostStatus};
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 const BACKUP_INTERVAL: Duration = Duration::from_secs(30);

@@ -11,7 +11,7 @@ use hive_site::Evaluation;
 use hive_site::service::HiveWide;
 
 use crate::error::Result;
-pub use crate::hive_variables::Variables;
+use crate::hive_variables::Variables;
 use crate::output;
 use crate::phase_context::Context;
 

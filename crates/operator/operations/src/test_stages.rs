@@ -8,7 +8,6 @@ pub fn sample() -> Stage {
 }
 
 /// The first stage that an `inventory/hive.yml` defines.
-#[allow(dead_code, reason = "the tests of mirrored volumes use it")]
 pub fn stage(text: &str) -> Stage {
     first([("inventory/hive.yml", text)].into_iter())
 }

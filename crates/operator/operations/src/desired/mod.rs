@@ -15,7 +15,7 @@ use hive_site::service::{Kept, Reading};
 use hive_site::{Evaluation, Stage};
 
 use crate::error::{Bug, CommandError, Result, Usage};
-pub use crate::hive_wide;
+use crate::hive_wide;
 use crate::phase_context::Context;
 use crate::{credentials, output, outside, secrets};
 
