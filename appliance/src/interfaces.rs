@@ -114,7 +114,7 @@ mod tests {
             other_names: Vec::new(),
             mac: "52:54:00:00:00:01".into(),
             driver: "igb".into(),
-            has_link: true,
+            has_link: Some(true),
         };
         let configured = ["enp0s3", "eno9"].map(|name| Interface {
             name: Some(name.into()),

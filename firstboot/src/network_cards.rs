@@ -22,13 +22,17 @@ pub struct Card {
     pub mac: String,
     /// The driver's name.
     pub driver: String,
-    /// Whether it is up and has a carrier.
-    pub has_link: bool,
+    /// Whether it has a carrier, which is unknown while the interface is down.
+    pub has_link: Option<bool>,
 }
 
 impl fmt::Display for Card {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let link = if self.has_link { "link up" } else { "no link" };
+        let link = match self.has_link {
+            Some(true) => "link up",
+            Some(false) => "no link",
+            None => "not in use",
+        };
         write!(f, "{}", self.name)?;
         if !self.other_names.is_empty() {
             write!(f, " ({})", self.other_names.join(", "))?;
@@ -56,7 +60,7 @@ pub fn list(sys: &Path) -> Vec<Card> {
             other_names: Vec::new(),
             mac: read("bonding_slave/perm_hwaddr").or_else(|| read("address"))?,
             driver: base_name(&fs::read_link(path.join("device/driver")).ok()?)?,
-            has_link: read("carrier").is_some_and(|carrier| carrier == "1"),
+            has_link: read("carrier").map(|carrier| carrier == "1"),
         })
     };
     let interfaces = entries(&sys.join("class/net")).into_iter();

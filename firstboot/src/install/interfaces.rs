@@ -11,7 +11,7 @@ const SYS: &str = "/sys";
 /// Sets the links up, without addresses, so that their carrier is known.
 pub fn bring_up() {
     for card in network_cards::list(Path::new(SYS)) {
-        // A card that stays down is listed without a link.
+        // A card that stays down is listed as not in use.
         drop(busybox(&["ip", "link", "set", &card.name, "up"]).output());
     }
 }
@@ -65,7 +65,7 @@ mod tests {
                 other_names: Vec::new(),
                 mac: String::new(),
                 driver: String::new(),
-                has_link: false,
+                has_link: None,
             };
             rename(&mut card, properties, cmdline);
             [vec![card.name], card.other_names].concat()

@@ -91,6 +91,10 @@ fn mount_root() -> Result<(), Cause> {
     }
     let layers = c"lowerdir=/rescue/lower,upperdir=/rescue/upper,workdir=/rescue/work";
     mount("overlay", ROOT, "overlay", MountFlags::empty(), layers)?;
+    // Root's home directory is a link into the state partition.
+    let home = Path::new(ROOT).join("root");
+    drop(fs::remove_file(&home));
+    fs::create_dir_all(home)?;
     Ok(fs::create_dir_all(Path::new(ROOT).join("run/lock"))?)
 }
 

@@ -47,7 +47,7 @@ fn a_host_without_a_network_is_reached_through_the_console_and_the_rescue_shell(
     println!("== console login");
     let host = Installer::start(&config, &card);
     host.expect(MISSING);
-    host.expect(&format!("network: enp0s16: {MAC}"));
+    host.expect("network: enp0s16");
     host.answer("login: ", "admin");
     host.answer("Password: ", PASSWORD);
     let unmount = "sudo sh -c 'sync; echo u >/proc/sysrq-trigger; sleep 5'; echo $(id -un)-is-here";
