@@ -84,8 +84,8 @@ pub fn assess(seen: &Observed, view: &View, ready_since: Option<f64>) -> Assessm
     if let Some(used) = seen.state_used.filter(|used| *used >= FULL) {
         let what = format!(
             "/var is {used} % full, and a manager that cannot write drops out of the swarm; \
-             `docker system df` shows usage, and `docker image prune --all` removes unused \
-             images (only do this if the host can pull them again)"
+             `docker system df` shows usage. Unused images are removed within an hour; if that \
+             is not enough, enlarge the system disk"
         );
         match used >= TOO_FULL {
             true => waiting.push(what),

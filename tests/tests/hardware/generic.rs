@@ -25,11 +25,12 @@ fn an_sd_card_boots_with_a_second_serial_port_and_vmxnet3() {
             .unwrap()
             .success()
     );
+    // The card is small because QEMU carries out mkfs's discard by writing every block.
     File::options()
         .write(true)
         .open(&card)
         .unwrap()
-        .set_len(16 << 30)
+        .set_len(4 << 30)
         .unwrap();
     let network = Network::User {
         forwards: vec![Forward::tcp(22)],

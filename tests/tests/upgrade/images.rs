@@ -165,7 +165,7 @@ pub fn broken_service(site: &Site) {
     println!("== image that lacks a file which a service mounts");
     site.host(HOST).sh(
         "docker service create --quiet --name needy --no-resolve-image --mount type=bind,src=/usr/bin/tree,dst=/tree \
-         $(docker service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} web)",
+         $(docker service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} web) sleep 1d",
     );
     site.edit("addon: addon", "kernel_arguments: [consoleblank=77]");
     let version = bake(site);
