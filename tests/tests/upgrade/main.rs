@@ -7,6 +7,10 @@ mod images;
 mod secure_boot;
 mod seeds;
 
+use std::fs::File;
+use std::path::Path;
+
+use hive_tests::image::{Image, Images};
 use hive_tests::{Site, said};
 
 const HOST: &str = "p-hive0";
@@ -24,6 +28,24 @@ fn running_site() -> Site {
     let site = Site::alone();
     site.host(HOST).run();
     site
+}
+
+/// Starts a web server on the first host without a registry. Returns a check that it responds.
+fn start_service(site: &Site) -> impl Fn() {
+    let image = Image {
+        tag: "box:1",
+        version: "served",
+    };
+    let images = Images::with_program(&[image], Path::new(env!("CARGO_BIN_EXE_record-writer")));
+    let mut load = site.command(&["ssh", "-t", HOST, "--", "docker", "load"]);
+    load.stdin(File::open(images.archive()).unwrap());
+    assert!(load.status().unwrap().success());
+    let host = site.host(HOST);
+    host.sh("docker service create --quiet --name box --no-resolve-image --publish 80:80 box:1 httpd -f -h /www");
+    move || {
+        let page = "curl -fsS --retry 20 --retry-all-errors --max-time 10 http://127.0.0.1/version";
+        contains(&host.sh(page), "served");
+    }
 }
 
 #[test]
@@ -46,7 +68,9 @@ fn a_host_takes_good_images_and_survives_bad_ones() {
 #[ignore = "suite upgrade"]
 fn a_hanging_image_falls_back() {
     let site = running_site();
+    let check_service = start_service(&site);
     images::hang(&site);
+    check_service();
     println!("== hive reboot");
     let boot_id = || site.host(HOST).sh("cat /proc/sys/kernel/random/boot_id");
     let before = boot_id();
@@ -109,5 +133,7 @@ fn a_repository_host_without_a_network_falls_back() {
     site.edit("separate_repository: False", "separate_repository: True");
     site.ok(&["bake"]);
     site.ok(&["run"]);
+    let check_service = start_service(&site);
     images::no_network(&site, "p-hive1");
+    check_service();
 }
