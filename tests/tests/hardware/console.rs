@@ -49,7 +49,7 @@ fn a_host_without_a_network_is_reached_through_the_console_and_the_rescue_shell(
     host.expect(MISSING);
     host.expect("network: enp0s16");
     host.answer("login: ", "admin");
-    host.answer("Password: ", PASSWORD);
+    enter_password(&host, "Password: ", PASSWORD);
     let unmount = "sudo sh -c 'sync; echo u >/proc/sysrq-trigger; sleep 5'; echo $(id -un)-is-here";
     host.answer("admin@", unmount);
     host.expect("admin-is-here");
@@ -70,11 +70,18 @@ fn a_host_without_a_network_is_reached_through_the_console_and_the_rescue_shell(
     host.vm.power_cut().unwrap();
     let rescue = Installer::start(&config, &with_media);
     rescue.answer("type `rescue`", "rescue");
-    rescue.answer("password", "wrong");
-    rescue.answer("Login incorrect", PASSWORD);
+    enter_password(&rescue, "root password", "wrong");
+    enter_password(&rescue, "Login incorrect", PASSWORD);
     rescue.answer("root@", &format!("{advice} -y; echo status-$?; exit"));
     rescue.expect("status-1");
     rescue.expect("handing over");
+}
+
+/// Input is discarded until just after the prompt, when the echo is turned off.
+fn enter_password(console: &Installer, prompt: &str, password: &str) {
+    console.expect(prompt);
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    console.answer(prompt, password);
 }
 
 /// Overwrites a directory block, which `fsck.ext4 -p` does not repair.
