@@ -13,7 +13,8 @@ pub fn run() -> Result {
     ])?;
     let mut test = cargo(&[
         "test",
-        "--release",
+        // The profile of the binaries on hosts.
+        "--profile=node",
         "-p",
         "hive-repository",
         "--test",
