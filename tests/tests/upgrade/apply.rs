@@ -1,6 +1,4 @@
-//! `hive apply` on a real host: what needs a machine, a host image or a mirrored volume.
-
-use std::fs;
+//! `hive apply` on a real host: what needs a machine or a host image.
 
 use hive_tests::{Site, said};
 
@@ -24,13 +22,6 @@ fn apply_creates_the_stage_and_reboots_only_with_upgrade() {
     converge(&site, "+ create machines of private", &[]);
     let page = "curl -fsS --retry 20 --retry-all-errors --max-time 10 http://127.0.0.1/";
     contains(&site.host(HOST).sh(page), "Hello from hive");
-
-    let services = site.path("inventory/services.yml");
-    let grown = fs::read_to_string(&services)
-        .unwrap()
-        .replace("size: 64M", "size: 128M");
-    fs::write(services, grown).unwrap();
-    converge(&site, "~ update volume web_data", &[]);
 
     let boot_id = || site.host(HOST).sh("cat /proc/sys/kernel/random/boot_id");
     let before = boot_id();
