@@ -17,7 +17,7 @@ const FILE: &str = "cloud.json";
 const VERSION: u32 = 1;
 /// In a host's directory. Releases without the record wrote it too.
 const PUBLIC_ADDRESS: &str = "public_address";
-const NEXT_STEP: &str = "restore the credentials and settings; if the stage was deleted with other tools, create it anew with `hive build-infra --relocate`";
+const NEXT_STEP: &str = "restore the credentials and settings; if the stage was deleted with other tools, recreate it with `hive build-infra --relocate`";
 
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Location {

@@ -168,7 +168,7 @@ const TABLE: &[Row] = &[
     },
 ];
 
-/// Failures that no returning host mends.
+/// Failures that persist when hosts return.
 const NEED_AN_OPERATOR: &[Row] = &[
     Row {
         name: "split brain after a recovery",
