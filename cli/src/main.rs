@@ -2,6 +2,7 @@
 
 mod command_line;
 mod commands;
+mod dispatch;
 #[cfg(test)]
 mod docs_tests;
 mod help;
@@ -13,7 +14,7 @@ use clap::CommandFactory;
 use hive_builder::namespace;
 use hive_context::{calendar, context_folder, error, output};
 use hive_operations::*;
-use hive_seeds::{admin_key, seed_target, seeds, site_keys};
+use hive_seeds::{admin_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 
 fn main() -> ExitCode {
@@ -28,7 +29,7 @@ fn main() -> ExitCode {
         .var(commands::completion::ASKS)
         .complete();
     error::report_panics_as_bugs();
-    match commands::run(help::parse()) {
+    match dispatch::run(help::parse()) {
         Ok(code) => code,
         Err(error) => error.report(),
     }

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use clap::builder::PossibleValuesParser;
 
 use crate::args::Global;
-use crate::commands::build_volumes::BuildVolumes;
 use crate::deployment::waiting::PATIENCE;
 use crate::error::Result;
 use crate::site_folder::SiteFolder;
@@ -55,7 +54,7 @@ impl All {
             }
             (None, None) => PHASES[0].to_owned(),
         };
-        sequence::run_from(global, &folder, &first, self.timeout, BuildVolumes::phase)?;
+        sequence::run_from(global, &folder, &first, self.timeout)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -2,10 +2,6 @@
 
 use std::process::ExitCode;
 
-use clap::{Args as _, FromArgMatches as _};
-
-use super::build_volumes::BuildVolumes;
-use super::upgrade::Upgrade;
 use crate::args::Global;
 use crate::cluster::session;
 use crate::deployment::reveal::Reveal;
@@ -49,24 +45,18 @@ impl Apply {
             reveal: self.reveal,
         };
         let folder = SiteFolder::open(global)?;
-        let plan = Plan::create::<BuildVolumes>(global, options)?;
+        let plan = Plan::create(global, options)?;
         output::data(&plan.to_string())?;
-        let upgrade = || {
-            let command = Upgrade::augment_args(clap::Command::new("upgrade"));
-            let confirmed =
-                Upgrade::from_arg_matches(&command.try_get_matches_from(["upgrade", "--yes"])?)?;
-            confirmed.run(global).map(drop)
-        };
         let run = apply::Apply {
             global,
             folder: &folder,
             plan: &plan,
             prune: self.prune,
             timeout: self.timeout,
-            upgrade: self.upgrade.then_some(&upgrade as &dyn Fn() -> Result<()>),
+            upgrade: self.upgrade,
         };
         let question = format!("These changes will be applied to stage {}.", plan.stage);
-        run.run::<BuildVolumes>(|| confirmation::ask(&question, "apply", self.yes))?;
+        run.run(|| confirmation::ask(&question, "apply", self.yes))?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -1,4 +1,4 @@
-//! One file per command; [`run`] leads to it.
+//! One file per command.
 
 pub mod addons;
 pub mod alerts;
@@ -60,85 +60,4 @@ pub mod vips;
 mod volume_changes;
 pub mod volumes;
 
-use std::process::ExitCode;
-
 use hive_operations::phase_options;
-
-use crate::command_line::{Args, Command};
-use crate::error::Result;
-use crate::{output, reference};
-
-/// Does what the command line says.
-///
-/// # Errors
-/// Whatever goes wrong, for [`crate::error`] to tell.
-pub fn run(args: Args) -> Result<ExitCode> {
-    let Args { global, command } = args;
-    if global.playbooks_dir.is_some() {
-        output::warn("-P has no effect: hive has no playbooks");
-    }
-    match command {
-        Command::Init(init) => init.run(&global),
-        Command::Check(check) => check.run(&global),
-        Command::Plan(plan) => plan.run(&global),
-        Command::Apply(apply) => apply.run(&global),
-        Command::Secret(secret) => secret.run(&global),
-        Command::Lock(lock) => lock.run(&global),
-        Command::Bake(bake) => bake.run(&global),
-        Command::Seed(seed) => seed.run(&global),
-        Command::Flash(flash) => flash.run(&global),
-        Command::Run(run) => run.run(&global),
-        Command::Publish(publish) => publish.run(&global),
-        Command::Ssh(ssh) => ssh.run(&global),
-        Command::Status(status) => status.run(&global),
-        Command::Upgrade(upgrade) => upgrade.run(&global),
-        Command::Keys(keys) => keys.run(&global),
-        Command::Support(support) => support.run(&global),
-        Command::Reboot(reboot) => reboot.run(&global),
-        Command::Retire(retire) => retire.run(&global),
-        Command::Vips(vips) => vips.run(&global),
-        Command::Addons(addons) => addons.run(&global),
-        Command::Proxy => proxy::run(&global),
-        Command::Volumes(volumes) => volumes.run(&global),
-        Command::Doctor(doctor) => doctor.run(&global),
-        Command::All(all) => all.run(&global),
-        Command::BuildInfra(infra) => infra.run(&global),
-        Command::SetupHosts(setup) => setup.run(&global),
-        Command::BuildImages(images) => images.run(&global),
-        Command::BuildVolumes(volumes) => volumes.run(&global),
-        Command::BuildNetworks(networks) => networks.run(&global),
-        Command::DeployServices(services) => services.run(&global),
-        Command::Rollback(rollback) => rollback.run(&global),
-        Command::InitializeServices(services) => services.run(&global),
-        Command::InstallCollection(install) => install.run(&global),
-        Command::Found(found) => found.run(&global),
-        Command::Recover(recover) => recover.run(&global),
-        Command::Rejoin(rejoin) => rejoin.run(&global),
-        Command::Images(images) => images.run(&global),
-        Command::Bundle(bundle) => bundle.run(&global),
-        Command::Ps(ps) => ps.run(&global),
-        Command::Logs(logs) => logs.run(&global),
-        Command::Alerts(alerts) => alerts.run(&global),
-        Command::Backup(backup) => backup.run(&global),
-        Command::Exec(exec) => exec.run(&global),
-        Command::Cp(cp) => cp.run(&global),
-        Command::Rebalance(rebalance) => rebalance.run(&global),
-        Command::Stack(stack) => stack.run(&global),
-        Command::Ui(ui) => ui.run(&global),
-        Command::Test(test) => test.run(&global),
-        Command::Fault(fault) => fault.run(&global),
-        Command::Set(set) => set.run(&global),
-        Command::Get(get) => get.run(&global),
-        Command::Unset(unset) => unset.run(&global),
-        Command::List(list) => list.run(&global),
-        Command::Inventory(inventory) => inventory.run(&global),
-        Command::Schema(schema) => schema.run(),
-        Command::ListHosts(listing) => listing.hosts(&global),
-        Command::ListServices(listing) => listing.services(&global),
-        Command::ListVolumes(listing) => listing.volumes(&global),
-        Command::Cache(cache) => cache.run(&global),
-        Command::Completion(completion) => completion.run(),
-        Command::Manual(manual) => manual.run(<Args as clap::CommandFactory>::command()),
-        Command::Reference => output::data(&reference::markdown()).map(|()| ExitCode::SUCCESS),
-    }
-}

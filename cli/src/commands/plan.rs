@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use super::build_volumes::BuildVolumes;
 use crate::args::Global;
 use crate::deployment::reveal::Reveal;
 use crate::error::Result;
@@ -37,7 +36,7 @@ impl Plan {
             upgrade: false,
             reveal: self.reveal,
         };
-        let plan = plan::Plan::create::<BuildVolumes>(global, options)?;
+        let plan = plan::Plan::create(global, options)?;
         match self.json {
             true => output::json("plan", &plan)?,
             false => output::data(&plan.to_string())?,

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::build_volumes::BuildVolumes;
 use crate::args::Global;
 use crate::error::Result;
 use crate::{names, retire};
@@ -39,7 +38,7 @@ impl Retire {
             check: self.plan,
             yes: self.yes,
         };
-        retire::run(global, request, BuildVolumes::phase)?;
+        retire::run(global, request)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use hive_compose::Surroundings;
 
 use super::files::Files;
-use super::sources::Sources;
 use crate::args::Global;
 use crate::error::{Result, Usage};
 use crate::output;
+use crate::stack::sources::Sources;
 
 /// The real name is not known, and the shortest one rejects no service name as too long.
 const STACK_NAME: &str = "s";

@@ -1,32 +1,14 @@
-//! `hive stack deploy`: what compose files say, in the swarm: plan, show, apply, wait.
+//! `hive stack deploy`: creates or updates a stack.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use bollard::auth::DockerCredentials;
-use hive_compose::Stack;
-use hive_deploy::apply::{Ended, Inputs};
-use hive_deploy::convergence::ServiceState;
-use hive_deploy::desired::{Content, DesiredService};
-use hive_deploy::plan::{self, Plan, Request};
-use serde::Serialize;
-
 use super::files::Files;
-use super::sources::Sources;
-use super::{host_ports, in_the_way, volumes};
 use crate::args::Global;
-use crate::cluster::{Cluster, session};
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::Connected;
 use crate::deployment::reveal::Reveal;
-use crate::deployment::waiting::{self, Waiting};
-use crate::deployment::{carrying_out, plan_text, pulls};
-use crate::error::{Result, Usage};
-use crate::phases::{Context, Options};
-use crate::site_folder::SiteFolder;
-use crate::vault::Vault;
-use crate::{credentials, desired, hive_wide};
-use crate::{output, outside, secrets};
+use crate::deployment::waiting::Waiting;
+use crate::error::Result;
+use crate::stack::deploy::{Deployment, ResolveImage};
+use crate::stack::sources::Sources;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -69,44 +51,6 @@ pub struct Deploy {
     json: bool,
 }
 
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum ResolveImage {
-    /// The images of all services
-    Always,
-    /// The images of new services, and those changed in the files
-    Changed,
-    /// None; a host pulls an image when it starts a task
-    Never,
-}
-
-impl ResolveImage {
-    /// Selects the services whose image is resolved.
-    async fn select(
-        self,
-        services: &[DesiredService],
-        connected: &mut Connected<'_>,
-    ) -> Result<Vec<DesiredService>> {
-        let actual = match self {
-            Self::Always => return Ok(services.to_vec()),
-            Self::Never => return Ok(Vec::new()),
-            Self::Changed => connected.actual(false).await?,
-        };
-        let deployed = |name: &str| {
-            actual
-                .services
-                .get(name)?
-                .spec
-                .labels
-                .as_ref()?
-                .get(hive_compose::IMAGE_LABEL)
-        };
-        let changed = services
-            .iter()
-            .filter(|service| deployed(&service.name).is_none_or(|image| image != service.image()));
-        Ok(changed.cloned().collect())
-    }
-}
-
 /// Lets a flag take `=true` or `=false`, as Docker's flags do.
 fn docker_flag(flag: clap::Arg) -> clap::Arg {
     flag.action(clap::ArgAction::Set)
@@ -118,171 +62,21 @@ fn docker_flag(flag: clap::Arg) -> clap::Arg {
         .hide_possible_values(true)
 }
 
-/// How a deployment went, for programs.
-#[derive(Debug, Default, Serialize)]
-struct Report {
-    stack: String,
-    warnings: Vec<String>,
-    plan: Option<Plan>,
-    /// What was done.
-    steps: Vec<Ended>,
-    /// What was waited for.
-    services: Vec<ServiceState>,
-}
-
 impl Deploy {
-    /// Deploys it.
-    ///
-    /// # Errors
-    /// The files have mistakes, something is in the way, or a service does not come to run.
+    /// Deploys the stack.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let (files, global) = self.files.resolve(global);
-        let global = &global;
-        let sources = Sources::read(&self.words, &files)?;
-        // Before the site is looked for: mistakes of the file need no site.
-        let stack = map(&sources, &[])?;
-        let folder = SiteFolder::open(global)?;
-        let context = Context {
-            global,
-            stage: folder.stage(global)?,
-            private: folder.context(),
-            variables: folder.variables.clone(),
-            options: Options::default(),
-            folder: &folder,
+        let deployment = Deployment {
+            plan: self.plan,
+            prune: self.prune,
+            with_registry_auth: self.with_registry_auth,
+            resolve_image: self.resolve_image,
+            quiet: self.quiet,
+            waiting: self.waiting,
+            reveal: self.reveal,
+            json: self.json,
         };
-        crate::deployment::reachability::check(&stack.desired.services, &context)?;
-        host_ports::spare(&stack.desired.services, context.stage)?;
-        let stack = self.with_contents(stack, &sources, &context)?;
-        let mut report = Report {
-            stack: sources.name.clone(),
-            warnings: stack.warnings.iter().map(ToString::to_string).collect(),
-            ..Report::default()
-        };
-        for warning in &stack.warnings {
-            output::say(warning.to_string().trim_end());
-        }
-        let logins = match self.with_registry_auth {
-            true => logins(&context)?,
-            false => BTreeMap::new(),
-        };
-        let account = Account::default();
-        let work = self.in_swarm(&context, stack, &logins, &account, &mut report);
-        let outcome = session::run_part(work, || account.words());
-        if self.json {
-            report.steps = self.reveal.steps(report.steps);
-            output::json("deployment", &report)?;
-        }
-        outcome.map(|()| ExitCode::SUCCESS)
+        deployment.run(&global, &Sources::read(&self.words, &files)?)?;
+        Ok(ExitCode::SUCCESS)
     }
-
-    /// With the names that follow from the site's own key.
-    fn with_contents(
-        &self,
-        mut stack: Stack,
-        sources: &Sources,
-        context: &Context<'_>,
-    ) -> Result<Stack> {
-        let desired = &stack.desired;
-        let mut materials = desired.secrets.iter().chain(&desired.configs);
-        if materials.any(|material| material.content != Content::External) {
-            let vault = Vault::open(&context.private, secrets::directory(context), !self.plan)?;
-            stack = map(sources, &vault.name_key())?;
-        }
-        secrets::supply(context, &mut stack.desired, &format!("{}_", sources.name))?;
-        Ok(stack)
-    }
-
-    async fn in_swarm(
-        &self,
-        context: &Context<'_>,
-        stack: Stack,
-        logins: &BTreeMap<String, DockerCredentials>,
-        account: &Account,
-        report: &mut Report,
-    ) -> Result<()> {
-        let mirrored = volumes::mirrored(context, &stack.external_volumes)?;
-        let mut desired = stack.desired;
-        let cluster = Cluster::connect(&context.private, context.stage).await?;
-        let mut connected =
-            Connected::to_all(&cluster, "images there are pulled when a task starts").await;
-        let resolved = self
-            .resolve_image
-            .select(&desired.services, &mut connected)
-            .await?;
-        let mut pulled = Vec::new();
-        if !self.plan {
-            account.is(State::Pulling);
-            let services: Vec<&DesiredService> = resolved.iter().collect();
-            pulled = pulls::pull(&connected.engines, &services, logins).await?;
-            account.is(State::Looking);
-        }
-        let images = pulls::survey(&mut connected, &resolved, &pulled).await?;
-        let actual = connected.actual(false).await?;
-        volumes::refuse_missing(&mirrored, &actual)?;
-        volumes::complete(&mut desired, &actual, desired::reach(context.stage));
-        let mut request = Request::everything();
-        if self.prune {
-            request = request.pruning();
-        }
-        let mut plan = plan::plan(&desired, &actual, &images, &request)
-            .map_err(|error| Usage(error.to_string()))?;
-        in_the_way::mark(&mut plan, &desired, &actual);
-        let shown = report.plan.insert(self.reveal.plan(&plan));
-        if !self.json && (!self.quiet || plan.blocked().next().is_some()) {
-            show(shown)?;
-        }
-        carrying_out::refuse_blocked(&plan)?;
-        if self.plan {
-            return Ok(());
-        }
-        let inputs = Inputs {
-            desired: &desired,
-            images: &images,
-            request: &request,
-            credentials: logins,
-            hosts: &connected.engines,
-        };
-        let done = &mut report.steps;
-        carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
-        let awaited = waiting::awaited(&plan, &actual);
-        if self.waiting.detach {
-            if !awaited.is_empty() {
-                output::say(&format!(
-                    "not waiting; `hive stack ps {}` shows progress",
-                    report.stack
-                ));
-            }
-            return Ok(());
-        }
-        let swarm = &mut connected.swarm;
-        let timeout = self.waiting.timeout;
-        let new = waiting::new_services(&plan, &actual);
-        report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-        waiting::judge(&report.services)
-    }
-}
-
-fn map(sources: &Sources, key: &[u8]) -> Result<Stack> {
-    let stack = hive_compose::map(&sources.name, &sources.files, &sources.beside, key);
-    Ok(stack?)
-}
-
-/// The logins that deploy-services uses.
-fn logins(context: &Context<'_>) -> Result<BTreeMap<String, DockerCredentials>> {
-    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
-    let hive = hive_wide::of(context, &evaluation)?;
-    credentials::for_services(context, &evaluation, &hive.registry)
-}
-
-fn show(plan: &Plan) -> Result<()> {
-    let mut shown = plan.clone();
-    let leftovers = std::mem::take(&mut shown.leftovers);
-    let mut text = plan_text::text_as_is(&shown);
-    for left in leftovers {
-        let (kind, name) = (left.kind, left.name);
-        text.push_str(&format!(
-            "  {kind} {name} is no longer in the file and is kept; --prune removes it\n"
-        ));
-    }
-    output::data(&text)
 }

@@ -1,23 +1,10 @@
-//! `hive stack`: stacks from compose files, beside what the inventory wants.
-//!
-//! | file | what it holds |
-//! |---|---|
-//! | `sources.rs` | the files of a stack and what they refer to |
-//! | `deploy.rs` | plan, show, apply, wait |
-//! | `volumes.rs` | volumes that the inventory mirrors |
-//! | `in_the_way.rs` | what keeps a stack from being deployed, and the way out |
-//! | `listing.rs` | ls, services, ps |
-//! | `removal.rs` | rm |
+//! `hive stack`: stacks from Compose files.
 
 mod config;
 mod deploy;
 mod files;
-mod host_ports;
-mod in_the_way;
 mod listing;
 mod removal;
-mod sources;
-mod volumes;
 
 use std::process::ExitCode;
 

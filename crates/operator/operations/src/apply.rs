@@ -13,10 +13,10 @@ use crate::error::{CommandError, Interrupted, Result};
 use crate::pending::Pending;
 use crate::phase_context::{Context, Options};
 use crate::phase_inputs::Inputs;
-use crate::plan::{Action, Kind, Plan, Volumes};
+use crate::plan::{Action, Kind, Plan};
 use crate::site_folder::SiteFolder;
 use crate::variables::definition::PHASES;
-use crate::{baking, infrastructure, output, phases, repository, roles, setup};
+use crate::{baking, infrastructure, output, phases, repository, roles, setup, upgrade, volumes};
 
 /// One run of `hive apply`.
 pub struct Apply<'a> {
@@ -30,8 +30,8 @@ pub struct Apply<'a> {
     pub prune: bool,
     /// Seconds to wait for services.
     pub timeout: u64,
-    /// Installs the baked image on all hosts. Without it, no host reboots.
-    pub upgrade: Option<&'a dyn Fn() -> Result<()>>,
+    /// Whether to install the baked image on all hosts. Otherwise no host reboots.
+    pub upgrade: bool,
 }
 
 impl Apply<'_> {
@@ -39,7 +39,7 @@ impl Apply<'_> {
     ///
     /// # Errors
     /// The plan has conflicts, a phase fails, or the stage has a problem that remains.
-    pub fn run<V: Volumes>(&self, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
+    pub fn run(&self, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
         let plan = self.plan;
         if plan
             .changes
@@ -52,7 +52,7 @@ impl Apply<'_> {
         if plan.facts.is_stuck {
             return Err(self.problems("nothing was changed"));
         }
-        let is_applied = |kind| kind != Kind::HostImage || self.upgrade.is_some();
+        let is_applied = |kind| kind != Kind::HostImage || self.upgrade;
         let private = self.folder.context();
         let mut _lock = None;
         if plan.changes.iter().any(|change| is_applied(change.kind)) {
@@ -66,12 +66,12 @@ impl Apply<'_> {
             "after fixing this, run `hive -s {} apply` again",
             plan.stage
         );
-        self.phases::<V>()
+        self.phases()
             .map_err(|error| match error.downcast_ref::<Interrupted>() {
                 Some(_) => error,
                 None => error.hint(again),
             })?;
-        if self.upgrade.is_none() && plan.does(Action::Upgrade, Kind::HostImage) {
+        if !self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
             output::warn(&format!(
                 "hosts still run an outdated image; `hive -s {} apply --upgrade` reboots them one at a time",
                 plan.stage
@@ -90,7 +90,7 @@ impl Apply<'_> {
         CommandError::from(error).hint(format!("see `hive -s {stage} status`, and run `hive -s {stage} apply` again once they are fixed"))
     }
 
-    fn phases<V: Volumes>(&self) -> Result<()> {
+    fn phases(&self) -> Result<()> {
         let (plan, facts) = (self.plan, &self.plan.facts);
         let sets_up = self.hosts()?;
         // A reinstalled repository host has an empty registry.
@@ -101,7 +101,7 @@ impl Apply<'_> {
         self.phase(
             "build-volumes",
             needs(&[Kind::Volume, Kind::Machine]),
-            V::build,
+            volumes::phase,
         )?;
         self.phase("build-networks", needs(&[Kind::Network]), |context| {
             networks::build(context, false)
@@ -156,7 +156,7 @@ impl Apply<'_> {
     fn hosts(&self) -> Result<bool> {
         let plan = self.plan;
         if plan.does(Action::Build, Kind::HostImage)
-            && (self.upgrade.is_some() || plan.does(Action::Create, Kind::Machine))
+            && (self.upgrade || plan.does(Action::Create, Kind::Machine))
         {
             baking::implied(self.global)?;
         }
@@ -182,11 +182,8 @@ impl Apply<'_> {
         if sets_up {
             set_up()?;
         }
-        if let Some(upgrade) = self
-            .upgrade
-            .filter(|_| plan.does(Action::Upgrade, Kind::HostImage))
-        {
-            upgrade()?;
+        if self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
+            upgrade::image::install_everywhere(self.global)?;
             // The new image may support settings that the old one ignored.
             set_up()?;
             sets_up = true;

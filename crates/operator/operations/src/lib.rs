@@ -9,7 +9,8 @@
 //! | [`setup`] | waits for hosts, and delivers seeds and settings |
 //! | [`images`], [`roles`] | builds container images and runs Ansible roles |
 //! | [`desired`], [`deployment`] | plans and deploys networks and services |
-//! | [`mirrored`], [`retire`] | manages mirrored volumes, and removes hosts |
+//! | [`stack`] | deploys, lists and removes stacks |
+//! | [`volumes`], [`mirrored`], [`retire`] | manages volumes, and removes hosts |
 //! | [`site_status`] | queries hosts and services |
 //! | [`upgrade`], [`keys`] | replaces host images and keys |
 //! | [`repository`], [`zabbix`] | configures backups, logs and monitoring |
@@ -56,11 +57,13 @@ pub mod service_names;
 pub mod setup;
 pub mod site_folder;
 pub mod site_status;
+pub mod stack;
 #[cfg(test)]
 mod test_stages;
 pub mod upgrade;
 pub mod variables;
 pub mod vault;
+pub mod volumes;
 pub mod zabbix;
 
 use hive_context::{calendar, context_folder, error, output};

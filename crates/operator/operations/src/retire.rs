@@ -20,7 +20,7 @@ use crate::error::{CommandError, Result, Usage};
 use crate::mirrored::admin::{Admin, refusal};
 use crate::phase_context::{Context, Options};
 use crate::site_folder::SiteFolder;
-use crate::{output, remote, setup};
+use crate::{output, remote, setup, volumes};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// For each step other than a resync.
@@ -40,15 +40,11 @@ pub struct Request<'a> {
     pub yes: bool,
 }
 
-/// Retires a host. `build_volumes` is that phase, which takes a host out of DRBD 9 volumes.
+/// Retires a host.
 ///
 /// # Errors
 /// The stage cannot do without the host, or a step fails.
-pub fn run(
-    global: &Global,
-    request: Request<'_>,
-    build_volumes: impl FnOnce(&Context<'_>) -> Result<()>,
-) -> Result<()> {
+pub fn run(global: &Global, request: Request<'_>) -> Result<()> {
     let folder = SiteFolder::open(global)?;
     let stage = folder.stage(global)?;
     let host = select(stage, request.host)?;
@@ -75,7 +71,8 @@ pub fn run(
     let phase = |name| Context::for_phase(global, &folder, name, Options::default());
     let context = phase("build-volumes")?;
     if context.stage.drbd.module != DrbdModule::Kernel {
-        build_volumes(&context)?;
+        // Takes the host out of DRBD 9 volumes.
+        volumes::phase(&context)?;
     }
     let removal = async {
         let admin = Admin::connect(&context.private, context.stage).await?;

@@ -8,16 +8,10 @@ use crate::phase_inputs::Inputs;
 use crate::phases::{Context, Options, go_on, index, run_in};
 use crate::site_folder::SiteFolder;
 use crate::variables::definition::PHASES;
-use crate::{check, infrastructure, output, roles, setup};
+use crate::{check, infrastructure, output, roles, setup, volumes};
 
 /// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
-pub fn run_from(
-    global: &Global,
-    folder: &SiteFolder,
-    first: &str,
-    timeout: u64,
-    volumes: fn(&Context<'_>) -> Result<()>,
-) -> Result<()> {
+pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64) -> Result<()> {
     let (skipped, remaining) = PHASES.split_at(index(first)?);
     check::require(global, first)?;
     warn_of_changes(global, folder, skipped);
@@ -26,7 +20,7 @@ pub fn run_from(
             "build-infra" => infrastructure::build(context),
             "setup-hosts" => setup::phase(context),
             "build-images" => roles::build::phase(context),
-            "build-volumes" => volumes(context),
+            "build-volumes" => volumes::phase(context),
             "build-networks" => networks::build(context, false),
             "deploy-services" => {
                 let mut how = services::How::default();

@@ -1,12 +1,14 @@
 //! The `setup-hosts` phase: waits until all hosts are ready and form one swarm, and delivers seeds and settings.
 
+mod delivery;
+
 use std::time::{Duration, Instant};
 
+use self::delivery::Delivery;
 use crate::error::{CommandError, Result, Usage};
 use crate::phase_context::Context;
 use crate::repository::{self, alerts};
 use crate::site_status::{self, HostStatus};
-use crate::upgrade::seeds::Delivery;
 use crate::{cloud, output, zabbix};
 
 /// How long hosts are listened to before what is missing is judged again though none of them said anything.

@@ -3,7 +3,6 @@
 mod change;
 mod hosts;
 mod swarm;
-mod volumes;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,7 +10,6 @@ use std::fmt;
 use serde::Serialize;
 
 pub use change::{Action, Change, Kind};
-pub use volumes::Volumes;
 
 use crate::args::Global;
 use crate::deployment::reveal::Reveal;
@@ -67,7 +65,7 @@ pub(crate) struct Facts {
 
 impl Plan {
     /// Checks the site and compares it with the selected stage.
-    pub fn create<V: Volumes>(global: &Global, options: Options) -> Result<Self> {
+    pub fn create(global: &Global, options: Options) -> Result<Self> {
         let is_readable = check::require(global, PHASES[0])?;
         let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
         let context = |phase| Context::for_phase(global, &folder, phase, PhaseOptions::default());
@@ -86,7 +84,7 @@ impl Plan {
         let deploy = context("deploy-services")?;
         let has_quorum = statuses.iter().any(site_status::has_quorum);
         if has_quorum && is_readable {
-            swarm::compare::<V>(&mut plan, &deploy, options)?;
+            swarm::compare(&mut plan, &deploy, options)?;
         } else if !has_quorum && !is_forming {
             plan.facts.is_stuck = true;
             plan.problems.push("no manager with quorum is reachable, so volumes, networks and services were not compared".into());

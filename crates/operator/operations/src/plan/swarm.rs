@@ -5,7 +5,7 @@ use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Images, Request};
 
-use super::{Action, Change, Kind, Options, Plan, Volumes};
+use super::{Action, Change, Kind, Options, Plan};
 use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::deployment::connected::Connected;
@@ -13,14 +13,16 @@ use crate::deployment::missing::{self, Needs};
 use crate::deployment::{pulls, waiting};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
+use crate::mirrored::build::Mirrored;
 use crate::pending::Pending;
 use crate::phase_context::Context;
+use crate::volumes::nfs;
 use crate::{repository, site_status};
 
 /// Compares the site with the running swarm.
-pub fn compare<V: Volumes>(plan: &mut Plan, context: &Context<'_>, options: Options) -> Result<()> {
+pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Result<()> {
     let mut wanted = desired::of(context, Purpose::Look)?;
-    V::locate_shares(context, &mut wanted)?;
+    nfs::resolve(context, &mut wanted)?;
     let work = async {
         let cluster = Cluster::connect(&context.private, context.stage).await?;
         let mut connected =
@@ -38,9 +40,8 @@ pub fn compare<V: Volumes>(plan: &mut Plan, context: &Context<'_>, options: Opti
             options,
         )?;
         add_unavailable_shares(plan, &wanted, &actual);
-        let (mirrored, leftovers) =
-            V::plan_mirrored(context, &mut connected, &actual, &wanted).await?;
-        add_mirrored(plan, &mirrored, &leftovers);
+        let mirrored = Mirrored::plan(context, &mut connected, &actual, &wanted, &[]).await?;
+        add_mirrored(plan, &mirrored.plan, &mirrored.leftovers);
         let services = add_services(plan, context, wanted, &actual, &images, options)?;
 
         let mut awaited = waiting::awaited(&services, &actual);

@@ -1,5 +1,6 @@
-//! Connects a stage to [`hive_upgrade`]: rollouts, seed delivery and status notices.
+//! Connects a stage to [`hive_upgrade`]: rollouts, seeds and status notices.
 
+pub mod image;
 pub mod outdated;
 pub mod rollout;
 pub mod seeds;
@@ -48,7 +49,7 @@ pub fn agent(context: &Context<'_>, host: &Host) -> Remote {
 }
 
 /// Rewrites `ssh_config` once all hosts follow the inventory.
-fn save_logins(context: &Context<'_>) -> Result<()> {
+pub(crate) fn save_logins(context: &Context<'_>) -> Result<()> {
     let is_wanted = context.options.limit.is_empty() && !ssh_files::is_custom(&context.private);
     match AdminKey::find(&context.private)?.filter(|_| is_wanted) {
         Some(admin) => logins::save(&context.private, context.stage, &admin),

@@ -14,6 +14,9 @@ use crate::phase_options::HostLimit;
 use crate::site_folder::SiteFolder;
 use crate::{confirmation, output, roles, ssh_files};
 
+/// Seconds that one step may take.
+const STEP_TIMEOUT: u64 = 1800;
+
 /// Options of a rolling restart.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -27,11 +30,24 @@ pub struct Options {
     #[arg(short, long)]
     yes: bool,
     /// Stop if one step, such as a drain or a resync, takes longer than this, plus any boot timeout
-    #[arg(long, value_name = "SECONDS", default_value_t = 1800)]
+    #[arg(long, value_name = "SECONDS", default_value_t = STEP_TIMEOUT)]
     timeout: u64,
     /// Continue even if this service loses replicas; may be repeated
     #[arg(long = "ignore-service", value_name = "SERVICE")]
     ignored_services: Vec<String>,
+}
+
+impl Options {
+    /// The defaults, for a restart of all hosts that the operator has already confirmed.
+    pub(super) fn confirmed() -> Self {
+        Self {
+            plan: false,
+            limit: HostLimit::default(),
+            yes: true,
+            timeout: STEP_TIMEOUT,
+            ignored_services: Vec::new(),
+        }
+    }
 }
 
 /// A rollout being prepared.

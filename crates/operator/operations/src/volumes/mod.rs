@@ -1,12 +1,9 @@
-//! `hive build-volumes`: volumes of docker's drivers, on every host, and mirrored ones, through the
-//! swarm's records.
+//! The `build-volumes` phase: volumes of Docker's drivers on every host, and mirrored ones through the swarm's records.
 
-mod nfs;
-mod planning;
+pub(crate) mod nfs;
 mod removal;
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 
 use anyhow::anyhow;
 use hive_deploy::apply::Inputs;
@@ -15,8 +12,6 @@ use hive_deploy::plan::{self, Action, Images, Plan, Request};
 use hive_volumes::plan::Line;
 use serde_json::Value;
 
-use super::phase_options::VolumeLimit;
-use crate::args::Global;
 use crate::cluster::{Cluster, session};
 use crate::deployment::account::{Account, State};
 use crate::deployment::connected::Connected;
@@ -26,82 +21,32 @@ use crate::desired::{self, Purpose, Wanted};
 use crate::error::{CommandError, Result, Usage};
 use crate::mirrored::waiting::Waiting;
 use crate::mirrored::{build as mirrored, plan_text as mirrored_text, wanted as files};
-use crate::phases::{self, Context, Options};
+use crate::phase_context::Context;
 use crate::{confirmation, output};
 
-/// Arguments.
-#[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Volumes with `driver` are created on every host. Mirrored volumes (`drbd`) are \
-     recorded in the swarm, and the command waits for the hosts to create the replicas. Raising \
-     `size` grows a mirrored volume; other attributes cannot change. An `nfs` volume gets \
-     a directory or share on the cloud's file service or on `hive_nfs_server`. -D refuses to remove a \
-     volume that is in use."
-)]
-pub struct BuildVolumes {
-    #[command(flatten)]
-    limit: VolumeLimit,
-    /// Show the plan without applying it
-    #[arg(short = 'C', long, visible_alias = "check-mode", alias = "check_mode")]
-    plan: bool,
-    /// Remove the volumes and their data
-    #[arg(short = 'D', long)]
-    destroy: bool,
-    /// Give up the replicas on these hosts, whose disks are permanently lost; asks for confirmation
-    #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
-    lost: Vec<String>,
-    #[command(flatten)]
-    waiting: Waiting,
-    /// Print the plan as JSON
-    #[arg(long, conflicts_with = "destroy")]
-    json: bool,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
-/// What else was said.
+/// Options of the phase, besides those in its context.
 #[derive(Debug, Default)]
-struct How {
-    lost: Vec<String>,
-    waiting: Waiting,
-    json: bool,
-    yes: bool,
+pub struct How {
+    /// The hosts whose replicas are given up.
+    pub lost: Vec<String>,
+    /// Whether and how long to wait for the hosts.
+    pub waiting: Waiting,
+    /// Print the plan as JSON.
+    pub json: bool,
+    /// Do not ask for confirmation.
+    pub yes: bool,
 }
 
-impl BuildVolumes {
-    /// Runs the phase.
-    ///
-    /// # Errors
-    /// The inventory has mistakes, something is in the way, or a host has not done its part.
-    pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let options = Options {
-            check: self.plan,
-            destroy: self.destroy,
-            limit: self.limit.names,
-            ..Options::default()
-        };
-        let how = How {
-            lost: self.lost,
-            waiting: self.waiting,
-            json: self.json,
-            yes: self.yes,
-        };
-        phases::run(global, "build-volumes", options, |context| {
-            build(context, &how)
-        })
-    }
-
-    /// What `hive all` does.
-    ///
-    /// # Errors
-    /// As [`Self::run`].
-    pub fn phase(context: &Context<'_>) -> Result<()> {
-        build(context, &How::default())
-    }
+/// Runs the phase with the default options.
+pub fn phase(context: &Context<'_>) -> Result<()> {
+    build(context, &How::default())
 }
 
-fn build(context: &Context<'_>, how: &How) -> Result<()> {
+/// Creates or removes the volumes.
+///
+/// # Errors
+/// The inventory is invalid, the plan has conflicts, or a host has not applied its part.
+pub fn build(context: &Context<'_>, how: &How) -> Result<()> {
     let options = &context.options;
     let purpose = match options.check || options.destroy {
         true => Purpose::WithoutContents,

@@ -17,8 +17,11 @@ const STDIN: &str = "-";
 /// Files and name of a stack.
 #[derive(Debug)]
 pub struct Sources {
+    /// The stack's name.
     pub name: String,
+    /// The Compose files, in order.
     pub files: Vec<SourceFile>,
+    /// What the files may refer to.
     pub beside: Beside,
 }
 

@@ -17,7 +17,7 @@ use crate::desired::Wanted;
 use crate::error::{CommandError, Result, Usage};
 use crate::mirrored::build::Mirrored;
 use crate::mirrored::{there, wanted as files};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{confirmation, output};
 
 /// Removes the volumes that docker's drivers keep, and the mirrored ones. Returns the shares whose

@@ -8,7 +8,7 @@ use hive_deploy::from_site::mirrored::{self, Reach};
 
 use crate::deployment::missing;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::service_names;
 
 /// To the file a volume that the inventory mirrors is an external one; only the swarm's records tell.

@@ -15,7 +15,7 @@ use hive_system::{Failure, Program};
 use crate::desired::Wanted;
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::phases::Context;
+use crate::phase_context::Context;
 use crate::{cloud, machines, output, outside, ssh_files};
 
 const DEFAULT_OPTIONS: &str = "nfsvers=4.1,hard";

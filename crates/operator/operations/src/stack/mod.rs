@@ -1,0 +1,9 @@
+//! Stacks from Compose files, which run beside the inventory's services.
+
+mod conflicts;
+pub mod deploy;
+mod host_ports;
+pub mod listing;
+pub mod removal;
+pub mod sources;
+mod volumes;
