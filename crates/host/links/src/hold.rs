@@ -41,6 +41,7 @@ pub(crate) fn form(interface: &Interface, ip: IpAddr, prefix: u8) -> NewAddress 
         route: !covered,
         label: (ip.is_ipv4() && label.len() <= LONGEST_LABEL).then_some(label),
         protocol: MARK,
+        lifetime: None,
     }
 }
 

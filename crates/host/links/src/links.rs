@@ -1,6 +1,7 @@
 //! Interfaces and addresses, seen and changed.
 
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 
 use rustix::io::Errno;
 
@@ -8,7 +9,7 @@ use crate::choose::Place;
 use crate::error::Error;
 use crate::hold::{form, in_force, is_ours, keep_secondaries};
 use crate::interface::{Address, Interface};
-use crate::netlink::{self, LinkMessage, Message, Request};
+use crate::netlink::{self, LinkMessage, Message, NewAddress, Request};
 use crate::watch::Watch;
 
 /// The way to this machine's interfaces: those of the network namespace of the calling thread.
@@ -86,12 +87,26 @@ impl Links {
     /// [`Error::NotOurs`] when somebody else's `ip` is on any interface here, [`Error::NoInterface`]
     /// when the place is gone, and whatever the kernel refuses.
     pub async fn add(&self, place: &Place, ip: IpAddr) -> Result<Added, Error> {
+        self.add_for(place, ip, None).await
+    }
+
+    /// Like [`Links::add`], but the kernel removes the address after `lifetime` seconds unless that is `None`.
+    ///
+    /// # Errors
+    /// As [`Links::add`].
+    pub async fn add_for(
+        &self,
+        place: &Place,
+        ip: IpAddr,
+        lifetime: Option<NonZeroU32>,
+    ) -> Result<Added, Error> {
         let interfaces = self.interfaces().await?;
         for interface in &interfaces {
             refuse_foreign(interface, ip)?;
         }
         let interface = find(&interfaces, place.index)?;
-        let new = form(interface, ip, place.prefix);
+        let mut new = form(interface, ip, place.prefix);
+        new.lifetime = lifetime;
         let held = ours(interface, ip);
         let prefix = new.prefix;
         let mut stale = held.iter().filter(|address| address.prefix != prefix);
@@ -99,6 +114,7 @@ impl Links {
             for old in stale {
                 delete(interface, old).await?;
             }
+            replace(new).await?;
             in_force(interface, ip).await?;
             return Ok(Added::Already);
         }
@@ -130,6 +146,26 @@ impl Links {
         }
         in_force(interface, ip).await?;
         Ok(Added::New)
+    }
+
+    /// Sets the lifetime of an address from [`Links::add_for`]. Returns false, and adds nothing, if it is gone.
+    ///
+    /// # Errors
+    /// [`Error::NoInterface`] when the place is gone, and whatever the kernel refuses.
+    pub async fn renew(
+        &self,
+        place: &Place,
+        ip: IpAddr,
+        lifetime: Option<NonZeroU32>,
+    ) -> Result<bool, Error> {
+        let interfaces = self.interfaces().await?;
+        let interface = find(&interfaces, place.index)?;
+        let Some(held) = ours(interface, ip).pop() else {
+            return Ok(false);
+        };
+        let mut new = form(interface, ip, place.prefix);
+        (new.prefix, new.lifetime) = (held.prefix, lifetime);
+        replace(new).await.map(|()| true)
     }
 
     /// Takes `ip` off the interface, with whatever prefix it is held.
@@ -207,6 +243,12 @@ fn refuse_foreign(interface: &Interface, ip: IpAddr) -> Result<(), Error> {
         return Err(Error::NotOurs { ip, interface });
     }
     Ok(())
+}
+
+async fn replace(address: NewAddress) -> Result<(), Error> {
+    let doing = format!("setting the lifetime of {}", address.ip);
+    let request = Request::Replace(address);
+    netlink::request(&doing, &request).await.map(drop)
 }
 
 async fn delete(interface: &Interface, address: &Address) -> Result<(), Error> {

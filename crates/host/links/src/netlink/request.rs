@@ -1,6 +1,7 @@
 //! What the kernel is asked for, as bytes.
 
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 
 use super::message::{
     ADDRESS_HEADER, AF_INET, AF_INET6, AF_UNSPEC, HEADER, IFA_ADDRESS, IFA_LABEL, IFA_LOCAL,
@@ -11,6 +12,7 @@ use super::message::{
 const NLM_F_REQUEST: u16 = 0x1;
 const NLM_F_ACK: u16 = 0x4;
 const NLM_F_DUMP: u16 = 0x300;
+const NLM_F_REPLACE: u16 = 0x100;
 const NLM_F_EXCL: u16 = 0x200;
 const NLM_F_CREATE: u16 = 0x400;
 
@@ -39,6 +41,8 @@ pub(crate) enum Request {
     Addresses,
     /// A new address; one that is there is an error (EEXIST).
     Add(NewAddress),
+    /// New lifetimes for an address. The kernel adds one that is missing.
+    Replace(NewAddress),
     /// An end of an address.
     Remove {
         /// Interface.
@@ -65,6 +69,8 @@ pub(crate) struct NewAddress {
     pub(crate) label: Option<String>,
     /// Who added it (IFA_PROTO).
     pub(crate) protocol: u8,
+    /// Seconds until the kernel removes it; `None` for never.
+    pub(crate) lifetime: Option<NonZeroU32>,
 }
 
 impl Request {
@@ -86,6 +92,10 @@ impl Request {
             Self::Add(new) => {
                 new.encode(&mut body);
                 (RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL)
+            }
+            Self::Replace(new) => {
+                new.encode(&mut body);
+                (RTM_NEWADDR, NLM_F_ACK | NLM_F_REPLACE)
             }
             Self::Remove { index, ip, prefix } => {
                 address_header(&mut body, *index, *ip, *prefix);
@@ -116,18 +126,22 @@ impl NewAddress {
     fn encode(&self, body: &mut Vec<u8>) {
         address_header(body, self.index, self.ip, self.prefix);
         let mut flags = 0;
+        let valid = self.lifetime.map_or(FOREVER, NonZeroU32::get);
+        let mut preferred = valid;
         if self.ip.is_ipv6() {
             // We have asked the network already, and the address has to work at once.
             flags |= IFA_F_NODAD;
             if !self.route {
                 flags |= IFA_F_NOPREFIXROUTE;
             }
-            // Valid for ever, preferred never: a newer IPv6 address would become the source of all
+            // Preferred never: a newer IPv6 address would become the source of all
             // that the host itself sends; a deprecated one is used by those who ask for it only
-            // (RFC 6724, rule 3). struct ifa_cacheinfo: preferred, valid, created, updated.
-            let lifetimes = [0, FOREVER, 0, 0].map(u32::to_ne_bytes).concat();
-            attribute(body, IFA_CACHEINFO, &lifetimes);
+            // (RFC 6724, rule 3).
+            preferred = 0;
         }
+        // struct ifa_cacheinfo: preferred, valid, created, updated.
+        let lifetimes = [preferred, valid, 0, 0].map(u32::to_ne_bytes).concat();
+        attribute(body, IFA_CACHEINFO, &lifetimes);
         attribute(body, IFA_FLAGS, &flags.to_ne_bytes());
         attribute(body, IFA_PROTO, &[self.protocol]);
         if let Some(label) = &self.label {
@@ -173,6 +187,7 @@ mod tests {
             route,
             label: label.map(str::to_owned),
             protocol: 104,
+            lifetime: None,
         }
     }
 

@@ -258,3 +258,36 @@ fn more_changes_than_can_be_heard_are_told_and_hearing_goes_on() {
         assert_eq!(ipv4.count(), 4000);
     });
 }
+
+#[test]
+fn an_address_expires_unless_it_is_renewed() {
+    if skipped(&[]) {
+        return;
+    }
+    let (host, switch) = (Host::new(), Switch::new());
+    switch.wire(&host, "eth0", "p0", &["10.0.0.1/24", "fd00::1/64"]);
+    for (expiring, renewed, prefix) in [("10.0.0.8", "10.0.0.9", 24), ("fd00::8", "fd00::9", 64)] {
+        let (place, expiring, renewed) = (place(&host, "eth0", prefix), ip(expiring), ip(renewed));
+        host.run(async move |links: Links| {
+            let seconds = std::num::NonZeroU32::new;
+            for ip in [expiring, renewed] {
+                links.add_for(&place, ip, seconds(2)).await.unwrap();
+            }
+            assert!(links.renew(&place, renewed, seconds(600)).await.unwrap());
+            let ours = async || {
+                let interfaces = links.interfaces().await.unwrap();
+                let addresses = interfaces.into_iter().flat_map(|i| i.addresses);
+                Vec::from_iter(addresses.filter(|a| a.ours).map(|a| a.ip))
+            };
+            for _ in 0..300 {
+                if !ours().await.contains(&expiring) {
+                    break;
+                }
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+            assert!(!links.renew(&place, expiring, seconds(600)).await.unwrap());
+            assert_eq!(ours().await, [renewed]);
+            links.remove(place.index, renewed).await.unwrap();
+        });
+    }
+}
