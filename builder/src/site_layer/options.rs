@@ -1,6 +1,6 @@
 //! The site layer files for [`HostOptions`].
 
-use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_NETWORK, HostOptions};
+use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_NETWORK, HostOptions};
 
 use super::{LayerFile, firewall};
 
@@ -33,6 +33,10 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         let drop_in = "systemd/system/systemd-sysusers.service.d/20-console-password.conf";
         files.push(LayerFile::text(ETC_CONSOLE_PASSWORD, hash.as_str()).mode(0o600));
         files.push(LayerFile::text(drop_in, SET_PASSWORD));
+    }
+    if let Some(failover) = options.failover {
+        let text = serde_json::json!(failover).to_string();
+        files.push(LayerFile::text(ETC_FAILOVER, text));
     }
     files.extend(super::host_devices::render(options));
     if let Some(rate) = options.resync_min_rate {

@@ -68,10 +68,18 @@ fn rename_health_check(service: &mut Value) {
         let Some(spec) = service.get_mut(key) else {
             continue;
         };
+        let sent = spec["Labels"][HEALTH_LABEL].as_str().unwrap_or_default();
+        let sent: Value = serde_json::from_str(sent).unwrap_or_default();
         let Some(Value::Object(container)) = spec.pointer_mut("/TaskTemplate/ContainerSpec") else {
             continue;
         };
-        if let Some(check) = container.remove("Healthcheck") {
+        if let Some(mut check) = container.remove("Healthcheck") {
+            // Engines before 25 drop this field, which would show as a difference forever.
+            if let (Some(check), Some(interval)) =
+                (check.as_object_mut(), sent.get("StartInterval"))
+            {
+                check.entry("StartInterval").or_insert(interval.clone());
+            }
             container.insert("HealthCheck".into(), check);
         } else if let Some(Value::Object(labels)) = spec.get_mut("Labels") {
             // The service has no check, so a copy in the label is stale.

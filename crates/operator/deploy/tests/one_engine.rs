@@ -156,6 +156,18 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
     let check = engine.docker(&["service", "inspect", "--format", check, "web"]);
     assert_eq!(check, "2s");
 
+    // The failover defaults are accepted, and are no drift even if the engine is too old to keep one of them.
+    let web = site.services.get_mut("web").unwrap();
+    web.labels.insert("HIVE_VIP".into(), "192.0.2.9".into());
+    let wanted = desired(&site, &contents);
+    all_converged(&operator.deploy(&wanted, &services).await.1);
+    let docker = hive_deploy::engine::connect(engine.socket().to_str().unwrap(), 60).unwrap();
+    let mut careful = Operator {
+        docker,
+        ..Operator::new(&engine)
+    };
+    unchanged(&careful.plan(&wanted, &services).await.0);
+
     // Drift by hand.
     engine.docker(&[
         "service",

@@ -10,6 +10,13 @@ pub const FOLLOW_VERSION: u32 = 1;
 /// What the node label beside a mark begins with: `hive.mark.NAME` says whose service's the label `NAME` is.
 pub const MARK_COMPANION: &str = "hive.mark.";
 
+/// The node label that eviction sets to [`EVICTED`]. No volume can have this name, and the prefix makes a leader of any
+/// release remove the label.
+pub const EVICTION_LABEL: &str = "hive.volume._node";
+
+/// The value of [`EVICTION_LABEL`] and of the volume labels on an evicted node.
+pub const EVICTED: &str = "unreachable";
+
 /// Virtual IPs and marks as one host sees them; `follow-swarm-service` writes it to
 /// [`RUN_FOLLOW`](crate::disk::RUN_FOLLOW), and `hived` tells it with the node's status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,6 +19,19 @@ pub const ETC_SECURE_BOOT: &str = "hive/secure-boot.pem";
 /// Below `/etc`: [`HostOptions::console_password`].
 pub const ETC_CONSOLE_PASSWORD: &str = "hive/console-password";
 
+/// Below `/etc`: [`HostOptions::failover`] as JSON. Absent if the stage does not set it.
+pub const ETC_FAILOVER: &str = "hive/failover.json";
+
+/// How soon hosts give up on an unresponsive peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Failover {
+    /// The default outside clouds.
+    Fast,
+    /// Tolerates the pauses of migrating VMs. The default on clouds.
+    Slow,
+}
+
 /// What a bake does for UEFI Secure Boot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -49,6 +62,8 @@ pub struct HostOptions {
     pub secure_boot: SecureBoot,
     /// `drbd.resync_min_rate`, in MiB/s.
     pub resync_min_rate: Option<u64>,
+    /// `failover`. Without it, each host chooses by its platform.
+    pub failover: Option<Failover>,
     /// `firewall`.
     pub firewall: Firewall,
     /// What hived needs to configure Docker's networks.

@@ -24,6 +24,7 @@ use hive_site::service::model::{
 use super::material::Names;
 use super::{Error, standalone};
 use crate::desired::{DesiredService, Owner};
+use crate::failover;
 
 /// Maps one service.
 pub fn map(
@@ -199,8 +200,14 @@ fn health(check: &Healthcheck) -> HealthConfig {
         interval: check.interval.map(nanoseconds),
         timeout: check.timeout.map(nanoseconds),
         retries: check.retries.map(number),
-        start_period: check.start_period.map(nanoseconds),
-        start_interval: None,
+        // Docker ignores the start interval outside a start period.
+        start_period: (check.start_period.map(nanoseconds)).or_else(|| {
+            let interval = check.interval.map(nanoseconds);
+            check
+                .start_interval
+                .map(|_| failover::start_period(interval))
+        }),
+        start_interval: check.start_interval.map(nanoseconds),
     }
 }
 

@@ -10,6 +10,7 @@ use super::network::reason;
 use super::{Action, Change, Kind, Leftover, Request, Step, differences, owned};
 use crate::actual::{Actual, Found};
 use crate::desired::{Desired, DesiredService};
+use crate::failover;
 use crate::shape::{self, Shape};
 
 /// Label that services of the predecessor have, and ours.
@@ -115,6 +116,7 @@ pub fn change(
     images: &Images,
 ) -> Step {
     let mut spec = service.spec.clone();
+    let defaults = failover::apply_defaults(&mut spec);
     shape::remember_health(&mut spec);
     let there = found.and_then(|found| container(&found.spec)?.image.as_deref());
     let (image, force) = settle(&service.name, service.image(), there, images);
@@ -138,6 +140,13 @@ pub fn change(
     }
     let old = shape::service(&found.spec, names);
     let mut changes = differences(&old, &shape::service(&spec, names));
+    for change in &mut changes {
+        if let (None, Some(new)) = (&change.old, &mut change.new)
+            && defaults.contains(&change.path.as_str())
+        {
+            new.push_str(" (default for fast failover; restarts the service)");
+        }
+    }
     // The same once more is how docker is told to go on.
     if changes.is_empty() && force.is_none() && found.is_paused() {
         changes.push(Change {

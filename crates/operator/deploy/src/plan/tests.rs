@@ -369,3 +369,26 @@ fn an_update_that_docker_stopped_with_goes_on() {
         matches!(&step.action, Action::Update { changes, force: None } if changes[0].path == "update")
     );
 }
+
+#[test]
+fn the_plan_says_when_a_failover_default_restarts_a_service() {
+    let mut services = site();
+    let service = services.services.values_mut().next().unwrap();
+    service.restart = None;
+    let mut actual = deployed(&desired(&services));
+    let service = services.services.values_mut().next().unwrap();
+    service.labels.insert("HIVE_VIP".into(), "192.0.2.9".into());
+    let desired = desired(&services);
+    let plan = planned(&desired, &actual, &all_but_volumes());
+    let Action::Update { changes, .. } = &plan.steps.last().unwrap().action else {
+        panic!("{plan:?}");
+    };
+    for path in ["restart.delay", "healthcheck.start_interval"] {
+        let new = "1s (default for fast failover; restarts the service)";
+        assert!(changes.contains(&change(path, "", new)), "{changes:?}");
+    }
+    let constraint = "node.labels.hive.volume._node!=unreachable";
+    assert!(format!("{changes:?}").replace(' ', "").contains(constraint));
+    daemon::apply(&plan, &desired, &mut actual);
+    assert!(planned(&desired, &actual, &all_but_volumes()).is_empty());
+}

@@ -19,6 +19,7 @@ const KEYS: &[&str] = &[
     "drbd",
     "firewall",
     "network_mtu",
+    "failover",
 ];
 
 /// What one hive definition says.

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use hive_inventory::disk::{ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT};
-use hive_inventory::options::HostOptions;
-use hive_inventory::options::SecureBoot;
+use hive_inventory::options::{Failover, HostOptions, SecureBoot};
 use ipnet::{IpNet, Ipv4Net};
 
 use super::firewall;
@@ -40,6 +39,7 @@ pub(super) fn read(
         options.network.mtu = mtu
             .and_then(|mtu| mtu.try_into().ok())
             .or(options.network.mtu);
+        options.failover = failover(level, report).or(options.failover);
         firewall::overlay(&mut options.firewall, level, report);
     }
     let others = ["internal_cidr", "filestore_cidr"]
@@ -82,6 +82,23 @@ pub(super) fn replace_after(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -
 fn section<'t>(level: &Fields<'t>, key: &str, report: &mut Report<'_>) -> Option<Fields<'t>> {
     let entry = level.entry(key)?;
     Fields::open_any(&entry.node, entry.place, format!("`{key}`"), report)
+}
+
+fn failover(level: &Fields<'_>, report: &mut Report<'_>) -> Option<Failover> {
+    let node = &level.entry("failover")?.node;
+    match node.as_text() {
+        Some("fast") => Some(Failover::Fast),
+        Some("slow") => Some(Failover::Slow),
+        _ => {
+            let message = "`failover` must be fast or slow";
+            report.error(
+                node.place,
+                message,
+                "write `slow` if hosts can pause for seconds",
+            );
+            None
+        }
+    }
 }
 
 fn secure_boot(image: &Fields<'_>, report: &mut Report<'_>) -> Option<SecureBoot> {

@@ -55,6 +55,7 @@ pub(crate) const KEYS: &[&str] = &[
     "retired_hosts",
     "firewall",
     "network_mtu",
+    "failover",
     "data_path_port",
     "machines",
 ];

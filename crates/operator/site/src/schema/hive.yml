@@ -9,6 +9,7 @@ file:
   drbd: [drbd, DRBD settings for all stages]
   firewall: [firewall, Host firewall for all stages]
   network_mtu: [integer, "MTU of the network between hosts, for all stages"]
+  failover: ["'fast' or 'slow'", Failover timers for all stages]
 
 stages:
   private: [stage, "The default stage; host names start with `p-`"]
@@ -38,6 +39,7 @@ stage:
   internal_cidr_v6: [string, IPv6 range for docker_gwbridge]
   data_path_port: [integer, UDP port of overlay networks; default 4789]
   network_mtu: [integer, MTU of the network between hosts]
+  failover: ["'fast' or 'slow'", "Failover timers; default slow on clouds, otherwise fast"]
   firewall: [firewall, Host firewall]
   nameservers: [string or list of string, DNS servers (kickstart)]
   kickstart_config: [kickstart, Install media and static networks (kickstart)]

@@ -8,7 +8,14 @@ use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 use crate::yaml::tree::Entry;
 
-const HEALTH_KEYS: &[&str] = &["test", "interval", "timeout", "retries", "start_period"];
+const HEALTH_KEYS: &[&str] = &[
+    "test",
+    "interval",
+    "timeout",
+    "retries",
+    "start_period",
+    "start_interval",
+];
 const RESTART_KEYS: &[&str] = &["condition", "delay", "max_attempts", "window"];
 const ROLLOUT_KEYS: &[&str] = &[
     "parallelism",
@@ -36,6 +43,7 @@ pub(crate) fn healthcheck(entry: &Entry, report: &mut Report<'_>) -> Option<Heal
         ("interval", &mut check.interval),
         ("timeout", &mut check.timeout),
         ("start_period", &mut check.start_period),
+        ("start_interval", &mut check.start_interval),
     ] {
         *target = values::duration(&fields, key, report);
         if let Some(entry) = fields.entry(key)

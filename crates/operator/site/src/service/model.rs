@@ -266,6 +266,8 @@ pub struct Healthcheck {
     pub retries: Option<u64>,
     /// Failures this soon after the start don't count.
     pub start_period: Option<Duration>,
+    /// The interval during the start period, until the first success.
+    pub start_interval: Option<Duration>,
 }
 
 /// When tasks are started again.

@@ -52,6 +52,7 @@ fn invalid_values_are_rejected_with_their_line() {
         (&long, "exceeds 1024"),
         ("image: {secure_boot: enrol}", "not a Secure Boot mode"),
         ("drbd: {resync_min_rate: 0}", "1 to 1000"),
+        ("failover: 5s", "fast or slow"),
         ("network_mtu: 9000", "1280 to 1500"),
         ("firewall: {published_ports: no}", "below-10000"),
         ("firewall: {allow: [{ports: 0}]}", "not a port"),
@@ -176,4 +177,14 @@ fn replace_after_takes_a_duration_or_never() {
         let error = read(&format!("replace_after: {value}")).unwrap_err();
         assert!(error.contains("not a duration"), "{value}: {error}");
     }
+}
+
+#[test]
+fn failover_is_left_to_the_hosts_unless_it_is_set() {
+    use hive_inventory::options::Failover;
+    let failover = |top, stage| read(top, stage).unwrap().failover;
+    assert_eq!(failover("", ""), None);
+    assert_eq!(failover("failover: slow", ""), Some(Failover::Slow));
+    let both = failover("failover: slow", "failover: fast");
+    assert_eq!(both, Some(Failover::Fast));
 }

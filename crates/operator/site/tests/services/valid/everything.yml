@@ -79,6 +79,7 @@ services:
       timeout: 10s
       retries: 3
       start_period: 500ms
+      start_interval: 250ms
     restart_config: {condition: on-failure, delay: 5s, max_attempts: 3, window: 2m}
     stop_grace_period: 1m
     dns: 192.168.10.2
