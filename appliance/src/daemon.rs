@@ -15,9 +15,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::assess::{Assessment, Observed, assess};
 use crate::decisions::{self, Served};
+use crate::follow::{self, voter};
+use crate::member::site::{Place, place};
 use crate::member::{self, View};
 use crate::paths::Paths;
-use crate::peers::{Questions, VOLUMES_PATH};
+use crate::peers::{FOLLOW_PATH, Questions, VOLUMES_PATH};
 use crate::{console, durable, esp, handover, image_cleanup, notify, observe, swarm, volumes};
 
 /// Pause between rounds until the node was ready once: somebody waits for it.
@@ -72,10 +74,19 @@ async fn work(paths: Paths) -> io::Result<()> {
     if let Some(host) = &host {
         volumes::plugin::serve(&paths.volume_driver, host.clone())?;
     }
+    let mut questions = Questions::new();
+    if let (Place::Hive(hive), Some(host)) = (place(known), &host) {
+        let silences = volumes::start_eviction(host, &hive).map_err(io::Error::other)?;
+        questions.insert(volumes::SILENCE_PATH, silences);
+        let voter = voter::Service::new(&paths);
+        questions.insert(voter::PATH, voter.serve(&paths, hive.config.me)?);
+        let answers = follow::answer::answers(&paths, views.clone(), voter);
+        questions.insert(FOLLOW_PATH, answers);
+    }
     // Docker waits for what follows, and the first look asks docker.
     swarm::advance_clock(&paths.docker_certificate);
     notify::ready()?;
-    let (mut questions, mut reports) = (Questions::new(), watch::channel(None).1);
+    let mut reports = watch::channel(None).1;
     if let Some(host) = host {
         reports = host.reports();
         questions.insert(VOLUMES_PATH, volumes::answers(host.clone()));
@@ -110,6 +121,7 @@ async fn rounds(
     let (mut shown, mut written) = (String::new(), true);
     let mut engine = None;
     let clock = crate::time_sync::start(paths.clone());
+    let heartbeat = crate::failover::watch_heartbeat(paths);
     let interfaces = crate::interfaces::start(paths.clone());
     loop {
         let for_this = paths.clone();
@@ -133,6 +145,7 @@ async fn rounds(
             let notices = report.iter().flat_map(volumes::report::notices);
             status.notices.extend(notices);
             status.notices.extend(clock.borrow().clone());
+            status.notices.extend(heartbeat.borrow().clone());
             status.notices.extend_from_slice(&layers);
             status.notices.extend_from_slice(&backups);
             status.notices.extend_from_slice(&disks);

@@ -24,6 +24,7 @@ pub mod docker_network;
 pub mod docker_storage;
 pub mod durable;
 pub mod esp;
+mod failover;
 pub mod follow;
 pub mod follow_status;
 pub mod handover;

@@ -76,6 +76,7 @@ fn disk_report(path: &Path) -> Option<Result<DiskReport, String>> {
 /// Reads what `follow-swarm-service` reports, without what is news every second and for itself only.
 fn follow_report(path: &Path) -> Option<FollowReport> {
     let mut report = follow::report::read(path)?;
+    follow::report::discard_if_outdated(&mut report);
     report.proved_until = None;
     Some(report)
 }

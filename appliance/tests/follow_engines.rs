@@ -8,6 +8,7 @@
 #[allow(dead_code)] // three_engines uses the rest.
 mod engines;
 mod eviction;
+mod leases;
 #[allow(dead_code)] // Tests of the crate use the rest.
 #[path = "../src/peers/sample.rs"]
 mod sample;
@@ -67,6 +68,82 @@ fn seed(authority: &Authority, me: u8, hosts: &[u8]) -> Seed {
     }
 }
 
+/// Three managers that run both daemons and have the image `tiny`.
+struct Site {
+    machines: [Machine; 3],
+    switch: Switch,
+    directory: tempfile::TempDir,
+}
+
+impl Site {
+    /// `None` if the test has to be skipped.
+    fn start() -> Option<Self> {
+        let no_busybox = || busybox().is_none().then(|| "no static busybox".to_owned());
+        if let Some(reason) = hive_testkit::missing(&["dockerd", "docker"]).or_else(no_busybox) {
+            hive_testkit::skip(&reason);
+            return None;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let (switch, authority) = (Switch::new(), Authority::new("follow CA"));
+        let numbers = [1, 2, 3];
+        let machines = numbers.map(|number| {
+            let mut machine =
+                Machine::new(directory.path(), &format!("f{number}"), address(number));
+            machine.follows = true;
+            machine.on(&switch, &seed(&authority, number, &numbers));
+            machine
+        });
+        wait("three managers", &machines.each_ref(), || {
+            let managers = |machine: &Machine| machine.status()?.swarm?.managers_reachable;
+            machines.iter().all(|machine| managers(machine) == Some(3))
+        });
+        for machine in &machines {
+            runtime().block_on(import(&machine.docker(), &[]));
+        }
+        Some(Self {
+            machines,
+            switch,
+            directory,
+        })
+    }
+
+    /// Runs Docker's CLI on a host's engine and returns its output. Retries during an election.
+    fn docker(&self, host: usize, arguments: &str) -> String {
+        let socket = self
+            .directory
+            .path()
+            .join(format!("f{}/run/docker.sock", host + 1));
+        let start = Instant::now();
+        loop {
+            let output = std::process::Command::new("docker")
+                .env("DOCKER_HOST", format!("unix://{}", socket.display()))
+                .args(arguments.split_whitespace())
+                .output()
+                .unwrap();
+            if output.status.success() {
+                return String::from_utf8(output.stdout).unwrap();
+            }
+            assert!(start.elapsed().as_secs() < 60, "{arguments}: {output:?}");
+            sleep(Duration::from_secs(1));
+        }
+    }
+
+    fn leader(&self) -> usize {
+        let start = Instant::now();
+        loop {
+            let nodes = self.docker(0, "node ls --format {{.Hostname}}={{.ManagerStatus}}");
+            if let Some(leader) = (0..3).find(|i| nodes.contains(&format!("f{}=Leader", i + 1))) {
+                return leader;
+            }
+            assert!(start.elapsed().as_secs() < 60, "{nodes}");
+        }
+    }
+
+    fn stories(&self) -> String {
+        self.machines.each_ref().map(Machine::story).join("\n")
+    }
+}
+
 fn holders(machines: &[Machine]) -> Vec<usize> {
     let has = |machine: &Machine| {
         let text = machine.within(&["ip", "-o", "address", "show", "dev", "eth0"]);
@@ -79,7 +156,11 @@ fn holders(machines: &[Machine]) -> Vec<usize> {
 fn watch(what: &str, machines: &[Machine], there: impl Fn(&[usize]) -> bool) -> Duration {
     let start = Instant::now();
     loop {
-        let now = holders(machines);
+        let mut now = holders(machines);
+        if now.len() > 1 {
+            // The machines are read one after the other, so a handover can fall in between.
+            now = holders(machines);
+        }
         assert!(now.len() < 2, "{what}: {VIP} is on {now:?}");
         if there(&now) {
             eprintln!("{what}: after {:.1} s", start.elapsed().as_secs_f64());

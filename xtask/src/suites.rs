@@ -116,7 +116,11 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),
-    ("vip", "three VMs: virtual IPs", &[all("tests prober"), SERVICES.only("every_box_of_virtual_ips")]),
+    ("vip", "engines in namespaces, then three VMs: virtual IPs", &[
+        all("appliance follow_engines").only("leases::"),
+        all("tests prober"),
+        SERVICES.only("every_box_of_virtual_ips"),
+    ]),
     ("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]),
     ("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[
         all("membership integration").only("simulation::").with(MANY_SEEDS),
@@ -125,6 +129,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("volumes integration").only("lease::").with(MANY_SEEDS),
         all("volumes integration").only("upkeep::").with(&[("HIVE_SEEDS", "20000")]),
         all("storage integration").only("random::").with(&[("HIVE_SEEDS", "20000")]),
+        all("lease integration").with(&[("HIVE_SEEDS", "20000")]),
         all("appliance follow_simulation").with(&[("HIVE_SEEDS", "2000")]),
         SERVICES.only("every_box_of_volumes"),
     ]),

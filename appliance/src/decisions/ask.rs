@@ -65,7 +65,8 @@ pub async fn volumes(socket: &Path, request: &str) -> Result<String, AskError> {
     put(socket, VOLUMES_PATH, Ok(request.into())).await
 }
 
-async fn put(
+/// Posts `body` to a socket of the daemon.
+pub(crate) async fn put(
     socket: &Path,
     path: &'static str,
     body: io::Result<Vec<u8>>,

@@ -11,6 +11,7 @@ mod serve;
 use hive_membership::Order;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use ask::put;
 pub use ask::{AskError, ask, fence, volumes};
 pub use serve::{Served, serve};
 

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::engine::Engine;
 use super::view::SwarmView;
+use super::voter;
 use crate::member::View;
 use crate::paths::Paths;
 use crate::peers::Answers;
@@ -35,6 +36,9 @@ pub struct Question {
     pub node: Option<String>,
     /// Whether it wants to know what the swarm says now, and waits for it; else, what it said last.
     pub fresh: bool,
+    /// Whether the sender respects address leases. Older releases omit it.
+    #[serde(default)]
+    leases: bool,
 }
 
 /// What it is told.
@@ -57,6 +61,7 @@ impl Question {
             version: VERSION,
             node,
             fresh,
+            leases: true,
         };
         // Our own types always become JSON.
         Bytes::from(serde_json::to_vec(&question).unwrap_or_default())
@@ -90,6 +95,8 @@ struct Known {
     /// When the last question to the swarm began that has ended, with or without an answer.
     tried: Option<Instant>,
     asking: bool,
+    /// Whether a request arrived during the current question.
+    is_awaited: bool,
 }
 
 impl Last {
@@ -100,6 +107,7 @@ impl Last {
     /// Asks anew in the background, unless that goes on or was done just now.
     fn renew(self: &Arc<Self>, engine: Engine) {
         let mut known = self.lock();
+        known.is_awaited = known.asking;
         if known.asking || known.tried.is_some_and(|at| at.elapsed() < RENEW) {
             return;
         }
@@ -111,24 +119,30 @@ impl Last {
             (known.asking, known.tried) = (false, Some(began));
             if let Ok(Ok(view)) = view {
                 known.view = Some(view);
+            } else if known.is_awaited {
+                // Waiting for the next request would use up most of a proof during an election.
+                drop(known);
+                last.renew(engine);
             }
         });
     }
 }
 
 /// Answers for the engine of these paths, as a node that `hived` knows by its own view.
-pub fn answers(paths: &Paths, seen: watch::Receiver<View>) -> Answers {
+pub fn answers(paths: &Paths, seen: watch::Receiver<View>, voter: Arc<voter::Service>) -> Answers {
     let engine = Engine::new(paths);
     let (places, last) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(Last::default()));
     Arc::new(move |name, question| {
-        let (engine, seen) = (engine.clone(), seen.clone());
+        let (engine, seen, voter) = (engine.clone(), seen.clone(), Arc::clone(&voter));
         let (places, last) = (Arc::clone(&places), Arc::clone(&last));
         Box::pin(async move {
             let question: Question = serde_json::from_slice(&question).ok()?;
             if question.version != VERSION {
                 return None;
             }
-            let swarm = seen.borrow().swarm.clone();
+            // An answer without a node is no part of a proof.
+            let is_admitted = question.leases || question.fresh || voter.admit_older_release(&name);
+            let swarm = seen.borrow().swarm.clone().filter(|_| is_admitted);
             let role = swarm.as_ref().map(|swarm| swarm.role);
             let manager = matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost));
             let mut tried = None;
@@ -167,8 +181,6 @@ fn is(view: &SwarmView, node: &str, host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::super::sample::view;
     use super::*;
 
@@ -183,11 +195,17 @@ mod tests {
     #[tokio::test]
     async fn who_is_in_no_swarm_says_so_and_another_version_gets_no_answer() {
         let (_told, seen) = watch::channel(View::default());
-        let answers = answers(&Paths::below(Path::new("/nowhere")), seen);
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::below(root.path());
+        let answers = answers(&paths, seen, voter::Service::new(&paths));
         let asked = Question::to_json(Some("1".into()), true);
         let answer = answers("h1.example".into(), asked).await.unwrap();
         let answer = Answer::from_json(&answer).unwrap();
         assert_eq!((answer.node, answer.view), (None, None));
+        assert!(!voter::sees_older_release(&paths));
+        let older = Bytes::from_static(br#"{"version":1,"node":"1","fresh":false}"#);
+        answers("h1.example".into(), older).await.unwrap();
+        assert!(voter::sees_older_release(&paths));
         let newer = Bytes::from_static(br#"{"version":2,"node":null,"fresh":true}"#);
         assert_eq!(answers("h1.example".into(), newer).await, None);
         assert!(

@@ -9,9 +9,11 @@ use std::time::Duration;
 use hive_inventory::follow::{
     AddressReport, AddressState, Complaint, FOLLOW_VERSION, FollowReport, MarkReport, RouterReport,
 };
+use hive_lease::{Candidate, Request, Votes};
 use hive_links::{Interface, Place, Port, choose};
 
 use super::fence::{PROOF_AGE, Word, proved_until};
+use super::leases::{LeaseDecision, Leases, Situation};
 use super::marks::{Relabel, marks};
 use super::ownership::{Claim, Turns, claims};
 use super::view::SwarmView;
@@ -105,6 +107,8 @@ pub struct Decision {
     pub report: FollowReport,
     /// When something is due by itself.
     pub wake: Option<Duration>,
+    /// Lease requests and permits.
+    pub leases: LeaseDecision,
 }
 
 /// What is remembered from one decision to the next.
@@ -123,6 +127,8 @@ pub struct Follower {
     /// for before does not show it.
     relabelling: BTreeMap<String, Option<Duration>>,
     wanted: BTreeMap<IpAddr, Wanted>,
+    /// Without them, it decides as older releases do.
+    leases: Option<Leases>,
 }
 
 impl Follower {
@@ -140,6 +146,25 @@ impl Follower {
             kept_until: Duration::from_millis(report.proved_until.unwrap_or_default()),
             held_before: held.collect(),
             ..Self::default()
+        }
+    }
+
+    /// Holds addresses only under a lease.
+    #[must_use]
+    pub fn with_leases(mut self, leases: Leases) -> Self {
+        self.leases = Some(leases);
+        self
+    }
+
+    /// The state of the lease protocol.
+    pub fn candidate(&self) -> Option<&Candidate> {
+        self.leases.as_ref().map(|leases| &leases.candidate)
+    }
+
+    /// Records a voter's response. A decision has to follow.
+    pub fn voted(&mut self, now: Duration, voter: &str, request: &Request, votes: Votes) {
+        if let Some(leases) = &mut self.leases {
+            leases.candidate.record(now, voter, request, votes);
         }
     }
 
@@ -188,6 +213,16 @@ impl Follower {
                 .filter_map(|(ip, claim)| Some((*ip, self.wanted_here(claim, &view, seen, me)?)))
                 .collect();
         }
+        let leases = match waits {
+            true => LeaseDecision::default(),
+            false => self.lease(at.now, seen, &view, &claims, &mut complaints),
+        };
+        for (ip, claim) in &claims {
+            if !claim.service.single && self.follows_swarm(at.now, *ip) {
+                let text = "its virtual IP follows only the oldest task while hosts of an older release are running; finish `hive upgrade`";
+                complaints.push((claim.service.name.clone(), text.into()));
+            }
+        }
         let orders = if waits {
             Vec::new()
         } else {
@@ -219,7 +254,7 @@ impl Follower {
             fenced,
             proved_until: (until > Duration::ZERO)
                 .then(|| u64::try_from(until.as_millis()).unwrap_or(u64::MAX)),
-            addresses: self.addresses(&claims, &view, me),
+            addresses: self.addresses(at.now, &claims, &view, me),
             marks,
             complaints: complaints
                 .into_iter()
@@ -231,6 +266,10 @@ impl Follower {
         let turns = self.turns.values();
         let waiting = turns.filter_map(|t| t.free_at(&view, self.watching_since?));
         let wakes = self.vips.values().filter_map(Vip::wake).chain(waiting);
+        let wakes = wakes.chain(
+            self.candidate()
+                .and_then(|candidate| candidate.wake(at.now)),
+        );
         let wakes = wakes.chain([until]).filter(|wake| *wake > at.now);
         Decision {
             orders,
@@ -238,7 +277,66 @@ impl Follower {
             leads,
             report,
             wake: wakes.min(),
+            leases,
         }
+    }
+
+    fn lease(
+        &mut self,
+        now: Duration,
+        seen: &Observation,
+        view: &SwarmView,
+        claims: &BTreeMap<IpAddr, Claim<'_>>,
+        complaints: &mut Vec<(String, String)>,
+    ) -> LeaseDecision {
+        let (Some(leases), Some(kernel)) = (&mut self.leases, &seen.kernel) else {
+            return LeaseDecision::default();
+        };
+        let addresses = kernel.interfaces.iter().flat_map(|on| &on.addresses);
+        let present = addresses.filter(|address| address.ours).map(|a| a.ip);
+        let active = self
+            .vips
+            .iter()
+            .filter(|(_, vip)| vip.is_in_use(kernel.asked));
+        let moved = self
+            .turns
+            .iter()
+            .filter(|(_, turns)| turns.former(view).is_some());
+        let situation = Situation {
+            now,
+            me: seen.me.as_deref().unwrap_or_default(),
+            view,
+            claims,
+            vips: &self.vips,
+            in_use: present.chain(active.map(|(ip, _)| *ip)).collect(),
+            moved: moved.map(|(ip, _)| *ip).collect(),
+        };
+        leases.apply(&situation, &mut self.wanted, complaints)
+    }
+
+    /// Whether Swarm's rule picks the holder.
+    fn follows_swarm(&self, now: Duration, ip: IpAddr) -> bool {
+        let leases = self.leases.as_ref();
+        leases.is_none_or(|leases| leases.is_mixed(now, ip))
+    }
+
+    /// The container that an address would be for on this host.
+    fn container<'a>(
+        &self,
+        claim: &Claim<'_>,
+        seen: &'a Observation,
+        me: &str,
+    ) -> Option<&'a Container> {
+        let view = &seen.swarm.as_ref()?.view;
+        let is_leased = self.leases.is_some() && view.nodes.len() > 1;
+        container_here(claim, seen, me).or_else(|| {
+            view.node(me).filter(|node| is_leased && !node.down)?;
+            let running = &seen.engine.as_ref()?.running;
+            let tasks = claim.service.tasks.iter();
+            let here = tasks.filter(|task| task.wanted && task.node.as_deref() == Some(me));
+            let healthy = here.filter(|task| running.contains_key(&task.id));
+            running.get(&healthy.min_by_key(|task| (&task.created, &task.id))?.id)
+        })
     }
 
     /// Takes note of who owns what in the newest answer.
@@ -248,6 +346,10 @@ impl Follower {
         };
         if answer.came == self.last_came && self.watching_since.is_some() {
             return;
+        }
+        if let Some(leases) = &mut self.leases {
+            let managers = answer.view.managers();
+            leases.candidate.observe_managers(answer.came, managers);
         }
         if self.watching_since.is_none() || answer.came > self.last_came + GAP {
             self.watching_since = Some(answer.came);
@@ -261,6 +363,7 @@ impl Follower {
         for (ip, turns) in &mut self.turns {
             let task = claims.get(ip).and_then(|claim| claim.task);
             let owner = task.and_then(|task| Some((task.id.as_str(), task.node.as_deref()?)));
+            turns.note_eviction(answer.came, &answer.view);
             turns.note(answer.came, owner, me);
         }
     }
@@ -272,7 +375,7 @@ impl Follower {
         seen: &Observation,
         me: &str,
     ) -> Option<Wanted> {
-        container_here(claim, seen, me)?;
+        self.container(claim, seen, me)?;
         let kernel = seen.kernel.as_ref()?;
         let ip = claim.wish.address.ip;
         let place = choose(&claim.wish.address, &kernel.interfaces);
@@ -348,7 +451,7 @@ impl Follower {
             if claim.wish.ports.is_none() && !claim.wish.snat {
                 continue;
             }
-            let Some(container) = container_here(claim, seen, me) else {
+            let Some(container) = self.container(claim, seen, me) else {
                 continue;
             };
             let fits = |address: &&IpAddr| address.is_ipv6() == ip.is_ipv6();
@@ -402,6 +505,7 @@ impl Follower {
 
     fn addresses(
         &self,
+        now: Duration,
         claims: &BTreeMap<IpAddr, Claim<'_>>,
         view: &SwarmView,
         me: &str,
@@ -410,18 +514,23 @@ impl Follower {
         let told = |ip: IpAddr| {
             let (claim, vip) = (claims.get(&ip), self.vips.get(&ip));
             let held = vip.and_then(Vip::held);
-            let owner = claim.and_then(|claim| claim.task?.node.as_deref());
+            let owner = claim.and_then(|claim| match &self.leases {
+                Some(leases) if !claim.service.single && !leases.is_mixed(now, ip) => {
+                    leases.owner(now, claim, view, me)
+                }
+                _ => Some(view.host(claim.task?.node.as_deref()?)),
+            });
             let state = match vip {
                 _ if held.is_some() => AddressState::Held,
                 Some(vip) if vip.claiming() => AddressState::Claiming,
-                _ if owner == Some(me) => AddressState::Waiting,
+                _ if owner == Some(view.host(me)) => AddressState::Waiting,
                 _ => AddressState::Elsewhere,
             };
             AddressReport {
                 address: ip,
                 service: claim.map(|c| c.service.name.clone()).unwrap_or_default(),
                 state,
-                owner: owner.map(|id| view.host(id)),
+                owner,
                 interface: held.map(|held| held.place.interface.clone()),
                 since: held.map(|held| rfc3339(held.since)),
                 router: held.and_then(|held| {

@@ -11,7 +11,7 @@
 //! said last, as long as a majority of the managers knows of nothing else: whoever led would need one of
 //! them, and that one would know.
 //!
-//! The bound. A host that is cut off at a moment gets no part of a proof that was asked for later, so it
+//! The bound, on which older releases rely instead of [leases](super::leases). A host that is cut off at a moment gets no part of a proof that was asked for later, so it
 //! drops its addresses [`PROOF_AGE`] after that moment at the latest. The swarm takes a node for dead
 //! three heartbeat periods after the last heartbeat; periods are 5 s with up to half a second more or
 //! less, and the last heartbeat was at most one period before the cut. So nothing that ran on the host is placed

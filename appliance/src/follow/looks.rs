@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hive_lease::{Request, Votes};
 use hive_links::Links;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::{Notify, mpsc, watch};
@@ -45,6 +46,8 @@ pub enum Look {
     Containers(Containers),
     /// Interfaces and addresses.
     Kernel(Kernel),
+    /// A voter's response to a lease request.
+    Votes(String, Request, Votes),
 }
 
 /// The clock that everything here goes by: since boot, sleep included, so that a proof is old when a
@@ -64,6 +67,10 @@ pub struct Hives {
     pub words: Questioner,
     /// For a worker's questions about the swarm.
     pub swarm: Questioner,
+    /// For lease requests.
+    pub leases: Questioner,
+    /// The full name of this host.
+    pub me: String,
 }
 
 /// What can be looked at now instead of in a moment, and what looks tell each other.

@@ -5,7 +5,7 @@
 //! on an event not being missed, nor on what an earlier daemon did: addresses, rules and labels carry a mark.
 //!
 //! [`decide`] puts it together, without I/O: [`fence`] says whether this host may hold addresses at
-//! all, [`ownership`] who may hold which and from when on, [`vip`] leads each address through its life, [`marks`]
+//! all, [`ownership`] which service has which, [`leases`] which host holds it, [`vip`] leads each address through its life, [`marks`]
 //! keeps node labels. The simulation (`tests/follow_simulation`) drives the same code through
 //! partitions and crashes.
 
@@ -13,6 +13,8 @@ pub mod answer;
 pub mod decide;
 pub mod engine;
 pub mod fence;
+pub mod leases;
+mod lifetime;
 mod looks;
 pub mod marks;
 pub mod ownership;
@@ -22,6 +24,8 @@ pub mod run;
 mod sample;
 pub mod view;
 pub mod vip;
+pub mod voter;
+mod votes;
 #[cfg(test)]
 mod weaknesses;
 pub use hive_links::wish;

@@ -1,4 +1,5 @@
-//! Which task a virtual IP follows, and when this host may take it from whoever may still have it.
+//! Which service has a virtual IP, and Swarm's rule for its holder. That rule applies beside older releases, which know
+//! no [leases](super::leases).
 //!
 //! A host that believes in an older answer of the swarm may hold an address for [`PROOF_AGE`] after
 //! the swarm has changed its mind. So a host that becomes the owner waits that long from the moment
@@ -8,6 +9,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
+
+use hive_inventory::follow::EVICTION_LABEL;
 
 use super::fence::PROOF_AGE;
 use super::view::{Service, Stage, SwarmView, Task};
@@ -40,12 +43,6 @@ pub fn claims<'a>(
         let Some(asked) = wishes.get(&service.id) else {
             continue;
         };
-        if !service.single && !asked.addresses.is_empty() {
-            complaints.push((
-                service.name.clone(),
-                "it may have several tasks, and a virtual IP can follow one only: the one that runs longest; set replicas to 1".to_owned(),
-            ));
-        }
         for wish in &asked.addresses {
             let ip = wish.address.ip;
             if let Some(first) = claims.get(&ip) {
@@ -88,6 +85,7 @@ pub struct Turns {
     earlier_until: Duration,
     /// Since when it follows a task on this host, as far as this host knows.
     mine_since: Option<Duration>,
+    saw_eviction: bool,
 }
 
 impl Turns {
@@ -112,6 +110,16 @@ impl Turns {
             }
             None => self.mine_since = None,
         }
+    }
+
+    /// Notes at `at` whether the former owner is evicted. Its task then looks ended, although it may still run.
+    pub fn note_eviction(&mut self, at: Duration, view: &SwarmView) {
+        let node = self.other.as_ref().and_then(|(_, node)| view.node(node));
+        let is_evicted = node.is_some_and(|node| node.labels.contains_key(EVICTION_LABEL));
+        if is_evicted && !self.saw_eviction {
+            self.earlier_until = at + PROOF_AGE;
+        }
+        self.saw_eviction = is_evicted;
     }
 
     /// When this host may take the address; `None` when it is not its owner. `watching_since` is
@@ -204,6 +212,22 @@ mod tests {
         assert_eq!(turns.free_at(&view, at(0)), Some(at(60) + PROOF_AGE));
         // The service was deleted and made again: of the old task nothing is known.
         view.services[0].tasks.truncate(1);
+        assert_eq!(turns.free_at(&view, at(0)), Some(at(60) + PROOF_AGE));
+    }
+
+    #[test]
+    fn the_rejected_task_of_an_evicted_host_is_waited_for() {
+        let mut service = running("web", "2", &[]);
+        service.tasks.push(task("old", "1", Stage::Ended));
+        let mut view = view(vec![service]);
+        let labels = &mut view.nodes[0].labels;
+        labels.insert(EVICTION_LABEL.into(), "unreachable".into());
+        let mut turns = Turns::default();
+        turns.note(at(50), Some(("old", "1")), "2");
+        for second in [60, 62] {
+            turns.note_eviction(at(second), &view);
+            turns.note(at(second), Some(("t-web", "2")), "2");
+        }
         assert_eq!(turns.free_at(&view, at(0)), Some(at(60) + PROOF_AGE));
     }
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use hive_inventory::follow::{AddressState, FOLLOW_VERSION, FollowReport};
 
@@ -12,6 +13,22 @@ use crate::durable;
 pub fn read(path: &Path) -> Option<FollowReport> {
     let report: FollowReport = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
     (report.version == FOLLOW_VERSION).then_some(report)
+}
+
+/// Corrects the report of a daemon that has stopped: a running one gives up its addresses when its proof expires.
+pub(crate) fn discard_if_outdated(report: &mut FollowReport) {
+    let expired =
+        |until| Duration::from_millis(until) + Duration::from_secs(1) < super::looks::now();
+    if !report.proved_until.is_some_and(expired) {
+        return;
+    }
+    let addresses = report.addresses.iter_mut();
+    for address in addresses.filter(|address| address.state == AddressState::Held) {
+        address.state = AddressState::Waiting;
+        report.fenced = Some(
+            "follow-swarm-service no longer renews this host's virtual IPs; run `systemctl restart follow-swarm-service`".into(),
+        );
+    }
 }
 
 fn write(path: &Path, report: &FollowReport) -> io::Result<()> {

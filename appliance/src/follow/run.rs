@@ -1,11 +1,14 @@
 //! The loop: take in what was seen, decide, hand out what is to be done, tell.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::follow::{Complaint, FOLLOW_VERSION, FollowReport, MARK_COMPANION};
+use hive_lease::Candidate;
 use hive_links::{Links, ports};
 use tokio::runtime;
 use tokio::sync::{mpsc, watch};
@@ -13,11 +16,14 @@ use tokio::time::timeout;
 
 use super::decide::{Follower, Lead, Observation};
 use super::engine::Engine;
+use super::leases::{LeaseDecision, Leases, Permit};
 use super::looks::{self, Hives, Look, Nudges, now};
 use super::report::{self, Told};
 use super::view::SwarmView;
 use super::vip::Moment;
 use super::workers::{self, Workers};
+use super::{voter, votes};
+use crate::failover::Timers;
 use crate::member::site::{Place, place};
 use crate::paths::Paths;
 use crate::peers::Questioner;
@@ -27,8 +33,10 @@ use crate::{calendar, notify, observe};
 const ROUND: Duration = Duration::from_secs(1);
 /// Things that wait to be taken in.
 const QUEUE: usize = 64;
+/// Below `/run`: the [`Candidate`].
+const LEASES: &str = "hive/leases.json";
 
-/// Runs until the process is ended. What the host holds then stays: the next one goes on with it.
+/// Runs until the process is ended. Addresses then stay until their leases end, so a restart keeps them.
 ///
 /// # Errors
 /// The kernel or systemd can't be spoken to, in words.
@@ -84,6 +92,30 @@ struct Hands {
     workers: Workers,
     relabelled: mpsc::Sender<(String, Result<(), String>)>,
     leads: watch::Sender<Option<Vec<Lead>>>,
+    permits: watch::Sender<BTreeMap<IpAddr, Permit>>,
+    outbox: votes::Outbox,
+    leases_file: PathBuf,
+}
+
+impl Hands {
+    fn apply_leases(&self, decision: LeaseDecision, candidate: &Candidate) {
+        for line in decision.log {
+            eprintln!("{line}");
+        }
+        let changed = decision
+            .permits
+            .filter(|new| *new != *self.permits.borrow());
+        if changed.is_some() || decision.request.is_some() {
+            // Before the request, or a restarted daemon could rely on votes that it releases.
+            voter::store(&self.leases_file, candidate);
+        }
+        if let Some(permits) = changed {
+            self.permits.send_replace(permits);
+        }
+        if let Some(request) = decision.request {
+            self.outbox.send_replace((request, candidate.voters()));
+        }
+    }
 }
 
 async fn work(paths: Paths) -> Result<(), String> {
@@ -104,6 +136,14 @@ async fn work(paths: Paths) -> Result<(), String> {
     let (relabelled, all_relabelled) = mpsc::channel(QUEUE);
     let (leads, wanted) = watch::channel(None);
     let (trouble, rules) = watch::channel(None);
+    let (permits, permitted) = watch::channel(BTreeMap::new());
+    let outbox = votes::start(&paths, hives.as_ref(), &look);
+    let leases_file = paths.run(LEASES);
+    let candidate = voter::load(&leases_file).unwrap_or_else(|| {
+        let me = hives.as_ref().and_then(|hives| hives.me.split('.').next());
+        Candidate::new(me.unwrap_or_default())
+    });
+    let leases = Leases::new(candidate, Timers::read(&paths).standby_term);
     looks::start(&engine, links, hives, &nudges, &look);
     tokio::spawn(workers::rules(wanted, trouble));
     let mut ends = Ends {
@@ -115,15 +155,18 @@ async fn work(paths: Paths) -> Result<(), String> {
     let mut hands = Hands {
         engine,
         nudges,
-        workers: Workers::new(links, done),
+        workers: Workers::new(links, permitted, done),
         relabelled,
         leads,
+        permits,
+        outbox,
+        leases_file,
     };
     let before = report::read(&paths.follow);
     let resumed = before
         .as_ref()
         .map(|r| Follower::resumed(r, calendar::from_rfc3339));
-    let mut follower = resumed.unwrap_or_default();
+    let mut follower = resumed.unwrap_or_default().with_leases(leases);
     let mut told = Told::before(&paths.follow, before.unwrap_or_else(nothing));
     notify::ready().map_err(|e| format!("telling systemd that the daemon is up: {e}"))?;
     let mut pause = Duration::ZERO;
@@ -131,6 +174,9 @@ async fn work(paths: Paths) -> Result<(), String> {
         take_in(&mut ends, &mut follower, &mut seen, &hands.nudges, pause).await;
         let at = moment();
         let mut decision = follower.decide(at, &seen);
+        if let Some(candidate) = follower.candidate() {
+            hands.apply_leases(decision.leases, candidate);
+        }
         for (ip, turn, order) in decision.orders {
             hands.workers.order(ip, turn, order);
         }
@@ -211,6 +257,8 @@ fn site(paths: &Paths, groups: &mut BTreeSet<String>) -> Result<Option<Arc<Hives
             Ok(Some(Arc::new(Hives {
                 words: ways()?,
                 swarm: ways()?,
+                leases: ways()?,
+                me: me.clone(),
             })))
         }
     }
@@ -226,7 +274,7 @@ async fn take_in(
 ) {
     let first = timeout(pause, async {
         tokio::select! {
-            Some(look) = ends.looks.recv() => see(seen, look),
+            Some(look) = ends.looks.recv() => see(seen, follower, look),
             Some((ip, turn, outcome)) = ends.done.recv() => {
                 follower.outcome(moment(), ip, turn, outcome);
                 nudges.kernel.notify_one();
@@ -237,7 +285,7 @@ async fn take_in(
     });
     let _ = first.await;
     while let Ok(look) = ends.looks.try_recv() {
-        see(seen, look);
+        see(seen, follower, look);
     }
     while let Ok((ip, turn, outcome)) = ends.done.try_recv() {
         follower.outcome(moment(), ip, turn, outcome);
@@ -256,7 +304,7 @@ fn relabelled(follower: &mut Follower, nudges: &Nudges, (node, end): (String, Re
     nudges.swarm.notify_one();
 }
 
-fn see(seen: &mut Observation, look: Look) {
+fn see(seen: &mut Observation, follower: &mut Follower, look: Look) {
     match look {
         Look::Me(me) => {
             if me.is_none() {
@@ -270,6 +318,7 @@ fn see(seen: &mut Observation, look: Look) {
         }
         Look::Containers(containers) => seen.engine = Some(containers),
         Look::Kernel(kernel) => seen.kernel = Some(kernel),
+        Look::Votes(voter, request, votes) => follower.voted(now(), &voter, &request, votes),
     }
 }
 

@@ -1,7 +1,7 @@
 //! What the swarm says, as far as it is needed here. It goes over the wire too: a worker is told by a
 //! manager's hived.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +84,12 @@ impl SwarmView {
     /// A node by its id.
     pub fn node(&self, id: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// The host names of the managers.
+    pub fn managers(&self) -> BTreeSet<String> {
+        let managers = self.nodes.iter().filter(|node| node.manager);
+        managers.map(|node| node.host.clone()).collect()
     }
 
     /// A task by its id.

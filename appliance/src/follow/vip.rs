@@ -186,6 +186,20 @@ impl Vip {
         matches!(self.phase, Phase::Adding(_))
     }
 
+    /// Whether it is not tried for a while after a failure.
+    pub fn is_resting(&self) -> bool {
+        matches!(self.phase, Phase::Resting(_))
+    }
+
+    /// Whether the kernel may have or get it, although a look at `looked` does not show it.
+    pub fn is_in_use(&self, looked: Duration) -> bool {
+        match self.phase {
+            Phase::Idle | Phase::Resting(_) => false,
+            Phase::Removing(..) => looked < self.changed,
+            _ => true,
+        }
+    }
+
     /// Whether nothing of it is left to remember.
     pub fn is_over(&self) -> bool {
         matches!(self.phase, Phase::Idle)

@@ -251,7 +251,7 @@ fn several_replicas_have_one_owner() {
     let mut bench = Bench::new(view(vec![service]));
     bench.live(20);
     assert!(bench.addresses.contains(&ip()));
-    bench.complains("set replicas to 1");
+    bench.complains("follows only the oldest task");
     let mut view = bench.view();
     view.services[0].tasks[0].created = "2026-03-01T00:00:00Z".into();
     bench.look(view);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hive_links::{Interface, Links, Place, ports};
@@ -11,10 +12,13 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::decide::Lead;
+use super::lifetime::{Keeper, Permits};
 use super::vip::{Order, Outcome};
 
 /// How long the network is asked whether somebody has an address.
 const PROBE: Duration = Duration::from_millis(900);
+/// The same for an address that another host of the swarm had before.
+const TAKEOVER_PROBE: Duration = Duration::from_millis(150);
 /// How long a router may take to answer; the first question may need its hardware address.
 const PING: Duration = Duration::from_secs(2);
 /// Rules are looked at again so often while there are any: Docker makes its chains anew when it starts.
@@ -26,15 +30,17 @@ pub type Done = (IpAddr, u64, Outcome);
 /// A worker for each address that there was an order for.
 pub struct Workers {
     links: Links,
+    permits: Permits,
     lines: BTreeMap<IpAddr, UnboundedSender<(u64, Order)>>,
     done: mpsc::Sender<Done>,
 }
 
 impl Workers {
     /// None yet. Outcomes come out at `done`.
-    pub fn new(links: Links, done: mpsc::Sender<Done>) -> Self {
+    pub fn new(links: Links, permits: Permits, done: mpsc::Sender<Done>) -> Self {
         Self {
             links,
+            permits,
             lines: BTreeMap::new(),
             done,
         }
@@ -44,7 +50,10 @@ impl Workers {
     pub fn order(&mut self, ip: IpAddr, turn: u64, order: Order) {
         let line = self.lines.entry(ip).or_insert_with(|| {
             let (line, orders) = mpsc::unbounded_channel();
-            tokio::spawn(work(self.links, ip, orders, self.done.clone()));
+            let keeper = Arc::new(Keeper::new(self.links, ip, self.permits.clone()));
+            let done = self.done.clone();
+            tokio::spawn(work(self.links, Arc::clone(&keeper), ip, orders, done));
+            tokio::spawn(async move { keeper.run().await });
             line
         });
         // It ends with the daemon only.
@@ -54,6 +63,7 @@ impl Workers {
 
 async fn work(
     links: Links,
+    keeper: Arc<Keeper>,
     ip: IpAddr,
     mut orders: UnboundedReceiver<(u64, Order)>,
     done: mpsc::Sender<Done>,
@@ -62,7 +72,7 @@ async fn work(
     while let Some((turn, order)) = next.take() {
         // Half a change to the kernel is worse than a late one, and neither waits for the network.
         let changes = matches!(order, Order::Add(_) | Order::Remove(_));
-        let carried = carry_out(&links, ip, &order);
+        let carried = carry_out(&links, &keeper, ip, &order);
         tokio::pin!(carried);
         let outcome = match changes {
             true => Some(carried.await),
@@ -83,7 +93,7 @@ async fn work(
     }
 }
 
-async fn carry_out(links: &Links, ip: IpAddr, order: &Order) -> Outcome {
+async fn carry_out(links: &Links, keeper: &Keeper, ip: IpAddr, order: &Order) -> Outcome {
     if let (Order::Probe(_), Some(platform)) = (order, crate::observe::platform())
         && !platform.has_virtual_ips()
     {
@@ -91,17 +101,15 @@ async fn carry_out(links: &Links, ip: IpAddr, order: &Order) -> Outcome {
             "virtual IPs cannot move on {platform}; publish a port behind a load balancer instead"
         )));
     }
+    let probe = match keeper.permit() {
+        Some(permit) if permit.is_takeover => TAKEOVER_PROBE,
+        _ => PROBE,
+    };
     match order {
-        Order::Add(place) => {
-            let added = links.add(place, ip).await;
-            Outcome::Added(added.map(|_| ()).map_err(words))
-        }
-        Order::Remove(place) => {
-            let removed = links.remove(place.index, ip).await;
-            Outcome::Removed(removed.map(|_| ()).map_err(words))
-        }
+        Order::Add(place) => Outcome::Added(keeper.add(place).await),
+        Order::Remove(place) => Outcome::Removed(keeper.remove(place).await),
         Order::Probe(place) => Outcome::Probed(match interface(links, place).await {
-            Ok(on) => links.probe(&on, ip, PROBE).await.map_err(words),
+            Ok(on) => links.probe(&on, ip, probe).await.map_err(words),
             Err(words) => Err(words),
         }),
         Order::Announce(place) => Outcome::Announced(match interface(links, place).await {
@@ -174,6 +182,10 @@ async fn make_rules(leads: &[Lead]) -> Result<(), String> {
     };
     let wanted = leads.iter().map(forward).collect::<Result<Vec<_>, _>>()?;
     let outcome = ports::reconcile(&wanted).await.map_err(words)?;
+    if outcome.table == ports::Table::Written {
+        let forwards = Vec::from_iter(wanted.iter().map(ToString::to_string));
+        eprintln!("<6>forwarding {} EVENT=forwarded", forwards.join("; "));
+    }
     if !outcome.complete() && !wanted.is_empty() {
         return Err(
             "Docker's DOCKER-USER chain is missing, so virtual IP ports are not \

@@ -21,9 +21,8 @@ use tokio::sync::{mpsc, oneshot, watch as channel};
 use tokio::time::sleep;
 
 use crate::calendar;
-use crate::follow::answer::answers;
 use crate::paths::Paths;
-use crate::peers::{FOLLOW_PATH, Peers, Questions, Site};
+use crate::peers::{Peers, Questions, Site};
 use crate::swarm::Engine;
 
 pub use record::RecordError;
@@ -82,7 +81,7 @@ pub async fn run(
     paths: Paths,
     decisions: mpsc::Receiver<Decision>,
     view: channel::Sender<View>,
-    mut questions: Questions,
+    questions: Questions,
 ) {
     let seed = match seed {
         Ok(seed) => seed,
@@ -91,7 +90,6 @@ pub async fn run(
     match site::place(seed.as_ref()) {
         Place::Outside { why } | Place::Unproved { why } => refuse(decisions, why).await,
         Place::Hive(hive) => {
-            questions.insert(FOLLOW_PATH, answers(&paths, view.subscribe()));
             let started = Peers::start(&Site {
                 me: &hive.config.me,
                 hives: &hive.hives,

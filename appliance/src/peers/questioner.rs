@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use hive_inventory::seed::{Identity, Peer};
+use hyper::StatusCode;
 use hyper::body::Bytes;
 use tokio::sync::Mutex;
 
-use super::caller::Line;
+use super::caller::{CallError, Line};
 use super::tls::Tls;
 
 /// The ways to all other hives, a connection each.
@@ -57,5 +58,22 @@ impl Questioner {
         let line = self.0.get(hive).ok_or("is not a swarm node in the seed")?;
         let mut line = line.lock().await;
         line.ask(path, question).await.map_err(|e| e.to_string())
+    }
+
+    /// Like [`Self::ask`], but returns `None` if the peer's release does not have this path.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub async fn ask_if_supported(
+        &self,
+        hive: &str,
+        path: &'static str,
+        question: Bytes,
+    ) -> Result<Option<Bytes>, String> {
+        let line = self.0.get(hive).ok_or("is not a swarm node in the seed")?;
+        match line.lock().await.ask(path, question).await {
+            Err(CallError::Refused(StatusCode::NOT_FOUND)) => Ok(None),
+            response => response.map(Some).map_err(|e| e.to_string()),
+        }
     }
 }

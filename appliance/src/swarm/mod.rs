@@ -39,6 +39,25 @@ const MANAGER_PORT: u16 = 2377;
 /// Docker itself gives up after this many seconds when it has no leader to ask, so bollard waits longer.
 const LONGEST_CALL: u64 = 120;
 
+/// A read that was forwarded to a dead leader hangs even after the election, so it is repeated this often.
+const HEDGE: Duration = Duration::from_millis(1500);
+
+/// Repeats a slow read, with at most two requests in flight. The first request is never abandoned.
+async fn hedged<F: Future>(read: impl Fn() -> F) -> F::Output {
+    let repeated = async {
+        tokio::time::sleep(HEDGE).await;
+        loop {
+            if let Ok(result) = timeout(HEDGE, read()).await {
+                return result;
+            }
+        }
+    };
+    tokio::select! {
+        result = read() => result,
+        result = repeated => result,
+    }
+}
+
 /// The engine of this host.
 #[derive(Debug)]
 pub struct Engine {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bollard::models::{Node as Entry, NodeState};
 use bollard::query_parameters::ListNodesOptions;
 
-use super::{Engine, EngineError};
+use super::{Engine, EngineError, hedged};
 
 /// Without a leader there is no answer, however long one waits.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -51,7 +51,7 @@ impl Engine {
     async fn node_entries(&self) -> Result<Vec<Entry>, String> {
         let listed = async {
             let docker = self.connect()?;
-            let listing = docker.list_nodes(None::<ListNodesOptions>);
+            let listing = hedged(|| docker.list_nodes(None::<ListNodesOptions>));
             self.bounded("listing nodes", PATIENCE, listing).await
         };
         listed.await.map_err(|e: EngineError| e.to_string())

@@ -25,7 +25,8 @@ impl Engine {
     /// Docker does not answer, or is no manager with a majority; in words.
     pub async fn volume_records(&self) -> Result<Records, String> {
         let doing = "reading the records of volumes";
-        let list = |docker: Docker| async move { hive_records::list(&docker).await };
+        let list =
+            |docker: Docker| async move { super::hedged(|| hive_records::list(&docker)).await };
         self.raft(doing, list).await
     }
 

@@ -88,17 +88,10 @@ impl Access {
         Some((swarm.node.clone()?, swarm.role == SwarmRole::Manager))
     }
 
-    /// Whether this host is a manager that has lost contact with `host`, but not with most of the others.
-    pub(super) fn misses(&self, host: &str) -> bool {
-        let is_manager = matches!(self.node(), Some((_, true)));
-        let view = self.view.borrow();
-        let mut missing = view
-            .peers
-            .iter()
-            .filter(|peer| peer.host != self.me && !peer.heard);
-        is_manager
-            && missing.clone().count() * 2 < self.hives.len()
-            && missing.any(|peer| short(&peer.host) == host && peer.last_heard.is_some())
+    /// Whether this host is a manager, with or without a leader.
+    pub(super) fn is_raft_member(&self) -> bool {
+        let role = self.view.borrow().swarm.as_ref().map(|swarm| swarm.role);
+        matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost))
     }
 
     /// This host's own way to Raft, while it is a manager of the swarm with this epoch: for those who ask

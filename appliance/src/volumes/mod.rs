@@ -53,6 +53,7 @@ use hive_inventory::seed::Seed;
 use tokio::sync::watch;
 
 pub use answer::answers;
+pub(crate) use eviction::{PATH as SILENCE_PATH, start as start_eviction};
 pub use host::Host;
 pub use locks::Held;
 pub use look::HereOwned;

@@ -18,7 +18,7 @@ use super::effort::Effort;
 use super::host::Host;
 use super::raft::Reading;
 use super::schedule::{Schedule, Turn};
-use super::{events, eviction, kept, labels, look, replacement, report};
+use super::{events, kept, labels, look, replacement, report};
 
 /// Pause between readings while something is not as it should be.
 const UNSETTLED: Duration = Duration::from_secs(5);
@@ -43,9 +43,6 @@ pub async fn run(host: Arc<Host>) {
     tokio::spawn(follow(Arc::clone(&host)));
     tokio::spawn(replacement::run(Arc::clone(&host)));
     events::follow(&host);
-    for (peer, address) in host.addresses.iter().filter(|(peer, _)| *peer != host.me()) {
-        tokio::spawn(eviction::watch(Arc::clone(&host), peer.clone(), *address));
-    }
     let (sender, mut news) = mpsc::channel(QUEUE);
     let mut schedule = Schedule::default();
     let (mut read_at, mut reading, mut could_read) = (Some(Instant::now()), false, false);

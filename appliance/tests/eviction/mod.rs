@@ -4,17 +4,18 @@
 #[path = "../../src/volumes/sample.rs"]
 mod volumes;
 
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use bollard::Docker;
 use bollard::models::{Node, NodeState, Task, TaskState};
+use hive_inventory::follow::{EVICTED, EVICTION_LABEL};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::runtime::Runtime;
 
-use crate::engines::image::{busybox, import};
-use crate::engines::{Machine, Switch, missing, runtime, wait};
-use crate::{Authority, address, seed};
+use crate::engines::{Machine, runtime, wait};
+use crate::{Site, VIP, watch};
 
 /// A manager that stays up.
 struct Observer<'a>(&'a Runtime, Docker);
@@ -57,7 +58,7 @@ impl Observer<'_> {
                 "ContainerSpec": {"Image": "tiny", "Command": ["/bin/busybox", "sleep", "100000"], "StopGracePeriod": 1},
                 "Networks": [{"Target": "host"}],
                 "Placement": {"Constraints": constraints},
-                "RestartPolicy": {"Condition": "on-failure"},
+                "RestartPolicy": {"Condition": "on-failure", "Delay": 1_000_000_000},
             },
         });
         let created = self
@@ -65,55 +66,65 @@ impl Observer<'_> {
             .create_service(serde_json::from_value(spec).unwrap(), None);
         self.0.block_on(created).unwrap().id.unwrap()
     }
+
+    /// Creates a volume record with replicas on two hosts, and returns the constraint of its services.
+    fn create_volume(&self, site: &Site, id: u8, replicas: [usize; 2]) -> String {
+        let volume = format!("data{id}");
+        let mut record = volumes::pair(&volume, id);
+        let hosts = replicas.map(|index| format!("f{}", index + 1));
+        record.state.lease.current = hosts.clone().into();
+        let parts = record.state.hosts.into_values();
+        record.state.hosts = hosts.into_iter().zip(parts).collect();
+        let created = hive_records::create(&self.1, &record.identity, &record.state);
+        self.0.block_on(created).unwrap();
+        wait("volume labels", &site.machines.each_ref(), || {
+            let is_labelled = |index| self.label(index, &volume).as_deref() == Some("true");
+            replicas.into_iter().all(is_labelled)
+        });
+        format!("node.labels.hive.volume.{volume} == true")
+    }
 }
 
-/// Fails the leader and restores it. Returns whether its task was evicted rather than left to Swarm.
-fn fail_leader(machines: &[&Machine], id: u8, set_failed: impl Fn(&Machine, bool)) -> bool {
-    let runtime = runtime();
-    let first = Observer(&runtime, machines[0].docker());
-    let leads =
-        |index: &usize| first.node(*index).unwrap().manager_status.unwrap().leader == Some(true);
-    let leader = (0..3).find(leads).unwrap();
-    let other = (leader + 1) % 3;
-    let swarm = Observer(&runtime, machines[other].docker());
-    let node = swarm.node(leader).unwrap().id;
+/// Starts a single task with an address on `host`, constrained as the CLI does it.
+fn deploy_address(site: &Site, host: usize) {
+    let (pin, name) = (format!("node.hostname==f{}", host + 1), "web");
+    site.docker(host, &format!(
+        "service create -d --name {name} --label HIVE_VIP={VIP} --network host --restart-delay 1s \
+         --constraint node.labels.{EVICTION_LABEL}!={EVICTED} --constraint {pin} \
+         --stop-grace-period 1s --no-resolve-image tiny /bin/busybox sleep 100000"
+    ));
+    watch("the address is held", &site.machines, |now| now == [host]);
+    site.docker(
+        host,
+        &format!("service update -d --constraint-rm {pin} {name}"),
+    );
+}
 
-    let volume = format!("data{id}");
-    let mut record = volumes::pair(&volume, id);
-    let hosts = [leader, other].map(|index| format!("f{}", index + 1));
-    record.state.lease.current = hosts.clone().into();
-    record.state.hosts = hosts
-        .into_iter()
-        .zip(record.state.hosts.into_values())
-        .collect();
-    runtime
-        .block_on(hive_records::create(
-            &swarm.1,
-            &record.identity,
-            &record.state,
-        ))
-        .unwrap();
-    let labelled = || {
-        [leader, other]
-            .iter()
-            .all(|index| swarm.label(*index, &volume).as_deref() == Some("true"))
-    };
-    wait("volume labels", machines, labelled);
-    let mirrored = swarm.deploy(2, &[format!("node.labels.hive.volume.{volume} == true")]);
+/// Fails a host and restores it. Returns whether its tasks were evicted rather than left to Swarm.
+fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool)) -> bool {
+    let (runtime, machines) = (runtime(), &site.machines.each_ref());
+    let other = (victim + 1) % 3;
+    let swarm = Observer(&runtime, machines[other].docker());
+    let node = swarm.node(victim).unwrap().id;
+    let mirrored = swarm.deploy(2, &[swarm.create_volume(site, id, [victim, other])]);
     let plain = swarm.deploy(3, &[]);
-    let running = |service: &str, on_leader: bool| {
+    let running = |service: &str, on_victim: bool| {
         let tasks = swarm.tasks(service, TaskState::RUNNING);
+        let tasks = tasks.iter();
         tasks
-            .iter()
-            .filter(|task| (task.node_id == node) == on_leader)
+            .filter(|task| (task.node_id == node) == on_victim)
             .count()
     };
-    wait("tasks on the leader", machines, || {
+    wait("tasks on the host", machines, || {
         running(&mirrored, true) + running(&plain, true) == 2
     });
+    deploy_address(site, victim);
 
-    set_failed(machines[leader], true);
+    set_failed(machines[victim], true);
     let start = Instant::now();
+    watch("the address moved", &site.machines, |now| {
+        now.len() == 1 && now[0] != victim
+    });
     wait("the service with a volume moved", machines, || {
         running(&mirrored, false) == 2
     });
@@ -122,52 +133,114 @@ fn fail_leader(machines: &[&Machine], id: u8, set_failed: impl Fn(&Machine, bool
         running(&plain, false) == 3
     });
     eprintln!(
-        "outage: {moved:.1?} with a volume, {:.1?} left to Swarm",
+        "outage: {moved:.1?} with an address and a volume, {:.1?} left to Swarm",
         start.elapsed()
     );
     let evicted = !swarm.tasks(&mirrored, TaskState::REJECTED).is_empty();
+    let states = site.docker(other, "service ps web --format {{.CurrentState}}");
+    assert_eq!(states.contains("Rejected"), evicted, "{}", site.stories());
 
-    set_failed(machines[leader], false);
+    set_failed(machines[victim], false);
     wait(
-        "the node is back with its labels and has stopped its containers",
+        "the node is back with its labels and without containers",
         machines,
         || {
-            let containers = runtime.block_on(machines[leader].docker().list_containers(None));
-            swarm.state(leader) == Some(NodeState::READY)
-                && labelled()
+            let containers = runtime.block_on(machines[victim].docker().list_containers(None));
+            swarm.state(victim) == Some(NodeState::READY)
+                && swarm.label(victim, &format!("data{id}")).as_deref() == Some("true")
+                && swarm.label(victim, "_node").is_none()
                 && containers.is_ok_and(|all| all.is_empty())
         },
     );
+    site.docker(other, &format!("service rm web {mirrored} {plain}"));
     evicted
+}
+
+fn stall(machine: &Machine, is_stalled: bool) {
+    machine.signal(if is_stalled {
+        Signal::STOP
+    } else {
+        Signal::CONT
+    });
 }
 
 #[test]
 #[ignore = "suite failover"]
-fn an_unreachable_leader_is_evicted_and_a_stalled_one_is_not() {
-    if let Some(reason) =
-        missing().or_else(|| busybox().is_none().then(|| "no static busybox".into()))
-    {
-        hive_testkit::skip(&reason);
-        return;
+fn an_unreachable_host_is_evicted_and_a_stalled_one_is_not() {
+    let Some(site) = Site::start() else { return };
+    let unplug = |machine: &Machine, is_out: bool| machine.plug(&site.switch, !is_out);
+    let follower = || (site.leader() + 1) % 3;
+    assert!(fail(&site, 1, follower(), unplug), "{}", site.stories());
+    assert!(fail(&site, 2, site.leader(), unplug), "{}", site.stories());
+    assert!(!fail(&site, 3, follower(), stall), "{}", site.stories());
+    if std::env::var_os("HIVE_STORIES").is_some() {
+        eprintln!("{}", site.stories());
     }
-    let directory = tempfile::tempdir().unwrap();
-    let (switch, authority) = (Switch::new(), Authority::new("follow CA"));
-    let site = [1, 2, 3];
-    let machines = site.map(|number| {
-        let mut machine = Machine::new(directory.path(), &format!("f{number}"), address(number));
-        machine.on(&switch, &seed(&authority, number, &site));
-        machine
+}
+
+#[test]
+#[ignore = "suite failover"]
+fn load_and_short_pauses_evict_nobody() {
+    let Some(site) = Site::start() else { return };
+    let (runtime, machines) = (runtime(), &site.machines.each_ref());
+    let swarm = Observer(&runtime, machines[0].docker());
+    let services = [0, 1].map(|host| {
+        let constraint = swarm.create_volume(&site, host as u8 + 1, [host, host + 1]);
+        swarm.deploy(2, &[constraint])
     });
-    let machines = machines.each_ref();
-    wait("three managers", &machines, || {
-        let managers = |machine: &Machine| machine.status()?.swarm?.managers_reachable;
-        machines.iter().all(|machine| managers(machine) == Some(3))
+    wait("all tasks run", machines, || {
+        services
+            .iter()
+            .all(|id| swarm.tasks(id, TaskState::RUNNING).len() == 2)
+    });
+    deploy_address(&site, 0);
+    let tasks = || site.docker(0, &format!("service ps -q web {}", services.join(" ")));
+    let before = tasks();
+    site.docker(
+        0,
+        "service create -d --name load --mode global --network host --stop-grace-period 1s \
+         --no-resolve-image tiny /bin/busybox md5sum /dev/zero",
+    );
+    wait("the load runs", machines, || {
+        let states = site.docker(0, "service ps load --format {{.CurrentState}}");
+        states.matches("Running").count() == 3
     });
     for machine in machines {
-        runtime().block_on(import(&machine.docker(), &[]));
+        // A paused VM's kernel does not respond either.
+        machine.plug(&site.switch, false);
+        stall(machine, true);
+        sleep(Duration::from_secs(3));
+        machine.plug(&site.switch, true);
+        stall(machine, false);
+        sleep(Duration::from_secs(4));
     }
-    assert!(fail_leader(&machines, 1, |machine, failed| machine
-        .plug(&switch, !failed)));
-    assert!(!fail_leader(&machines, 2, |machine, failed| machine
-        .signal(if failed { Signal::STOP } else { Signal::CONT })));
+    site.docker(0, "service rm load");
+    let stories = site.stories();
+    assert!(
+        stories.contains("STEP=silent") && !stories.contains("STEP=evicted"),
+        "{stories}"
+    );
+    assert_eq!(tasks(), before);
+    watch("the address is where it was", &site.machines, |now| {
+        now == [0]
+    });
+
+    let advice = || {
+        let notices = machines[0].status().unwrap().notices;
+        let notice = notices.iter().find(|text| text.contains("heartbeat"))?;
+        Some(
+            notice
+                .split('`')
+                .nth(1)?
+                .strip_prefix("docker ")?
+                .to_owned(),
+        )
+    };
+    assert_eq!(advice(), None);
+    site.docker(0, "swarm update --dispatcher-heartbeat 4s");
+    wait("a changed heartbeat is reported", machines, || {
+        advice().is_some()
+    });
+    site.docker(0, &advice().unwrap());
+    wait("the advice resolves it", machines, || advice().is_none());
 }

@@ -9,10 +9,12 @@ use hive_appliance::follow::decide::{
     Answer, Container, Containers, Follower, Kernel, Observation,
 };
 use hive_appliance::follow::fence::Word;
+use hive_appliance::follow::leases::{Leases, Permit};
 use hive_appliance::follow::marks::Relabel;
 use hive_appliance::follow::view::SwarmView;
 use hive_appliance::follow::vip::{Moment, Order, Outcome};
 use hive_inventory::follow::FollowReport;
+use hive_lease::{Candidate, Request, SHORT_TERM, Voter, Votes};
 use hive_links::{Address, Interface};
 
 pub fn ms(now: u64) -> Duration {
@@ -50,6 +52,8 @@ pub struct Daemon {
     /// Answers under way: when they come, when they were asked for.
     pub views: Vec<(u64, u64, Option<SwarmView>)>,
     pub words: Vec<(u64, u64, usize, Last)>,
+    /// When they come, and from which host.
+    pub votes: Vec<(u64, usize, Request, Votes)>,
     pub ask_at: u64,
     pub wake: u64,
     pub engine_at: u64,
@@ -70,6 +74,13 @@ pub struct Host {
     pub renew_at: u64,
     /// What the daemon wrote down, in memory.
     pub report: Option<FollowReport>,
+    pub candidate: Option<Candidate>,
+    /// `None` on a host of an older release.
+    pub voter: Option<Voter>,
+    /// The kernel removes an address when its last permit ends.
+    pub permits: BTreeMap<IpAddr, Permit>,
+    /// The daemon hangs until then.
+    pub hung_until: u64,
 }
 
 impl Host {
@@ -84,14 +95,23 @@ impl Host {
             last: None,
             renew_at: 0,
             report: None,
+            candidate: None,
+            voter: None,
+            permits: BTreeMap::new(),
+            hung_until: 0,
         }
     }
 
     pub fn start(&mut self, id: usize, now: u64) {
-        let follower = match &self.report {
+        let mut follower = match &self.report {
             Some(report) => Follower::resumed(report, |_| Some(0)),
             None => Follower::default(),
         };
+        if self.voter.is_some() {
+            let stored = self.candidate.clone();
+            let candidate = stored.unwrap_or_else(|| Candidate::new(&format!("h{id}")));
+            follower = follower.with_leases(Leases::new(candidate, SHORT_TERM));
+        }
         self.daemon = Some(Daemon {
             follower,
             seen: Observation {
@@ -102,6 +122,7 @@ impl Host {
             relabels: Vec::new(),
             views: Vec::new(),
             words: Vec::new(),
+            votes: Vec::new(),
             ask_at: now,
             wake: now,
             engine_at: now,
@@ -172,6 +193,11 @@ impl Daemon {
             news = true;
             false
         });
+        for (_, from, request, votes) in self.votes.extract_if(.., |(at, ..)| *at <= now) {
+            self.follower
+                .voted(ms(now), &format!("h{from}"), &request, votes);
+            news = true;
+        }
         news
     }
 

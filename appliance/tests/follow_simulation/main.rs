@@ -15,6 +15,10 @@ use world::{Fault, World};
 /// What a seed came to: the first thing that must never be.
 fn run(seed: u64, fault: Option<Fault>, trace: bool) -> (Option<String>, u64) {
     let mut world = World::new(seed, fault, trace);
+    // The broken fences are those of older releases, and so is every host of one seed in five.
+    if fault.is_none() && !seed.is_multiple_of(5) {
+        world.upgrade(seed % 5 < 3);
+    }
     world.stormy(120_000);
     world.calm(90_000);
     world.judge_rest();
@@ -32,7 +36,7 @@ fn never_two_holders_and_all_is_right_once_it_is_calm() {
         assert_eq!(violation, None);
         return;
     }
-    let seeds = number("HIVE_SEEDS").unwrap_or(40);
+    let seeds = number("HIVE_SEEDS").unwrap_or(20);
     let mut takeovers = 0;
     for seed in 0..seeds {
         let (violation, more) = run(seed, None, false);

@@ -187,7 +187,12 @@ impl Swarm {
                 let dead = nodes.iter().any(|n| n.id == *node && n.down);
                 task.wanted &= task.stage != Stage::Ended && !dead;
             }
-            if service.tasks.iter().any(|task| task.wanted) {
+            let replicas = if service.single { 1 } else { 3 };
+            let mut wanted = Vec::from_iter(service.tasks.iter_mut().filter(|task| task.wanted));
+            if wanted.len() > replicas {
+                wanted[0].wanted = false;
+            }
+            if wanted.len() >= replicas {
                 continue;
             }
             let at = self.place_at.entry(service.id.clone()).or_insert(now);
@@ -224,7 +229,8 @@ impl Swarm {
         });
         // Docker forgets old tasks.
         if service.tasks.len() > 5 {
-            service.tasks.remove(0);
+            let oldest = service.tasks.iter().position(|task| !task.wanted);
+            service.tasks.remove(oldest.unwrap());
         }
         self.place_at.insert(service.id.clone(), now + 1000);
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hive_appliance::follow::fence::Word;
 use hive_appliance::follow::view::Stage;
 use hive_appliance::follow::vip::{Order, Outcome};
+use hive_lease::Voter;
 use hive_links::Mac;
 
 use super::host::{Host, Work, moment, ms};
@@ -32,6 +33,7 @@ pub struct World {
     hosts: Vec<Host>,
     swarm: Swarm,
     storm: bool,
+    has_leases: bool,
     fault: Option<Fault>,
     trace: bool,
     pub takeovers: u64,
@@ -53,10 +55,21 @@ impl World {
             hosts: (0..hosts).map(|_| Host::new()).collect(),
             swarm,
             storm: true,
+            has_leases: false,
             fault,
             trace,
             takeovers: 0,
             violation: None,
+        }
+    }
+
+    /// Gives the hosts leases, except some if `is_mixed`. From then on services are scaled too, and daemons hang.
+    pub fn upgrade(&mut self, is_mixed: bool) {
+        self.has_leases = true;
+        for host in &mut self.hosts {
+            if !is_mixed || self.random.chance(600) {
+                host.voter = Some(Voter::new(ms(self.now)));
+            }
         }
     }
 
@@ -67,6 +80,9 @@ impl World {
 
     pub fn calm(&mut self, length: u64) {
         self.storm = false;
+        for service in &mut self.swarm.truth.services {
+            service.single = true;
+        }
         for host in &mut self.hosts {
             host.group = 0;
             host.on_at = self.now;
@@ -80,6 +96,9 @@ impl World {
             self.now += STEP;
             if self.storm && self.random.chance(8) {
                 self.mishap();
+            }
+            if self.storm && self.has_leases && self.random.chance(4) {
+                self.scale_or_hang();
             }
             self.step();
             self.judge();
@@ -144,8 +163,22 @@ impl World {
         }
     }
 
+    fn scale_or_hang(&mut self) {
+        let id = self.random.within(0, self.hosts.len() as u64 - 1) as usize;
+        let service = self.random.within(0, NAMES.len() as u64 - 1) as usize;
+        let can_expire = self.hosts.len() > 1 && self.hosts.iter().all(|host| host.voter.is_some());
+        if can_expire && self.random.chance(400) {
+            self.say(|| format!("daemon {id} hangs"));
+            self.hosts[id].hung_until = self.now + self.random.within(0, 12_000);
+        } else if self.swarm.leader.is_some() {
+            self.say(|| format!("service {service} is scaled"));
+            self.swarm.truth.services[service].single ^= true;
+        }
+    }
+
     fn power_cut(&mut self, id: usize) {
         let host = &mut self.hosts[id];
+        host.candidate = None;
         (host.on, host.daemon, host.report, host.last) = (false, None, None, None);
         host.addresses.clear();
         host.on_at = self.now + self.random.within(5_000, 60_000);
@@ -161,7 +194,12 @@ impl World {
         for (id, host) in self.hosts.iter_mut().enumerate() {
             if !host.on && now >= host.on_at {
                 (host.on, host.start_at) = (true, now + 500);
+                host.voter = host.voter.take().map(|_| Voter::new(ms(now)));
             }
+            host.addresses.retain(|ip| {
+                let until = host.permits.get(ip).and_then(|permit| permit.until);
+                until.is_none_or(|until| ms(now) < until)
+            });
             if host.on && host.daemon.is_none() && now >= host.start_at {
                 host.start(id, now);
             }
@@ -181,7 +219,9 @@ impl World {
                 };
                 host.last = view.map(|view| (ms(now), view));
             }
-            self.daemon(id, &hears);
+            if now >= self.hosts[id].hung_until {
+                self.daemon(id, &hears);
+            }
         }
     }
 
@@ -209,7 +249,12 @@ impl World {
             daemon.views.push((now + late, now, view));
             for manager in 0..self.hosts.len() {
                 let is = self.swarm.truth.nodes[manager].manager;
-                if is && manager != id && hears(id, manager) {
+                let is_old = self.hosts[id].voter.is_none();
+                let mut is_admitted = || {
+                    let voter = self.hosts[manager].voter.as_mut();
+                    !is_old || voter.is_none_or(|voter| voter.admit_older_release(ms(now)))
+                };
+                if is && manager != id && hears(id, manager) && is_admitted() {
                     let late = self.random.within(5, slow);
                     let last = self.hosts[manager].last.clone();
                     daemon.words.push((now + late, now, manager, last));
@@ -281,7 +326,27 @@ impl World {
             }
         }
         host.report = Some(decision.report);
-        host.daemon = Some(daemon);
+        host.permits
+            .extend(decision.leases.permits.unwrap_or_default());
+        if let Some(request) = decision.leases.request {
+            host.candidate = daemon.follower.candidate().cloned();
+            for to in (0..self.hosts.len())
+                .filter(|to| hears(id, *to) && self.swarm.truth.nodes[*to].manager)
+            {
+                let votes = match &mut self.hosts[to].voter {
+                    Some(voter) => voter.vote(ms(now), &format!("h{id}"), &request),
+                    None => request.votes_of_older_release(),
+                };
+                let at = now + self.random.within(0, 150);
+                daemon.votes.push((at, to, request.clone(), votes));
+            }
+        }
+        if self.trace {
+            for line in decision.leases.log {
+                println!("{now:>7} host {id} {line}");
+            }
+        }
+        self.hosts[id].daemon = Some(daemon);
     }
 
     /// Carries out orders one after the other; whether the kernel was changed.
@@ -301,6 +366,11 @@ impl World {
                 *work = None;
             }
             if let Some(done) = work.take_if(|work| work.done_at <= now) {
+                let until = self.hosts[id]
+                    .permits
+                    .get(ip)
+                    .and_then(|permit| permit.until);
+                let is_permitted = until.is_none_or(|until| ms(now) < until);
                 let addresses = &mut self.hosts[id].addresses;
                 let outcome = match done.order {
                     Order::Probe(_) => {
@@ -308,7 +378,7 @@ impl World {
                     }
                     Order::Add(_) => {
                         changed = true;
-                        if !addresses.contains(ip) {
+                        if !addresses.contains(ip) && is_permitted {
                             addresses.push(*ip);
                             self.takeovers += 1;
                         }
