@@ -22,6 +22,8 @@ use crate::namespace::{self, Task};
 use crate::progress::Progress;
 use crate::tools;
 
+pub use ova::add_seed_disk;
+
 /// A sparse VMDK must be smaller than 2 TiB.
 const MAX_DISK_GIB: u64 = 2047;
 
@@ -44,6 +46,18 @@ impl VmFormat {
         self.derivation().step
     }
 
+    /// Checks that an image with these settings can boot in this format.
+    ///
+    /// # Errors
+    /// Its kernel has no driver for the disk. Debian's cloud kernel has `ahci` from trixie on.
+    pub fn check(self, image: &ImageSettings) -> Result<()> {
+        ensure!(
+            self != Self::Ova || image.kernel != KernelFlavour::Cloud || image.suite != "bookworm",
+            "an OVA has its disk on SATA, for which bookworm's cloud kernel has no driver; set `kernel: generic` or `suite: trixie` under `image`"
+        );
+        Ok(())
+    }
+
     fn derivation(self) -> Derivation {
         let (step, file) = match self {
             Self::Vhd => ("vhd", "hive.vhd"),
@@ -63,11 +77,6 @@ pub struct Machine {
     pub memory_mib: u64,
     /// Size of the system disk in GiB. The first boot partitions the space after the image.
     pub disk_gib: u64,
-}
-
-/// Debian's cloud kernel has the `ahci` module from trixie on.
-fn has_sata(image: &ImageSettings) -> bool {
-    image.kernel != KernelFlavour::Cloud || image.suite != "bookworm"
 }
 
 /// An image to derive.
@@ -101,10 +110,7 @@ impl VmImage<'_> {
         program: &Path,
         progress: &dyn Progress,
     ) -> Result<DerivedFile> {
-        ensure!(
-            self.format != VmFormat::Ova || has_sata(&request.image),
-            "an OVA has its disk on SATA, for which bookworm's cloud kernel has no driver; set `kernel: generic` or `suite: trixie` under `image`"
-        );
+        self.format.check(&request.image)?;
         let convert = |disk: &Path, options: &str| {
             let lock = Lock::load(&request.site)?.context("the site has no hive.lock")?;
             let tools = tools::ensure(request, &lock, packages::TOOLS, cache, progress)?;

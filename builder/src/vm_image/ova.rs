@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use anyhow::{Context, Result};
-use hive_inventory::disk::{GIB, SECTOR};
+use anyhow::{Context, Result, ensure};
+use hive_inventory::disk::{GIB, SECTOR, SEED_SIZE};
 
 use super::Machine;
 use crate::cache::{sha256_file, sha256_hex};
@@ -13,28 +13,88 @@ use crate::cache::{sha256_file, sha256_hex};
 pub const DISK: &str = "hive.vmdk";
 const DESCRIPTOR: &str = "hive.ovf";
 const MANIFEST: &str = "hive.mf";
+const SEED_DISK: &str = "seed.vmdk";
+const SEED_ITEM: &str = "<Item>
+        <rasd:AddressOnParent>1</rasd:AddressOnParent>
+        <rasd:ElementName>Seed disk</rasd:ElementName>
+        <rasd:HostResource>ovf:/disk/seed</rasd:HostResource>
+        <rasd:InstanceID>6</rasd:InstanceID>
+        <rasd:Parent>3</rasd:Parent>
+        <rasd:ResourceType>17</rasd:ResourceType>
+      </Item>
+      <vmw:Config ";
 
 /// Writes the appliance to `out`. [`DISK`] must exist beside it.
 pub fn write(out: &Path, machine: &Machine, raw_sha256: &str) -> Result<()> {
     let disk = out.with_file_name(DISK);
     set_content_id(&disk, raw_sha256)?;
-    let (disk_sha256, size) = sha256_file(&disk)?;
     let descriptor = format!(
         include_str!("hive.ovf.in"),
         disk = DISK,
-        size = size,
+        size = disk.metadata()?.len(),
         capacity = machine.disk_gib * GIB,
         cpus = machine.cpus,
         memory = machine.memory_mib,
     );
-    let manifest = format!(
-        "SHA256({DESCRIPTOR})= {}\nSHA256({DISK})= {disk_sha256}\n",
+    pack(out, &descriptor, &[DISK])
+}
+
+/// Writes a copy of `appliance` that also has the stream-optimized VMDK `seed`, which is moved. `out` must be in a
+/// directory of its own, where this leaves the members too.
+///
+/// # Errors
+/// `appliance` is not hive's, or a file cannot be written.
+pub fn add_seed_disk(appliance: &Path, seed: &Path, out: &Path) -> Result<()> {
+    let mut archive = tar::Archive::new(File::open(appliance)?);
+    for member in archive.entries()? {
+        let mut member = member?;
+        let path = member.path()?.into_owned();
+        if let Some(name) = [DESCRIPTOR, DISK]
+            .into_iter()
+            .find(|name| path == Path::new(name))
+        {
+            std::io::copy(&mut member, &mut File::create(out.with_file_name(name))?)?;
+        }
+    }
+    let mut descriptor = fs::read_to_string(out.with_file_name(DESCRIPTOR))?;
+    let size = seed.metadata()?.len();
+    fs::rename(seed, out.with_file_name(SEED_DISK))?;
+    let file = format!(r#"  <File ovf:id="seed-file" ovf:href="{SEED_DISK}" ovf:size="{size}"/>"#);
+    let disk = format!(
+        r#"  <Disk ovf:diskId="seed" ovf:fileRef="seed-file" ovf:capacity="{SEED_SIZE}"
+        ovf:format="http://www.vmware.com/interfaces/specifications/vmdk.html#streamOptimized"/>"#
+    );
+    for (old, new) in [
+        ("</References>", format!("{file}\n  </References>")),
+        ("</DiskSection>", format!("{disk}\n  </DiskSection>")),
+        ("<vmw:Config ", SEED_ITEM.into()),
+        (
+            " Attach its seed disk before the first boot.",
+            String::new(),
+        ),
+    ] {
+        ensure!(descriptor.contains(old), "its descriptor lacks `{old}`");
+        descriptor = descriptor.replacen(old, &new, 1);
+    }
+    pack(out, &descriptor, &[DISK, SEED_DISK])
+}
+
+/// Writes the archive. The `disks` are beside `out`.
+fn pack(out: &Path, descriptor: &str, disks: &[&str]) -> Result<()> {
+    let mut manifest = format!(
+        "SHA256({DESCRIPTOR})= {}\n",
         sha256_hex(descriptor.as_bytes())
     );
+    for name in disks {
+        manifest += &format!(
+            "SHA256({name})= {}\n",
+            sha256_file(&out.with_file_name(name))?.0
+        );
+    }
     fs::write(out.with_file_name(DESCRIPTOR), descriptor)?;
     fs::write(out.with_file_name(MANIFEST), manifest)?;
     // Importers read the archive as a stream and require this order.
-    super::archive(out, &[DESCRIPTOR, MANIFEST, DISK])
+    super::archive(out, &[&[DESCRIPTOR, MANIFEST], disks].concat())
 }
 
 /// Replaces the random content ID that qemu-img writes into the VMDK's embedded descriptor.

@@ -42,6 +42,9 @@ pub struct Seed {
     /// Create a seed disk to attach to a VM; FILE ends in .img, .raw, .qcow2, .vmdk or .vdi
     #[arg(long, value_name = "FILE", group = "target")]
     disk: Option<PathBuf>,
+    /// Create a copy of the baked OVA that has the seed disk attached
+    #[arg(long, value_name = "FILE", group = "target")]
+    ova: Option<PathBuf>,
     /// Print the seed of one host
     #[arg(long, group = "target")]
     stdout: bool,
@@ -76,8 +79,8 @@ impl Seed {
         }
         let context = folder.context().made()?;
         // A private VM network has no DHCP server that knows the inventory's addresses.
-        let is_local_vm =
-            self.disk.is_some() && matches!(stage.provider, Provider::Qemu | Provider::Vagrant);
+        let is_local_vm = self.disk.as_ref().or(self.ova.as_ref()).is_some()
+            && matches!(stage.provider, Provider::Qemu | Provider::Vagrant);
         let machines = if is_local_vm {
             Machines::Here
         } else {
@@ -115,6 +118,9 @@ impl Seed {
         } else if let Some(disk) = &self.disk {
             seed_target::create_disk(disk, &documents)?;
             Some(disk)
+        } else if let Some(ova) = &self.ova {
+            seed_target::create_ova(ova, &context.images().join("hive.ova"), &documents)?;
+            Some(ova)
         } else {
             None
         };
@@ -146,7 +152,7 @@ impl Seed {
     }
 
     fn has_medium(&self) -> bool {
-        self.into.is_some() || self.device.is_some() || self.disk.is_some()
+        self.into.is_some() || self.device.is_some() || self.disk.is_some() || self.ova.is_some()
     }
 
     fn tell(&self, written: &[Written], medium: bool) -> Result<()> {

@@ -6,5 +6,6 @@ mod device;
 mod disk;
 mod document;
 mod image;
+mod ova;
 use crate::site;
 mod support;

@@ -66,6 +66,11 @@ impl fmt::Display for Export {
 
 /// Rejects, before the bake, what could not be done after it.
 pub fn check(formats: &[ExportFormat], stage: &Stage, offline: bool) -> Result<()> {
+    for format in formats {
+        if let ExportFormat::Vm(format) = format {
+            format.check(&stage.image)?;
+        }
+    }
     let problem = match stage.provider {
         _ if !formats.contains(&ExportFormat::Ami) => return Ok(()),
         Provider::Aws if offline => "it cannot be used with --offline".to_owned(),

@@ -4,12 +4,14 @@
 //! images in QEMU's format, and [`target`] decides which it is.
 
 mod disk;
+mod ova;
 mod place;
 mod qcow2;
 mod raw;
 mod target;
 
 pub use disk::create_disk;
+pub use ova::create_ova;
 pub use target::{into_device, into_image};
 
 #[cfg(test)]
