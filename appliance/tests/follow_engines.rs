@@ -214,7 +214,7 @@ fn drain(runtime: &Runtime, through: &Machine, host: &str, to: NodeSpecAvailabil
 fn an_address_and_a_mark_follow_a_service_through_everything() {
     let no_busybox = || busybox().is_none().then(|| "no static busybox".to_owned());
     if let Some(why) = missing().or_else(no_busybox) {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let runtime = runtime();

@@ -96,7 +96,7 @@ fn tells(status: Option<NodeStatus>, words: &[&str]) -> bool {
 #[test]
 fn three_blank_machines_become_one_swarm_and_a_reflashed_founder_comes_back_into_it() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let runtime = runtime();
@@ -262,7 +262,7 @@ fn two(site: &Path, switch: &Switch, authority: &Authority) -> [Machine; 2] {
 #[test]
 fn the_only_manager_of_two_hosts_hands_over_when_it_is_drained() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let runtime = runtime();
@@ -290,7 +290,7 @@ fn the_only_manager_of_two_hosts_hands_over_when_it_is_drained() {
 #[test]
 fn a_worker_that_got_another_address_says_so_and_is_let_in_anew() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -325,7 +325,7 @@ fn a_worker_that_got_another_address_says_so_and_is_let_in_anew() {
 #[test]
 fn a_swarm_that_docker_founded_without_its_settings_gets_them_all_the_same() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let runtime = runtime();

@@ -23,7 +23,7 @@ fn documents() -> (Identity, State) {
 #[tokio::test]
 async fn changes_are_a_compare_and_swap() {
     if let Some(why) = hive_testkit::Engine::missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn a_program_that_starts_later_continues_the_same_clock() {
         if let Err(error) = ScaledClock::library() {
-            return println!("SKIPPED: {error}");
+            return hive_testkit::skip(error);
         }
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("clock.json");

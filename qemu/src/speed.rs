@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn the_loop_runs_and_takes_its_time() {
         if let Err(error) = Version::query("qemu-system-x86_64") {
-            println!("SKIPPED: {error}");
+            hive_testkit::skip(error);
             return;
         }
         let short = Duration::from_millis(1);

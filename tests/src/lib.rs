@@ -53,7 +53,7 @@ pub fn hive_program() -> PathBuf {
 
 /// Says that a story did not run, and why.
 pub fn skipped(why: &str) {
-    println!("SKIPPED: {why}");
+    hive_testkit::skip(why);
 }
 
 /// Whether a program can be started here.

@@ -192,7 +192,7 @@ mod tests {
     #[tokio::test]
     async fn a_real_engine_keeps_the_current_and_previous_images() {
         if let Some(why) = Engine::missing() {
-            eprintln!("SKIPPED: {why}");
+            hive_testkit::skip(why);
             return;
         }
         let directory = tempfile::tempdir().unwrap();

@@ -128,7 +128,7 @@ fn wait(what: &str, folder: &Path, there: impl Fn() -> Result<(), String>) {
 #[test]
 fn killed_at_200_random_moments_it_always_converges_and_leaves_nothing() {
     if let Some(why) = missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let kills = std::env::var("HIVE_KILLS")

@@ -45,7 +45,7 @@ fn host() -> Option<(TempDir, Arc<Host>, Hived)> {
             .then(|| "no static busybox".into())
     };
     if let Some(why) = hive_testkit::missing(&["dockerd"]).or_else(no_busybox) {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return None;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -184,7 +184,7 @@ mod tests {
     fn fsck_finds_no_fault() {
         let out = volume();
         match Command::new("fsck.fat").arg("-n").arg(out.path()).output() {
-            Err(_) => println!("SKIPPED: fsck.fat is not installed (package dosfstools)"),
+            Err(_) => hive_testkit::skip("fsck.fat is not installed (package dosfstools)"),
             Ok(output) => {
                 assert!(
                     output.status.success(),

@@ -535,7 +535,7 @@ mod tests {
         let made = Program::new("sh").args(["-c", script]).dir(dir.path());
         let here = |name: &&str| Path::new("/usr/bin").join(name).exists();
         if !["apt-get", "dpkg-deb"].iter().all(here) {
-            eprintln!("SKIPPED: apt or dpkg is missing");
+            hive_testkit::skip("apt or dpkg is missing");
             return;
         }
         made.output().unwrap();

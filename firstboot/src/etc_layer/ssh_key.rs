@@ -54,7 +54,7 @@ mod tests {
             .arg(&path)
             .status();
         if !made.is_ok_and(|status| status.success()) {
-            println!("SKIPPED: ssh-keygen is not installed (package openssh-client)");
+            hive_testkit::skip("ssh-keygen is not installed (package openssh-client)");
             return;
         }
         let private = std::fs::read_to_string(&path).unwrap();

@@ -23,7 +23,7 @@ fn bench() -> Option<(TempDir, Patience)> {
             Patience::measured().unwrap().shared_by(4),
         )),
         Err(error) => {
-            println!("SKIPPED: {error}");
+            hive_testkit::skip(error);
             None
         }
     }

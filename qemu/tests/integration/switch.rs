@@ -17,7 +17,7 @@ const NEVER: Duration = Duration::from_millis(300);
 fn can_run() -> bool {
     let ready = Version::query("qemu-system-x86_64").and_then(|_| FirmwareSearch::default().find());
     if let Err(error) = &ready {
-        println!("SKIPPED: {error}");
+        hive_testkit::skip(error);
     }
     ready.is_ok()
 }

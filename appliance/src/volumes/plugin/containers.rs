@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn what_a_container_has_is_found_until_it_ends() {
         if !rustix::process::geteuid().is_root() {
-            eprintln!("SKIPPED: not root");
+            hive_testkit::skip("not root");
             return;
         }
         let dir = tempfile::tempdir().unwrap();
@@ -92,7 +92,7 @@ mod tests {
         let told = io::Read::read(child.stdout.as_mut().unwrap(), &mut said);
         if told.unwrap() == 0 {
             child.wait().unwrap();
-            eprintln!("SKIPPED: no namespaces");
+            hive_testkit::skip("no namespaces");
             return;
         }
         let inside = format!("/proc/{}/root{}", child.id(), dir.path().display());

@@ -132,7 +132,9 @@ fn other_tools_find_no_fault() {
             .arg(out.path())
             .output()
         {
-            Err(_) => println!("SKIPPED: {program} is not installed (packages gdisk and fdisk)"),
+            Err(_) => hive_testkit::skip(format!(
+                "{program} is not installed (packages gdisk and fdisk)"
+            )),
             Ok(output) => {
                 let said = String::from_utf8_lossy(&output.stdout);
                 assert!(

@@ -149,8 +149,8 @@ fn the_recipes_lists_read() {
 #[test]
 fn a_real_kernel_loads_in_the_order_of_modprobe() {
     let Some(root) = std::env::var_os("HIVE_TEST_MODULES") else {
-        println!(
-            "SKIPPED: HIVE_TEST_MODULES does not name a root with usr/lib/modules after depmod"
+        hive_testkit::skip(
+            "HIVE_TEST_MODULES does not name a root with usr/lib/modules after depmod",
         );
         return;
     };

@@ -18,7 +18,7 @@ fn a_golden_seed_volume_is_empty() {
     assert!(volume.list("").unwrap().is_empty());
     assert_eq!(volume.label().unwrap().as_deref(), Some("HIVE-SEED"));
     match Command::new("fsck.fat").arg("-n").arg(out.path()).output() {
-        Err(_) => println!("SKIPPED: fsck.fat is not installed (package dosfstools)"),
+        Err(_) => hive_testkit::skip("fsck.fat is not installed (package dosfstools)"),
         Ok(output) => {
             assert!(
                 output.status.success(),

@@ -211,7 +211,7 @@ fn a_command_line_that_the_stub_would_change_is_refused() {
 fn packaged_stubs_take_the_sections() {
     let file = |name: &str| std::env::var_os(name).map(|path| std::fs::read(path).unwrap());
     let (Some(stub), Some(linux)) = (file("HIVE_TEST_STUB"), file("HIVE_TEST_KERNEL")) else {
-        println!("SKIPPED: HIVE_TEST_STUB and HIVE_TEST_KERNEL do not name files");
+        hive_testkit::skip("HIVE_TEST_STUB and HIVE_TEST_KERNEL do not name files");
         return;
     };
     let initrd = file("HIVE_TEST_INITRD").unwrap_or_default();

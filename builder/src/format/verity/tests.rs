@@ -78,7 +78,7 @@ fn equal_to_veritysetup() {
         .output()
         .is_err()
     {
-        println!("SKIPPED: veritysetup is not installed (package cryptsetup-bin)");
+        hive_testkit::skip("veritysetup is not installed (package cryptsetup-bin)");
         return;
     }
     let parameters = Parameters::derived_from(b"test");

@@ -45,7 +45,7 @@ pub fn golden(path: &Path) {
 /// Runs a tool; `None` if it is not installed.
 pub fn tool(program: &str, args: &[&str]) -> Option<String> {
     let Ok(output) = Command::new(program).args(args).output() else {
-        println!("SKIPPED: {program} is not installed");
+        hive_testkit::skip(format!("{program} is not installed"));
         return None;
     };
     let said = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -130,7 +130,7 @@ fn unchanged(plan: &Plan) {
 #[tokio::test]
 async fn a_site_is_deployed_and_kept_as_its_files_say() {
     if let Some(why) = Engine::missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -340,7 +340,7 @@ async fn a_site_is_deployed_and_kept_as_its_files_say() {
 #[tokio::test]
 async fn fifty_services_are_planned_with_a_handful_of_requests() {
     if let Some(why) = Engine::missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -22,7 +22,7 @@ fn fsck(bytes: &[u8]) {
         .iter()
         .find_map(|p| Command::new(p).arg("-nv").arg(file.path()).output().ok());
     let Some(output) = found else {
-        println!("SKIPPED: fsck.fat is not installed (package dosfstools)");
+        hive_testkit::skip("fsck.fat is not installed (package dosfstools)");
         return;
     };
     let text = String::from_utf8_lossy(&output.stdout);
@@ -155,7 +155,7 @@ fn a_volume_of_mkfs_reads() {
         .arg(file.path())
         .output();
     if !made.is_ok_and(|o| o.status.success()) {
-        println!("SKIPPED: mkfs.fat is not installed (package dosfstools)");
+        hive_testkit::skip("mkfs.fat is not installed (package dosfstools)");
         return;
     }
     let disk = File::options()

@@ -186,7 +186,7 @@ mod tests {
         let nine = find(["usr/sbin/drbdadm", "sbin/drbdadm"]);
         let eight = find(["usr/lib/drbd/drbdadm-84", "lib/drbd/drbdadm-84"]);
         let (Some(nine), Some(eight), true) = (nine, eight, root) else {
-            eprintln!("SKIPPED: drbd-utils is missing, or root, for a host name of its own");
+            hive_testkit::skip("drbd-utils is missing, or root, for a host name of its own");
             return;
         };
         let folder = std::env::temp_dir().join(format!("hive-drbd-{}", std::process::id()));
@@ -243,7 +243,7 @@ mod tests {
     fn drbdmeta_declares_a_replica_up_to_date() {
         let root = Program::new("id").arg("-u").text().unwrap().trim() == "0";
         if !root || find(["usr/sbin/drbdmeta", "sbin/drbdmeta"]).is_none() {
-            eprintln!("SKIPPED: drbd-utils is missing, or root, for drbdmeta's lock file");
+            hive_testkit::skip("drbd-utils is missing, or root, for drbdmeta's lock file");
             return;
         }
         let path = std::env::temp_dir().join(format!("hive-drbdmeta-{}", std::process::id()));

@@ -176,7 +176,7 @@ mod tests {
     fn here<T>(result: Result<T, Failure>) -> Option<T> {
         match result {
             Err(missing @ Failure::Missing { .. }) => {
-                eprintln!("SKIPPED: {missing}");
+                hive_testkit::skip(missing);
                 None
             }
             result => Some(result.unwrap()),
@@ -216,7 +216,7 @@ mod tests {
     fn mkfs_refuses_an_xfs_that_is_smaller_than_the_plan_allows() {
         let image = Image::new("small", 299);
         match make(Kind::Xfs, &image.0).output() {
-            Err(missing @ Failure::Missing { .. }) => eprintln!("SKIPPED: {missing}"),
+            Err(missing @ Failure::Missing { .. }) => hive_testkit::skip(missing),
             refused => {
                 let refused = refused.unwrap_err().to_string();
                 assert!(refused.contains("300MB"), "{refused}");

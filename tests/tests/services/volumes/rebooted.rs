@@ -84,7 +84,7 @@ fn again(stage: &Stage, mut takes: Duration, deed: fn(&Stage, u64)) {
             if round == 1 {
                 skip(why);
             }
-            println!("SKIPPED: {why}");
+            hive_testkit::skip(why);
             return;
         }
         let since = Instant::now();

@@ -264,7 +264,7 @@ mod tests {
             assert!(block.nodes().contains(&path.into_owned()));
         }
         if blocks.is_empty() {
-            eprintln!("SKIPPED: this machine has no disks");
+            hive_testkit::skip("this machine has no disks");
         }
     }
 }

@@ -74,7 +74,7 @@ fn a_pool_of_the_predecessor_zeroes_what_it_gives_from_now_on() {
     let Some(site) = site(&[128]) else { return };
     is_ready(&site, 0, 1);
     if site.stand_in.get() {
-        eprintln!("SKIPPED: switching a pool over, for this kernel has no dm-thin-pool");
+        hive_testkit::skip("switching a pool over, for this kernel has no dm-thin-pool");
         return;
     }
     let zeroes = || {

@@ -98,7 +98,7 @@ fn drbdadm_reads_what_is_written() {
             None => place.into(),
         };
         let Some(program) = places.into_iter().map(at).find(|path| path.exists()) else {
-            eprintln!("SKIPPED: {} is missing (package drbd-utils)", places[0]);
+            hive_testkit::skip(format!("{} is missing (package drbd-utils)", places[0]));
             continue;
         };
         for record in records {
@@ -117,7 +117,7 @@ fn drbdadm_reads_what_is_written() {
             let up = match up {
                 Ok(up) => up,
                 Err(error) if error.to_string().contains("not permitted") => {
-                    eprintln!("SKIPPED: a host name of its own needs root");
+                    hive_testkit::skip("a host name of its own needs root");
                     return;
                 }
                 Err(error) => panic!("{error}"),

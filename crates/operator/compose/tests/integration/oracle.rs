@@ -203,7 +203,7 @@ fn gone(engine: &Engine, stack: &str) {
 #[tokio::test]
 async fn what_dockers_command_makes_of_a_file_is_what_comes_from_here() {
     if let Some(why) = Engine::missing() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -54,7 +54,7 @@ fn browser() -> Option<Browser> {
     match chromium::missing() {
         Ok(program) => Some(Browser::start(&program)),
         Err(why) => {
-            println!("SKIPPED: the page in a browser: {why}");
+            hive_testkit::skip(format!("the page in a browser: {why}"));
             None
         }
     }

@@ -82,7 +82,7 @@ fn has_thin() -> bool {
 /// A machine with disks of such sizes, in MiB; `None`, and said why, where there can be none.
 pub fn site(sizes: &[u64]) -> Option<Site> {
     if let Some(why) = obstacle() {
-        eprintln!("SKIPPED: {why}");
+        hive_testkit::skip(why);
         return None;
     }
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
@@ -200,8 +200,8 @@ impl Site {
     /// Puts a pool into the metadata of the group, as `lvcreate` would.
     fn pool_without_lvcreate(&self) {
         if !self.stand_in.replace(true) {
-            eprintln!(
-                "SKIPPED: `lvcreate`, for this kernel has no dm-thin-pool; its pool is restored from a text"
+            hive_testkit::skip(
+                "`lvcreate`, for this kernel has no dm-thin-pool; its pool is restored from a text",
             );
         }
         let (group, pool) = (&self.wanted.volume_group, &self.wanted.pool);

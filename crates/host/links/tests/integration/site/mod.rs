@@ -22,7 +22,7 @@ const SOON: Duration = Duration::from_secs(20);
 pub fn skipped(programs: &[&str]) -> bool {
     let why = missing(programs);
     if let Some(why) = &why {
-        println!("SKIPPED: {why}");
+        hive_testkit::skip(why);
     }
     why.is_some()
 }

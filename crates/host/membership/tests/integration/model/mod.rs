@@ -113,7 +113,7 @@ fn a_decision_to_found_without_a_host_makes_no_second_swarm() {
 #[ignore = "suite soak"]
 fn as_much_bad_luck_as_you_like() {
     let Ok(text) = std::env::var("HIVE_MODEL") else {
-        println!("SKIPPED: HIVE_MODEL=crashes,flashes,copies,orders,slow is not set");
+        hive_testkit::skip("HIVE_MODEL=crashes,flashes,copies,orders,slow is not set");
         return;
     };
     let numbers: Vec<u8> = text

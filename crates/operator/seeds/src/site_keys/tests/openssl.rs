@@ -12,7 +12,7 @@ fn openssl(args: &[&str], dir: &Path) -> bool {
     let run = Command::new("openssl").args(args).current_dir(dir).output();
     match run {
         Err(_) => {
-            println!("SKIPPED: openssl is not installed");
+            hive_testkit::skip("openssl is not installed");
             false
         }
         Ok(output) => {
