@@ -2,6 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use hive_inventory::seed::VerifyingKey;
+
 use crate::site::{Site, assert_has, json};
 
 #[test]
@@ -82,4 +88,82 @@ fn all_warns_of_skipped_phases_whose_inputs_changed() {
             "warning: skipping build-volumes, although its inputs changed (volume data)",
         ],
     );
+}
+
+/// A host that reports itself as ready, and runs the seed in `running.json`. It refuses any other command.
+const SSH: &str = r#"#!/bin/sh
+case "$*" in
+*'hived status --json') echo '{"version": 2, "host": "p-hive0.example", "ready": true, "waiting_for": [], "root_verified": true}' ;;
+*boot_id*) echo boot; cat running.json || exit 255 ;;
+*) exit 255 ;;
+esac
+"#;
+
+#[test]
+fn a_seed_that_differs_from_the_inventory_is_listed() {
+    let site = Site::empty();
+    let define = |keys: &str| {
+        let stage =
+            format!("provider: prepared, cidr: 192.0.2.0/24, separate_repository: false, {keys}");
+        site.write(
+            "inventory/hive.yml",
+            &format!("plugin: hive_inventory\nname: example\nstages: {{private: {{{stage}}}}}"),
+        );
+    };
+    let install = || {
+        site.hive(&["seed", "p-hive0"]);
+        let read = |name: &str| fs::read_to_string(site.path(".hive/private").join(name)).unwrap();
+        let key = VerifyingKey::from_text(&read("seed-key.pub")).unwrap();
+        let seed = key.open(&read("seeds/p-hive0.example.seed.json")).unwrap();
+        site.write("running.json", &serde_json::to_string(&seed).unwrap());
+    };
+    let seed_lines = || {
+        let before = site.files();
+        let path = format!(
+            "{}:{}",
+            site.path("bin").display(),
+            std::env::var("PATH").unwrap()
+        );
+        let output = Command::new(env!("CARGO_BIN_EXE_hive"))
+            .args(["plan", "--json"])
+            .current_dir(site.path(""))
+            .env_clear()
+            .env("PATH", path)
+            .env("HIVE_CACHE", site.path("cache"))
+            .output()
+            .unwrap();
+        assert!(site.files() == before, "the plan wrote files");
+        let report: serde_json::Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        let list = |key: &str| report["plan"][key].as_array().unwrap().iter();
+        let lines = list("changes")
+            .chain(list("problems"))
+            .map(ToString::to_string);
+        Vec::from_iter(
+            lines.filter(|line| line.contains(r#""seed""#) || line.contains("the seed of")),
+        )
+    };
+    site.write("bin/ssh", SSH);
+    fs::set_permissions(site.path("bin/ssh"), fs::Permissions::from_mode(0o755)).unwrap();
+    define("ip_address_list: [192.0.2.4]");
+    install();
+    assert_eq!(seed_lines(), [""; 0]);
+
+    define("ip_address_list: [192.0.2.9]");
+    assert_has(
+        &seed_lines().concat(),
+        &["p-hive0.example", "update", "certificate"],
+    );
+    install();
+    assert_eq!(seed_lines(), [""; 0]);
+
+    fs::remove_file(site.path("running.json")).unwrap();
+    assert_has(
+        &seed_lines().concat(),
+        &["the seed of p-hive0.example was not compared"],
+    );
+
+    // The new host has no keys yet.
+    define("ip_address_list: [192.0.2.9, 192.0.2.10]");
+    assert_has(&seed_lines().concat(), &["p-hive0.example", "peers"]);
 }

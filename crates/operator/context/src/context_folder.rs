@@ -15,6 +15,7 @@ use crate::error::Result;
 pub struct ContextFolder {
     dir: PathBuf,
     needs_rsa: bool,
+    is_preview: bool,
 }
 
 impl ContextFolder {
@@ -28,6 +29,7 @@ impl ContextFolder {
         Self {
             dir,
             needs_rsa: false,
+            is_preview: false,
         }
     }
 
@@ -39,6 +41,19 @@ impl ContextFolder {
     /// See [`Self::with_rsa`].
     pub fn needs_rsa(&self) -> bool {
         self.needs_rsa
+    }
+
+    /// Keeps hosts' new certificates and their keys from being stored, so that a plan can compute a seed.
+    pub fn for_preview(self) -> Self {
+        Self {
+            is_preview: true,
+            ..self
+        }
+    }
+
+    /// See [`Self::for_preview`].
+    pub fn is_preview(&self) -> bool {
+        self.is_preview
     }
 
     /// The same as [`Self::of`], made if need be and closed to others: keys lie in it.
@@ -207,7 +222,7 @@ mod tests {
     fn what_root_makes_in_a_folder_belongs_to_its_owner() {
         let dir = tempfile::tempdir().unwrap();
         if !rustix::process::geteuid().is_root() {
-            eprintln!("SKIPPED: only root can make what belongs to somebody else");
+            hive_testkit::skip("only root can make what belongs to somebody else");
             return;
         }
         lchown(dir.path(), Some(1234), Some(1235)).unwrap();

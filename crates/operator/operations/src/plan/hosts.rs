@@ -7,7 +7,7 @@ use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_providers::{Goal, Provider as _, Selection};
 use hive_qemu::Accelerator;
-use hive_site::Provider;
+use hive_site::{Host, Provider};
 use hive_upgrade::changes;
 use hive_upgrade::client::in_parallel;
 
@@ -15,6 +15,7 @@ use super::{Action, Change, Kind, Plan};
 use crate::error::Result;
 use crate::phase_context::Context;
 use crate::phase_inputs::Inputs;
+use crate::seeds::Seeder;
 use crate::site_status::{self, HostStatus};
 use crate::{baking, cloud, machines, roles, upgrade};
 
@@ -236,6 +237,8 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
         details.push("there is no record of the settings that were last applied".into());
     }
     let mut seeded = Vec::new();
+    let mut keyless = Vec::from_iter(stage.hosts());
+    keyless.retain(|host| !Seeder::has_keys(&context.private, host));
     for (host, status) in statuses
         .iter()
         .filter_map(|host| stage.host(&host.host).zip(host.status.as_ref()))
@@ -249,7 +252,18 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
                 .iter()
                 .map(|layer| format!("{} lacks the {layer}", host.short_name())),
         );
-        if let Some((seed, _)) = upgrade::seeds::wanted(context, host)? {
+        if !keyless.is_empty() {
+            // Every seed lists all keys, so it cannot be computed. A new host changes it in any case.
+            let is_new = |other: &&Host| {
+                statuses
+                    .iter()
+                    .all(|s| s.host != other.name || s.status.is_none())
+            };
+            if keyless.iter().all(is_new) && Seeder::has_keys(&context.private, host) {
+                plan.changes
+                    .push(Change::new(Action::Update, Kind::Seed, &host.name).with(["peers"]));
+            }
+        } else if let Some((seed, _)) = upgrade::seeds::wanted(context, host)? {
             seeded.push((&host.name, seed, upgrade::agent(context, host)));
         }
     }

@@ -69,7 +69,8 @@ impl Plan {
         let is_readable = check::require(global, PHASES[0])?;
         let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
         let context = |phase| Context::for_phase(global, &folder, phase, PhaseOptions::default());
-        let setup = context("setup-hosts")?;
+        let mut setup = context("setup-hosts")?;
+        setup.private = setup.private.for_preview();
         let mut plan = Self {
             stage: setup.stage.name.to_string(),
             ..Self::default()

@@ -48,14 +48,21 @@ pub(crate) fn of_servers(
 
 /// The fingerprint of a host's key, which is generated if necessary.
 pub(crate) fn key_fingerprint(context: &ContextFolder, short_name: &str) -> Result<String> {
-    let (signer, _) = private_key(&context.host(short_name).join("key.pem"))?;
+    let (signer, _) = private_key(context, &context.host(short_name).join("key.pem"))?;
     Ok(fingerprint(&signer.public()))
 }
 
-fn private_key(file: &Path) -> Result<(Signer, String)> {
+fn store(context: &ContextFolder, file: &Path, mode: u32, text: &str) -> Result<()> {
+    match context.is_preview() {
+        true => Ok(()),
+        false => write(file, mode, text.as_bytes()),
+    }
+}
+
+fn private_key(context: &ContextFolder, file: &Path) -> Result<(Signer, String)> {
     let Some(text) = private_file::read_text(file)? else {
         let (signer, text) = Signer::generate()?;
-        write(file, 0o600, text.as_bytes())?;
+        store(context, file, 0o600, &text)?;
         return Ok((signer, text));
     };
     let signer = Signer::from_pem(&text).with_context(|| {
@@ -77,7 +84,7 @@ fn issue(
         context.host(host.short_name()),
         if is_server_only { "server-" } else { "" },
     );
-    let (signer, key) = private_key(&folder.join(format!("{prefix}key.pem")))?;
+    let (signer, key) = private_key(context, &folder.join(format!("{prefix}key.pem")))?;
     let file = folder.join(format!("{prefix}certificate.pem"));
     let public = signer.public();
     let addresses = vec![host.private_ip.into(), Ipv4Addr::LOCALHOST.into()];
@@ -99,7 +106,7 @@ fn issue(
                 is_server_only,
             };
             let text = authority.certify(&name(&[], common), &public, now() + LIFE, purpose)?;
-            write(&file, 0o644, text.as_bytes())?;
+            store(context, &file, 0o644, &text)?;
             text
         }
     };
