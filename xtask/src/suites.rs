@@ -71,6 +71,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("cli roles").only("apply::"),
         all("tests upgrade").only("apply::"),
     ]),
+    ("inputs", "no VM: clouds.yaml, AWS profiles and vault passwords against openstacksdk, botocore and ansible-vault", &[
+        all("cli integration").only("inputs::differential::"),
+    ]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
     ("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")]),
     ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")]),

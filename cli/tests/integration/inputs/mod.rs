@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod apt;
+mod differential;
 mod paths;
 mod private_ca;
 use crate::site;

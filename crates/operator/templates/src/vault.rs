@@ -37,7 +37,10 @@ pub fn decrypt(what: &str, text: &str, surroundings: &dyn Surroundings) -> Resul
         .vault_passwords()
         .map_err(|cause| error(&cause.to_string(), SET_PASSWORD))?;
     if passwords.is_empty() {
-        return Err(error("no vault password is set", SET_PASSWORD));
+        return Err(error(
+            "no vault password is set (`vault_identity_list` of ansible.cfg is not read)",
+            SET_PASSWORD,
+        ));
     }
     let envelope = Envelope::parse(text).ok_or_else(|| {
         error(

@@ -21,8 +21,21 @@ pub(crate) fn sources(configured: Option<&str>) -> Vec<(String, String)> {
         identities.map(|identity| identity.split_once('@').unwrap_or(("default", identity)));
     identities
         .chain(file)
-        .map(|(label, path)| (label.to_owned(), path.to_owned()))
+        .map(|(label, path)| (label.to_owned(), expand_variables(path)))
         .collect()
+}
+
+/// Replaces `$NAME` and `${NAME}`. As in Ansible, a variable that is not set stays as written.
+fn expand_variables(path: &str) -> String {
+    let mut parts = path.split('$');
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let end = part.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let braced = part.strip_prefix('{').and_then(|rest| rest.split_once('}'));
+        let (name, rest) = braced.unwrap_or_else(|| part.split_at(end.unwrap_or(part.len())));
+        result += &env::var(name).map_or_else(|_| format!("${part}"), |value| value + rest);
+    }
+    result
 }
 
 /// The label, the path as written and the resolved path of a source.
@@ -71,7 +84,7 @@ fn read(label: &str, path: &Path) -> io::Result<Vec<u8>> {
         .stdin(Stdio::inherit())
         .stderr(Stdio::inherit())
         .output();
-    let mut output = output.map_err(|error| {
+    let output = output.map_err(|error| {
         io::Error::other(format!("it is executable but does not run ({error}); if it holds the password itself, use `chmod -x`"))
     })?;
     if !output.status.success() {
@@ -80,10 +93,9 @@ fn read(label: &str, path: &Path) -> io::Result<Vec<u8>> {
             output.status
         )));
     }
-    while output
-        .stdout
-        .pop_if(|byte| b"\r\n".contains(byte))
-        .is_some()
-    {}
-    Ok(output.stdout)
+    let mut password = output.stdout.as_slice();
+    while let [b'\r' | b'\n', rest @ ..] | [rest @ .., b'\r' | b'\n'] = password {
+        password = rest;
+    }
+    Ok(password.to_vec())
 }

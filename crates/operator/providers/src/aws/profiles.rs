@@ -10,6 +10,7 @@ use aws_config::ConfigLoader;
 
 use crate::cloud::http::{environment, expand_home};
 use crate::cloud::tls::Bundle;
+use crate::output;
 
 pub struct Profiles {
     name: Option<String>,
@@ -22,10 +23,10 @@ pub struct Profiles {
 impl Profiles {
     pub fn read() -> Self {
         let mut error = None;
-        let mut read = |variable, default: &str| {
+        let mut read = |variable, default: &str, is_config| {
             let path = expand_home(&environment(&[variable]).unwrap_or_else(|| default.into()));
             let text = String::from_utf8_lossy(&fs::read(&path).unwrap_or_default()).into_owned();
-            normalize(&text).unwrap_or_else(|line| {
+            normalize(&text, is_config).unwrap_or_else(|line| {
                 error = Some(anyhow!(
                     "{}:{line}: expected `[PROFILE]`, or `KEY = VALUE` below one",
                     path.display()
@@ -34,10 +35,16 @@ impl Profiles {
                 "invalid".into()
             })
         };
+        let name = environment(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"]);
+        if environment(&["AWS_DEFAULT_PROFILE"]).is_some_and(|other| Some(other) != name) {
+            output::warn(
+                "ignoring AWS_DEFAULT_PROFILE, which some tools prefer, because AWS_PROFILE is set",
+            );
+        }
         Self {
-            name: environment(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"]),
-            config: read("AWS_CONFIG_FILE", "~/.aws/config"),
-            credentials: read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"),
+            name: name.as_deref().map(identifier),
+            config: read("AWS_CONFIG_FILE", "~/.aws/config", true),
+            credentials: read("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", false),
             error,
         }
     }
@@ -77,9 +84,18 @@ impl Profiles {
     }
 }
 
+/// The SDK ignores a profile whose name has a space or another unusual character.
+fn identifier(name: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"_-/.@:+".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    name.bytes().map(encode).collect()
+}
+
 /// Follows Python's configparser, in which a line continues a value only if it is indented more than its key.
 /// The error is a line number.
-fn normalize(text: &str) -> Result<String, usize> {
+fn normalize(text: &str, is_config: bool) -> Result<String, usize> {
     let mut result = String::new();
     // The indentation of the last key, and whether it starts a nested block.
     let mut key: Option<(usize, bool)> = None;
@@ -98,14 +114,24 @@ fn normalize(text: &str) -> Result<String, usize> {
             .and_then(|rest| rest.rsplit_once(']'))
         {
             key = None;
-            result += &format!("[{name}]\n");
+            result += &match name.strip_prefix("profile ") {
+                _ if !is_config => format!("[{}]\n", identifier(name)),
+                Some(name) => format!(
+                    "[profile {}]\n",
+                    identifier(name.trim().trim_matches(['"', '\'']))
+                ),
+                None => format!("[{name}]\n"),
+            };
         } else {
             let pair = line
                 .split_once(['=', ':'])
                 .filter(|(name, _)| !name.is_empty() && !result.is_empty());
             let (name, value) = pair.ok_or(number)?;
             key = Some((indent, value.is_empty()));
-            result += &format!("{} = {}\n", name.trim().to_lowercase(), value.trim());
+            result += &match name.trim().to_lowercase().as_str() {
+                "source_profile" => format!("source_profile = {}\n", identifier(value.trim())),
+                name => format!("{name} = {}\n", value.trim()),
+            };
         }
     }
     Ok(result)

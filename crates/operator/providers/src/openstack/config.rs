@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::cloud::http::environment;
+use crate::output;
 
 /// Keys beside `auth` that would change the account or the server. The others concern other services.
 const UNSUPPORTED: [&str; 12] = [
@@ -129,6 +130,16 @@ impl Config {
                 .or(region["name"].as_str())
                 .map(str::to_owned)
         };
+        if let (None, Some(first), Some(named)) = (
+            region,
+            regions.first().and_then(name_of),
+            entry["region_name"].as_str(),
+        ) && first != named
+        {
+            output::warn(&format!(
+                "using `region_name` {named}, although OpenStack's own tools use {first}, the first of `regions`; set `region` in the stage"
+            ));
+        }
         let region_name = region.or(entry["region_name"].as_str()).map(str::to_owned);
         let region_name = region_name.or_else(|| name_of(regions.first()?));
         if let Some(region) = regions.iter().find(|region| name_of(region) == region_name) {
@@ -181,10 +192,9 @@ fn locate(site: &Path, variable: &str, stem: &str) -> Option<PathBuf> {
         user.map(|dir| dir.join("openstack")),
         Some("/etc/openstack".into()),
     ];
-    let mut paths = directories
-        .into_iter()
-        .flatten()
-        .flat_map(|dir| ["yaml", "yml"].map(|extension| dir.join(stem).with_extension(extension)));
+    let mut paths = directories.into_iter().flatten().flat_map(|dir| {
+        ["yaml", "yml", "json"].map(|extension| dir.join(stem).with_extension(extension))
+    });
     environment(&[variable])
         .map(PathBuf::from)
         .or_else(|| paths.find(|path| path.exists()))

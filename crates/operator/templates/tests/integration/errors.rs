@@ -122,7 +122,7 @@ fn each_mistake_has_its_message_its_place_and_a_way_out() {
         ),
         (
             "{{ lookup('file', 'vaulted') }}",
-            "the lookup `file`: the file `vaulted` is encrypted by ansible-vault, but no vault password is set",
+            "the lookup `file`: the file `vaulted` is encrypted by ansible-vault, but no vault password is set (`vault_identity_list` of ansible.cfg is not read)",
             "lookup",
             "ansible-vault decrypt",
         ),
