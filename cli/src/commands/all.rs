@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::site_folder::SiteFolder;
 use crate::variables::Source;
 use crate::variables::definition::PHASES;
-use crate::{output, sequence};
+use crate::{output, sequence, zones};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -37,6 +37,7 @@ impl All {
     /// # Errors
     /// What the first phase that fails says, and how to go on.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        let global = &zones::for_sequence(global, self.start_phase.as_deref())?;
         let folder = SiteFolder::open(global)?;
         let kept = folder.variables.get("start_phase");
         let first = match (&self.start_phase, kept) {

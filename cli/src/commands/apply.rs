@@ -9,7 +9,7 @@ use crate::deployment::waiting::PATIENCE;
 use crate::error::Result;
 use crate::plan::{self, Plan};
 use crate::site_folder::SiteFolder;
-use crate::{apply, confirmation, output};
+use crate::{apply, confirmation, output, zones};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -44,6 +44,7 @@ impl Apply {
             upgrade: self.upgrade,
             reveal: self.reveal,
         };
+        let global = &zones::for_plan(global)?;
         let folder = SiteFolder::open(global)?;
         let plan = Plan::create(global, options)?;
         output::data(&plan.to_string())?;

@@ -3,13 +3,12 @@
 use std::process::ExitCode;
 
 use hive_providers::Selection;
-use hive_providers::cloud::forget_account;
 
 use super::phase_options::{Check, HostLimit};
 use crate::args::Global;
 use crate::error::{Result, Usage};
 use crate::phases::{self, Context, Options};
-use crate::{cloud, infrastructure};
+use crate::{cloud, infrastructure, zones};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -57,6 +56,13 @@ impl BuildInfra {
             limit: self.limit.names.clone(),
             ..Options::default()
         };
+        if self.relocate {
+            cloud::relocate(global)?;
+        }
+        let global = &match self.destroy || self.halt {
+            true => global.clone(),
+            false => zones::spread(global)?,
+        };
         phases::run(global, "build-infra", options, |context| {
             self.guard_cloud(context)?;
             match self.takeover {
@@ -76,9 +82,6 @@ impl BuildInfra {
                 .into()),
                 false => Ok(()),
             };
-        }
-        if self.relocate {
-            forget_account(&context.private, stage)?;
         }
         if self.destroy && !limit.is_empty() && !self.discard_replicas {
             cloud::for_infrastructure(context, false, |cloud| {

@@ -8,7 +8,7 @@ use crate::args::Global;
 use crate::error::{Result, Usage};
 use crate::phases::Context;
 use crate::site_folder::SiteFolder;
-use crate::{cloud, output};
+use crate::{cloud, output, zones};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -25,6 +25,8 @@ pub struct DoctorCloud {
 impl DoctorCloud {
     /// Runs the checks and prints them.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        // The checks report what fails here.
+        let global = &zones::spread(global).unwrap_or_else(|_| global.clone());
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
         let stage = context.stage;

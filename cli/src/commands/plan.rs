@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use crate::args::Global;
 use crate::deployment::reveal::Reveal;
 use crate::error::Result;
-use crate::{output, plan};
+use crate::{output, plan, zones};
 
 /// The exit status if the stage differs, as for `hive lock --outdated`.
 const DIFFERS: u8 = 100;
@@ -36,7 +36,7 @@ impl Plan {
             upgrade: false,
             reveal: self.reveal,
         };
-        let plan = plan::Plan::create(global, options)?;
+        let plan = plan::Plan::create(&zones::for_plan(global)?, options)?;
         match self.json {
             true => output::json("plan", &plan)?,
             false => output::data(&plan.to_string())?,

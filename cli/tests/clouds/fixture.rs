@@ -112,7 +112,14 @@ impl Site<'_> {
         });
         status["volumes"] = members["volumes"].clone();
         self.write(&format!("{host}.hive.example"), status.to_string());
-        let script = "#!/bin/sh\nshift $(($# - 4))\n[ \"$2 $3 $4\" = 'hived status --json' ] && exec cat \"$1\"\n";
+        let script = r#"#!/bin/sh
+shift $(($# - 4))
+case "$2 $3 $4" in
+'hived status --json') exec cat "$1" ;;
+'hived status --follow') while cat "$1" && echo; do sleep 1; done ;;
+esac
+exit 255
+"#;
         self.write("fake/ssh", script);
         fs::set_permissions(self.path("fake/ssh"), Permissions::from_mode(0o755)).unwrap();
     }

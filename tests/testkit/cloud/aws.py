@@ -8,7 +8,7 @@ import random
 import re
 from collections.abc import Callable
 from functools import partial
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
@@ -65,6 +65,7 @@ class Cloud(Emulator):
         self.account = DEFAULT_ACCOUNT_ID
         self.created_balancers: dict[str, tuple[Json, Response]] = {}
         self.rejected_blocks = 0
+        self.backups: dict[str, str] = {}
         self.borrowed: set[str] = set()
         # moto's own choice is a loopback address, which cannot lead to a guest.
         elastic_ip_addresses.random_ip = partial(next, (f"203.0.113.{n}" for n in range(1, 255)))
@@ -337,7 +338,20 @@ class Cloud(Emulator):
 
     def CreateFileSystem(self, parameters: Json, forward: Forward) -> Response:
         assert parameters["Encrypted"] and parameters["ThroughputMode"] == "elastic"
-        return forward()
+        response = forward()
+        if parameters.get("Backup"):
+            self.backups[json.loads(response.body)["FileSystemId"]] = "ENABLED"
+        return response
+
+    def DescribeBackupPolicy(self, parameters: Json, forward: Forward) -> Response:
+        if parameters["FileSystemId"] not in self.backups:
+            raise error(404, "PolicyNotFound", "efs")
+        return reply(200, {"BackupPolicy": {"Status": self.backups[parameters["FileSystemId"]]}})
+
+    def PutBackupPolicy(self, parameters: Json, forward: Forward) -> Response:
+        assert parameters["FileSystemId"] in self.efs.file_systems_by_id
+        self.backups[parameters["FileSystemId"]] = parameters["BackupPolicy"]["Status"]
+        return self.DescribeBackupPolicy(parameters, forward)
 
     def CreateMountTarget(self, parameters: Json, forward: Forward) -> Response:
         subnet = self.ec2.get_subnet(parameters["SubnetId"])
@@ -368,6 +382,14 @@ class Cloud(Emulator):
             ports = [f"{group.port}/{name}" for group in groups for name in group.protocol.lower().split("_")]
             return {"address": balancer.dns_name, "ports": ports, "targets": targets}
         return None
+
+    def has_backups(self) -> bool:
+        [system] = self.efs.file_systems_by_id
+        return self.backups.get(system) == "ENABLED"
+
+    def placement(self) -> list[str]:
+        launches = sorted(self.launched.values(), key=lambda launch: ip_address(launch["PrivateIpAddress"]))
+        return [f"{i['PrivateIpAddress']} {self.ec2.get_subnet(i['SubnetId']).availability_zone}" for i in launches]
 
     def switch_account(self, account: str) -> None:
         self.account = account
@@ -408,6 +430,7 @@ class Cloud(Emulator):
         owned |= {key for key, kind in self.resources().items() if kind in kinds} - self.foreign
         balancing = [*self.elb.load_balancers, *self.elb.target_groups, *(item.arn for item in self.listeners())]
         tags = {key: dict(self.ec2.tags[key]) for key in owned}
+        tags |= {key: self.efs.tagging_service.get_tag_dict_for_resource(key) for key in self.efs.file_systems_by_id}
         return tags | {arn: self.elb.tagging_service.get_tag_dict_for_resource(arn) for arn in balancing}
 
     def disassociate(self, instance: str) -> None:

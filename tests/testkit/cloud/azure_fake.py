@@ -14,6 +14,7 @@ from azure_resources import CHILDREN, MIB, REGION, SUBSCRIPTION, Resources, erro
 from emulator import CONSOLE, GUIDES, Call, Emulator, Json, Request, Response, reply
 
 VERBS = {"GET": "read", "PUT": "write", "PATCH": "write", "DELETE": "delete", "POST": "action"}
+TAGS = "/providers/Microsoft.Resources/tags/default"
 TYPES = {
     "publicIPAddresses": "address",
     "storageAccounts": "nfs",
@@ -90,6 +91,12 @@ class Cloud(Emulator):
         if path.endswith("/providers/Microsoft.Authorization/permissions"):
             role = {"actions": ["*"], "notActions": sorted(self.denied)}
             return Call("permissions", "", False, partial(reply, 200, {"value": [role]}))
+        if path.endswith(TAGS):
+            scope, action = path.removesuffix(TAGS), f"Microsoft.Resources/tags/{VERBS[request.method]}"
+            self.used.add(action)
+            assert action in self.permissions and request.query["api-version"] == "2025-04-01"
+            assert scope not in self.foreign and type_of(scope) not in CHILDREN
+            return Call(action, path, request.method != "GET", partial(self.handle_tags, request, scope))
         action = permission(request.method, path)
         writes = request.method != "GET" and not path.endswith("/retrieveBootDiagnosticsData")
         self.used.add(action)
@@ -134,6 +141,14 @@ class Cloud(Emulator):
             del response.headers["Location"]
             return reply(200, result, response.headers)
         return response
+
+    def handle_tags(self, request: Request, scope: str) -> Response:
+        tags = self.resources.get(scope).setdefault("tags", {})
+        if request.method != "GET":
+            body = json.loads(request.body)
+            assert (request.method, body["operation"]) == ("PATCH", "Merge")
+            tags.update(body["properties"]["tags"])
+        return reply(200, {"id": scope + TAGS, "name": "default", "properties": {"tags": tags}})
 
     def accept(self, operation: Operation) -> Response:
         link = f"{self.url}/operations/{len(self.operations)}"
@@ -270,8 +285,7 @@ class Cloud(Emulator):
         return [disk["sku"]["name"] for disk in self.resources.all("disks")]
 
     def tags(self) -> dict[str, dict[str, str]]:
-        # Azure creates a VM's disks, with the VM's tags.
-        items = (item for path, item in self.resources.items.items() if type_of(path) not in (*CHILDREN, "disks"))
+        items = (item for path, item in self.resources.items.items() if type_of(path) not in CHILDREN)
         return {item["id"]: item["tags"] for item in items if item["id"] not in self.foreign}
 
     def balancer(self) -> Json | None:

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from emulator import GUIDES, Call, Emulator, Json, Request, Response, reply
-from gcp_compute import LINK, PROJECT, REGION, Compute
+from gcp_compute import LABELED, LINK, PROJECT, REGION, Compute
 from gcp_filestore import Filestore
 from gcp_model import Decoded, decode, error, validate
 from gcp_storage_emulator.server import create_server
@@ -238,8 +238,9 @@ class Cloud(Emulator):
         return [disk["diskType"].rsplit("/", 1)[1] for disk in self.disks()]
 
     def tags(self) -> dict[str, dict[str, str]]:
-        items = [*self.compute.all("instances").values(), *self.compute.all("images").values(), *self.disks()]
-        return {item.get("name") or item["diskName"]: item["labels"] for item in items}
+        items = [item for collection in LABELED for item in self.compute.all(collection).values()]
+        items += [*self.disks(), *self.filestore.instances.values()]
+        return {item.get("selfLink") or item.get("name") or item["diskName"]: item.get("labels", {}) for item in items}
 
     def balancer(self) -> Json | None:
         for service in self.compute.all("backendServices").values():

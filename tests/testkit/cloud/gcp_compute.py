@@ -1,5 +1,7 @@
 """A strict fake of the Compute Engine methods that hive uses."""
 
+import base64
+import hashlib
 import json
 import subprocess
 import uuid
@@ -16,6 +18,7 @@ LINK = "https://www.googleapis.com/compute/v1/"
 GPU_TYPE, HYPERDISK_TYPE = "g2-standard-4", "n4-standard-2"
 X86_TYPES = ["n2-standard-2", "n2-standard-4", GPU_TYPE, HYPERDISK_TYPE]
 ARCHITECTURES = {**dict.fromkeys(X86_TYPES, "X86_64"), "t2a-standard-1": "ARM64"}
+LABELED = ("addresses", "disks", "forwardingRules", "images", "instances")
 
 
 class Compute:
@@ -37,6 +40,18 @@ class Compute:
             raise error(404, "notFound", path)
         return self.items[path]
 
+    def holder(self, path: str) -> Json:
+        """What stores a resource's labels. Disks exist only as parts of instances."""
+        if "/disks/" not in path:
+            return self.get(path)
+        [disk] = (d for item in self.all("instances").values() for d in item["disks"] if d["source"] == LINK + path)
+        return disk["initializeParams"]
+
+    def labeled(self, path: str) -> Json:
+        labels = self.holder(path).get("labels", {})
+        fingerprint = base64.b64encode(hashlib.md5(str(labels).encode()).digest()).decode()
+        return {**self.items.get(path, {"labels": labels}), "labelFingerprint": fingerprint}
+
     def handle(self, call: Decoded) -> Json:
         _, collection, verb = call.method.split(".")
         assert call.path.startswith(f"{PROJECT}/") and call.parameters.get("region", REGION) == REGION
@@ -52,11 +67,12 @@ class Compute:
         if verb in ("list", "aggregatedList"):
             return {"items": list(self.all(call.path.rsplit("/", 1)[1]).values())}
         if verb == "get":
-            return self.get(call.path)
+            return self.get(call.path) if collection not in LABELED else self.labeled(call.path)
         if verb == "wait":
             return self.wait(call.path.removesuffix("/wait"))
         scope = "/".join(call.path.split("/")[: 3 if "/global/" in call.path else 4])
-        path = f"{scope}/operations/operation-{uuid.UUID(call.parameters['requestId'])}"
+        request = uuid.uuid4() if call.method == "compute.images.setLabels" else uuid.UUID(call.parameters["requestId"])
+        path = f"{scope}/operations/operation-{request}"
         if path not in self.operations:
             if verb == "insert":
                 self.insert(call.path, call.body)
@@ -68,6 +84,11 @@ class Compute:
                 assert call.body["fingerprint"] == self.get(call.path)["fingerprint"]
                 self.items[call.path].update(call.body)
                 self.insert_backendServices(call.path, self.items[call.path])
+            elif verb == "setLabels":
+                target = call.path.rsplit("/", 1)[0]
+                if call.body["labelFingerprint"] != self.labeled(target)["labelFingerprint"]:
+                    raise error(412, "conditionNotMet", target)
+                self.holder(target)["labels"] = call.body["labels"]
             elif verb == "resize":
                 self.resize(call.path.rsplit("/", 1)[0], call.body["sizeGb"])
             elif collection == "instanceGroups":

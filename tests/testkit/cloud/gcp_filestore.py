@@ -23,7 +23,12 @@ class Filestore:
         if call.method == "file.operations.get":
             self.polls += 1
             return {"name": call.path, "done": self.polls > 1}
-        if call.method == "file.instances.create":
+        if call.method == "file.instances.get":
+            return self.instances[call.path]
+        if call.method == "file.instances.patch":
+            assert [call.parameters["updateMask"]] == list(call.body) == ["labels"]
+            self.instances[call.path].update(call.body)
+        elif call.method == "file.instances.create":
             self.create(call.path, call.parameters["instanceId"], call.body)
         elif not self.instances.pop(call.path, None):
             raise error(404, "notFound")

@@ -34,6 +34,7 @@ class Cloud(Emulator):
         self.tokens: set[str] = set()
         self.foreign: set[str] = set()
         self.corrupts = False
+        self.storage_zones = ZONES[:1]
 
     def environment(self) -> dict[str, str]:
         return {
@@ -193,6 +194,8 @@ class Cloud(Emulator):
                 return reply(200, {"availabilityZoneInfo": [{"zoneName": zone} for zone in ZONES]})
             case "GET", "servers", "detail":
                 return self.page(request, "servers", [self.nova.show(key) for key in list(self.nova.servers)])
+            case _, "servers", key, "metadata":
+                return self.metadata(request, self.nova.get(key))
             case "GET", "servers", key:
                 return reply(200, {"server": self.nova.show(key)})
             case "POST", "servers":
@@ -217,18 +220,47 @@ class Cloud(Emulator):
             case "GET", "limits":
                 limits = {"totalGigabytesUsed": 0, "maxTotalVolumeGigabytes": self.limit}
                 return reply(200, {"limits": {"absolute": limits}})
+            case "GET", "os-availability-zone":
+                return reply(200, {"availabilityZoneInfo": [{"zoneName": zone} for zone in self.storage_zones]})
             case "GET", "volumes", "detail":
-                return self.page(request, "volumes", list(volumes.values()))
+                return self.page(request, "volumes", [self.nova.show_volume(key) for key in volumes])
+            case "POST", "volumes":
+                body = json.loads(request.body)["volume"]
+                assert body["availability_zone"] in self.storage_zones
+                return reply(202, {"volume": self.nova.create_volume(body)})
             case _, "volumes", key, *_ if key not in volumes:
                 raise error(404, f"Volume {key} could not be found")
             case "GET", "volumes", key:
-                return reply(200, {"volume": volumes[key]})
+                return reply(200, {"volume": self.nova.show_volume(key)})
+            case "DELETE", "volumes", key:
+                assert volumes[key]["status"] == "available" and key not in self.nova.with_data
+                del volumes[key]
+                return reply(202)
+            case _, "volumes", key, "metadata":
+                return self.metadata(request, volumes[key])
+            case "DELETE", "volumes", key, "metadata", name:
+                if volumes[key]["metadata"].pop(name, None) is None:
+                    raise error(404, f"Volume {key} has no metadata with key {name}")
+                return reply(200)
             case "POST", "volumes", key, "action":
                 size = json.loads(request.body)["os-extend"]["new_size"]
                 assert size > volumes[key]["size"]
                 volumes[key]["size"] = size
                 return reply(202)
         raise AssertionError("unknown operation")
+
+    def metadata(self, request: Request, item: Json) -> Response:
+        assert request.method in ("GET", "POST"), "PUT replaces all keys"
+        item["metadata"].update(json.loads(request.body)["metadata"] if request.body else {})
+        return reply(200, {"metadata": item["metadata"]})
+
+    def add_storage_zone(self) -> None:
+        self.storage_zones = ZONES
+
+    def volume_zones(self) -> list[str]:
+        for server in self.nova.servers.values():
+            assert {self.nova.volumes[key]["availability_zone"] for key in server["volumes"]} == {server["availability_zone"]}
+        return sorted(volume["availability_zone"] for volume in self.nova.volumes.values())
 
     def replay(self, provider: str) -> None:
         super().replay(provider)
@@ -255,7 +287,7 @@ class Cloud(Emulator):
         return [volume["volume_type"] for volume in self.nova.volumes.values()]
 
     def tags(self) -> dict[str, dict[str, str]]:
-        return {key: server["metadata"] for key, server in self.nova.servers.items()}
+        return {key: item["metadata"] for key, item in (self.nova.servers | self.nova.volumes).items()}
 
     def lose_instance(self, instance: str) -> None:
         self.nova.remove(instance)
@@ -287,9 +319,9 @@ class Cloud(Emulator):
         }
 
     def describe_instance(self, server: Json) -> Json:
-        [port], disks = self.neutron.all("port", device_id=server["id"]), server["block_device_mapping_v2"]
+        [port] = self.neutron.all("port", device_id=server["id"])
         addresses = (ip["floating_ip_address"] for ip in self.neutron.all("floatingip", port_id=port["id"]))
-        volumes = (self.nova.volumes[key] for key in server["volumes"])
+        volumes = [self.nova.volumes[key] for key in server["volumes"]]
         return {
             "id": server["id"],
             "running": server["status"] == "ACTIVE",
@@ -297,6 +329,6 @@ class Cloud(Emulator):
             "private_ip": port["fixed_ips"][0]["ip_address"],
             "public_ip": next(addresses, None),
             "user_data": base64.b64decode(server["user_data"]).decode(),
-            "image": str(self.directory / disks[0]["uuid"]),
+            "image": str(self.directory / volumes[0]["volume_image_metadata"]["image_id"]),
             "disks": [{"device": volume["volume_type"], "gib": volume["size"]} for volume in volumes],
         }

@@ -37,6 +37,8 @@ class Nova:
         self.groups: dict[str, Json] = {}
         self.volumes: dict[str, Json] = {}
         self.snapshotted: set[str] = set()
+        # The volumes that a server has had.
+        self.with_data: set[str] = set()
 
     def get(self, key: str) -> Json:
         if key not in self.servers:
@@ -62,7 +64,10 @@ class Nova:
 
     def create(self, request: Json, group: str | None, image: Callable[[str], Json]) -> str:
         key, disks = str(uuid.uuid4()), request["block_device_mapping_v2"]
-        assert {"status": "active", "hw_firmware_type": "uefi"}.items() <= image(disks[0]["uuid"]).items()
+        boot = disks[0]["uuid"]
+        if disks[0]["source_type"] == "volume":
+            boot = self.volumes[boot]["volume_image_metadata"]["image_id"]
+        assert {"status": "active", "hw_firmware_type": "uefi"}.items() <= image(boot).items()
         assert disks[0]["boot_index"] == 0 and request.get("availability_zone", ZONES[0]) in ZONES
         assert all(disk["destination_type"] == "volume" and disk["delete_on_termination"] for disk in disks)
         assert len(request["user_data"]) <= 65535 and base64.b64decode(request["user_data"], validate=True)
@@ -73,22 +78,43 @@ class Nova:
         port["device_id"] = key
         if group:
             self.groups[group]["members"].append(key)
-        self.servers[key] = {**request, "id": key, "status": "BUILD", "volumes": [self.add_volume(d) for d in disks]}
+        self.servers[key] = {**request, "id": key, "status": "BUILD", "volumes": [self.attach(d) for d in disks]}
         self.tasks[key] = partial(self.servers[key].update, status="ERROR" if request["flavorRef"] == "3" else "ACTIVE")
         return key
 
-    def add_volume(self, disk: Json) -> str:
-        """By default, Nova names no zone, and Cinder uses its default one."""
-        key = str(uuid.uuid4())
+    def attach(self, disk: Json) -> str:
+        if disk["source_type"] == "volume":
+            key = disk["uuid"]
+            assert self.volumes[key]["status"] == "available" and key not in self.with_data
+            assert "volume_type" not in disk
+        else:
+            # By default, Nova names no zone, and Cinder uses its default one.
+            request = {"size": disk["volume_size"], "imageRef": disk.get("uuid"), "volume_type": disk.get("volume_type")}
+            key = self.create_volume(request)["id"]
+        self.volumes[key]["status"] = "in-use"
+        self.with_data.add(key)
+        return key
+
+    def create_volume(self, request: Json) -> Json:
+        assert request.keys() <= {"name", "size", "imageRef", "volume_type", "availability_zone", "metadata"}
+        key, image = str(uuid.uuid4()), request.get("imageRef")
         self.volumes[key] = {
             "id": key,
-            "status": "in-use",
-            "size": disk["volume_size"],
-            "bootable": str(disk["source_type"] == "image").lower(),
-            "volume_type": disk.get("volume_type", "volume"),
-            "availability_zone": ZONES[0],
+            "status": "creating",
+            "size": request["size"],
+            "bootable": str(bool(image)).lower(),
+            "volume_type": request.get("volume_type") or "volume",
+            "availability_zone": request.get("availability_zone", ZONES[0]),
+            "metadata": request.get("metadata", {}),
+            **({"volume_image_metadata": {"image_id": image}} if image else {}),
         }
-        return key
+        return self.volumes[key]
+
+    def show_volume(self, key: str) -> Json:
+        view = dict(self.volumes[key])
+        if view["status"] == "creating":
+            self.volumes[key]["status"] = "available"
+        return view
 
     def act(self, key: str, body: Json) -> None:
         server, [(action, argument)] = self.get(key), body.items()

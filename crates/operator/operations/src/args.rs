@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
-use hive_site::StageName;
+use hive_site::{StageName, Subnet};
 
 /// Options of every command.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -53,6 +53,9 @@ pub struct Global {
     /// Cache directory for packages and build steps [default: ~/.cache/hive]
     #[arg(long, env = "HIVE_CACHE", value_name = "DIR", global = true)]
     pub cache: Option<PathBuf>,
+    /// The subnets that [`crate::zones`] chose for a stage that does not exist yet.
+    #[arg(skip)]
+    pub default_subnets: Vec<Subnet>,
 }
 
 /// The three stages.

@@ -1,12 +1,14 @@
 //! Connects a command to its stage's cloud.
 
 use hive_providers::Selection;
-use hive_providers::cloud::{Cloud, Environment, Spec, is_recorded};
+use hive_providers::cloud::{Cloud, Environment, Spec, forget_account, is_recorded};
 use hive_site::service::model::Port;
 use hive_site::{Provider, Stage};
 
+use crate::args::Global;
 use crate::baking;
 use crate::desired;
+use crate::dry_run::Network;
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
 use crate::outside;
@@ -54,6 +56,16 @@ pub fn for_infrastructure<T>(
     let evaluation = outside::evaluation(&folder.site, &folder.variables)?;
     let spec = Spec::for_services(context.stage, &evaluation, &services)?;
     connect(folder, &spec, &bake, work)
+}
+
+/// Forgets where a cloud stage is, so that it can be created elsewhere.
+pub fn relocate(global: &Global) -> Result<()> {
+    let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
+    let stage = folder.stage(global)?;
+    match stage.provider.is_cloud() {
+        true => forget_account(&folder.context(), stage),
+        false => Ok(()),
+    }
 }
 
 /// Whether `setup-hosts` has a reason to use the cloud's credentials, which it otherwise does not need.

@@ -5,7 +5,7 @@
 //! | [`check`], [`plan`], [`apply`] | validates the site, compares it with the stage, and applies the differences |
 //! | [`sequence`], [`phases`] | runs phases |
 //! | [`baking`], [`exports`], [`install_media`] | builds the host image and its formats |
-//! | [`infrastructure`] | creates machines |
+//! | [`zones`], [`infrastructure`] | creates machines |
 //! | [`setup`] | waits for hosts, and delivers seeds and settings |
 //! | [`images`], [`roles`] | builds container images and runs Ansible roles |
 //! | [`desired`], [`deployment`] | plans and deploys networks and services |
@@ -65,6 +65,7 @@ pub mod variables;
 pub mod vault;
 pub mod volumes;
 pub mod zabbix;
+pub mod zones;
 
 use hive_context::{calendar, context_folder, error, output};
 use hive_seeds::{admin_key, known_swarm, seeds, site_keys};

@@ -115,6 +115,7 @@ impl Inputs {
             let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
             let spec =
                 Spec::for_services(stage, &evaluation, &desired::for_infrastructure(context)?)?;
+            self.add("cloud settings", &stage.cloud);
             // Most of the stage concerns the image.
             self.add(
                 "cloud resources",

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use hive_providers::cloud::recorded_subnets;
 use hive_runner::copy::Settings;
 use hive_site::{InMemory, Outside, Site, SourceFile, Stage, StageName, Warning};
 
@@ -40,7 +41,7 @@ impl SiteFolder {
         let variables = variables(global)?;
         variables.warn_of_strangers();
         let outside = outside::of(&variables)?;
-        Self::tell(Self::read(variables, &outside)?)
+        Self::tell(Self::read(global, variables, outside)?)
     }
 
     /// The same for a command that works on all stages, whose templates count then, too.
@@ -52,7 +53,7 @@ impl SiteFolder {
         variables.warn_of_strangers();
         let mut outside = outside::of(&variables)?;
         outside.stage = None;
-        Self::tell(Self::read(variables, &outside)?)
+        Self::tell(Self::read(global, variables, outside)?)
     }
 
     /// The same without a word, and without what lookups may do (make a password, say): for completion.
@@ -63,7 +64,7 @@ impl SiteFolder {
         let variables = variables(global)?;
         let mut outside = outside::of(&variables)?;
         outside.surroundings = Arc::new(InMemory::new());
-        Ok(Self::read(variables, &outside)?.0)
+        Ok(Self::read(global, variables, outside)?.0)
     }
 
     /// The same for a [dry run](crate::dry_run). Warnings are returned instead of printed.
@@ -73,7 +74,7 @@ impl SiteFolder {
     pub fn open_dry(global: &Global, network: Network) -> Result<(Self, Vec<Warning>)> {
         let variables = variables(global)?.into_dry_run(network);
         let outside = outside::of(&variables)?;
-        Self::read(variables, &outside)
+        Self::read(global, variables, outside)
     }
 
     /// The files of the inventory, without evaluating them.
@@ -93,10 +94,25 @@ impl SiteFolder {
         Ok(folder)
     }
 
-    fn read(variables: Variables, outside: &Outside) -> Result<(Self, Vec<Warning>)> {
+    fn read(
+        global: &Global,
+        variables: Variables,
+        mut outside: Outside,
+    ) -> Result<(Self, Vec<Warning>)> {
         let root = variables.root().to_owned();
+        for stage in StageName::ALL {
+            let subnets = match stage == variables.stage() {
+                true if !global.default_subnets.is_empty() => global.default_subnets.clone(),
+                true => recorded_subnets(&context(&variables))?,
+                // The commands of another stage report its errors.
+                false => Variables::load(&root, stage)
+                    .and_then(|other| recorded_subnets(&context(&other)))
+                    .unwrap_or_default(),
+            };
+            outside.injected = outside.injected.with_default_subnets(stage, subnets);
+        }
         let files = Self::sources(&variables)?;
-        let parsed = hive_site::parse_with(&files, outside)?;
+        let parsed = hive_site::parse_with(&files, &outside)?;
         let folder = Self {
             root,
             site: parsed.site,
@@ -125,10 +141,7 @@ impl SiteFolder {
 
     /// The private folder of the command's stage, whether it is there or not.
     pub fn context(&self) -> ContextFolder {
-        let context = match self.variables.directory("context_dir") {
-            Some(dir) => ContextFolder::at(dir),
-            None => ContextFolder::of(&self.root, self.variables.stage()),
-        };
+        let context = context(&self.variables);
         // Roles written for hive-builder pass the CA key to servers that read only RSA.
         let has_roles = self.root.join("roles").is_dir()
             || context.path("roles").is_dir()
@@ -149,8 +162,14 @@ impl SiteFolder {
         if stage == self.variables.stage() {
             return Ok(self.context());
         }
-        let dir = Variables::load(&self.root, stage)?.directory("context_dir");
-        Ok(dir.map_or_else(|| ContextFolder::of(&self.root, stage), ContextFolder::at))
+        Ok(context(&Variables::load(&self.root, stage)?))
+    }
+}
+
+fn context(variables: &Variables) -> ContextFolder {
+    match variables.directory("context_dir") {
+        Some(dir) => ContextFolder::at(dir),
+        None => ContextFolder::of(variables.root(), variables.stage()),
     }
 }
 

@@ -12,6 +12,7 @@
 //! | `yaml` | reading YAML with good errors |
 //! | [`sample`] | the small site that `hive init` writes |
 
+mod default_subnets;
 pub mod expanded;
 mod extensions;
 mod hive;
@@ -267,7 +268,10 @@ fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Pars
             continue;
         };
         match node.get("plugin").and_then(|entry| entry.node.as_text()) {
-            Some(HIVE_PLUGIN) => definitions.push(test_copy::resize(node, outside)),
+            Some(HIVE_PLUGIN) => {
+                let node = default_subnets::add(node, &outside.injected);
+                definitions.push(test_copy::resize(node, outside));
+            }
             Some(SERVICES_PLUGIN) => {
                 services.push(file.clone());
                 world.services.push(node);

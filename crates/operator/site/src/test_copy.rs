@@ -72,12 +72,12 @@ fn resize_stage(stage: &mut Node, hosts: usize) {
     }
 }
 
-fn child<'a>(node: &'a mut Node, key: &str) -> Option<&'a mut Node> {
+pub(crate) fn child<'a>(node: &'a mut Node, key: &str) -> Option<&'a mut Node> {
     let entry = node.entries_mut().iter_mut().find(|entry| entry.key == key);
     entry.map(|entry| &mut entry.node)
 }
 
-fn set(node: &mut Node, key: &str, value: Option<Value>) {
+pub(crate) fn set(node: &mut Node, key: &str, value: Option<Value>) {
     let place = node.place;
     if let Value::Map(entries) = &mut node.value {
         entries.retain(|entry| entry.key != key);

@@ -14,6 +14,7 @@ use super::{Aws, network};
 use crate::cloud::balancer::{BalancerService, HEALTH_INTERVAL, HEALTH_THRESHOLD, port_of};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{Class, allow};
+use crate::cloud::tagging::TagMap;
 use crate::cloud::tags::fingerprint;
 
 /// One listener serves a port that has both protocols.
@@ -75,6 +76,25 @@ impl Request {
         }
         Ok(pages)
     }
+}
+
+pub fn tags(aws: &Aws<'_>, id: &str) -> Result<TagMap> {
+    let found = Request::default()
+        .list("ResourceArns", "", [id])
+        .send(aws, "DescribeTags")?;
+    let tags = found.list("Tags").iter();
+    Ok(tags
+        .map(|tag| (tag.text("Key").into(), tag.text("Value").into()))
+        .collect())
+}
+
+pub fn add_tags(aws: &Aws<'_>, id: &str, tags: &TagMap) -> Result<()> {
+    let pairs = Vec::from_iter(
+        tags.iter()
+            .map(|(key, value)| (key.as_str(), value.as_str())),
+    );
+    let request = Request::default().list("ResourceArns", "", [id]);
+    request.pairs("Tags", &pairs).send(aws, "AddTags").map(drop)
 }
 
 /// Names have at most 32 characters.

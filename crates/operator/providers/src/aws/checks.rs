@@ -75,21 +75,47 @@ pub fn new_resource(aws: &Aws<'_>, wanted: &Resource, observed: &Observed) -> Re
             check_zone(
                 zone,
                 &format!("instance type {}", machine.instance_type),
-                || {
-                    let request = (aws.ec2.describe_instance_type_offerings())
-                        .location_type(LocationType::AvailabilityZone)
-                        .filters(filter("instance-type", [machine.instance_type]));
-                    let offerings = pages!(aws, request, instance_type_offerings);
-                    Ok(offerings
-                        .into_iter()
-                        .filter_map(|offering| offering.location)
-                        .collect())
-                },
+                || offering_zones(aws, machine.instance_type),
             )
         }
         Kind::Balancer => balancer_subnets(aws, observed),
         _ => Ok(()),
     }
+}
+
+fn offering_zones(aws: &Aws<'_>, instance_type: &str) -> Result<BTreeSet<String>> {
+    let request = (aws.ec2.describe_instance_type_offerings())
+        .location_type(LocationType::AvailabilityZone)
+        .filters(filter("instance-type", [instance_type]));
+    let offerings = pages!(aws, request, instance_type_offerings).into_iter();
+    Ok(offerings.filter_map(|offering| offering.location).collect())
+}
+
+/// The zones that the inventory gives the hosts. Another replaces each that lacks one of the instance types.
+pub fn subnet_zones(aws: &Aws<'_>) -> Result<Vec<String>> {
+    let (spec, mut preferred) = (aws.spec, Vec::new());
+    for host in spec.stage.hosts() {
+        let zone = (spec.stage.cloud.preferred_zone(host)).map(|zone| network::ec2_name(aws, zone));
+        preferred.extend(zone.filter(|zone| !preferred.contains(zone)));
+    }
+    let mut offerings = Vec::new();
+    for name in BTreeSet::from_iter(spec.machines.iter().map(|machine| machine.instance_type)) {
+        // A policy for an earlier release does not allow this request.
+        offerings.push(allow(Class::Denied, offering_zones(aws, name))?.unwrap_or_default());
+    }
+    let mut zones = Vec::from_iter(offerings.pop().unwrap_or_default());
+    // Local Zones have longer names.
+    zones.retain(|zone| {
+        zone.len() == spec.region.len() + 1 && offerings.iter().all(|others| others.contains(zone))
+    });
+    zones.sort_by_key(|zone| {
+        preferred
+            .iter()
+            .position(|other| other == zone)
+            .unwrap_or(usize::MAX)
+    });
+    zones.truncate(preferred.len());
+    Ok(zones)
 }
 
 fn check_zone(

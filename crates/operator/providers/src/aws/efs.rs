@@ -17,6 +17,7 @@ use crate::cloud::http::Reply;
 use crate::cloud::nfs::{NfsExport, NfsService};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{Class, allow, poll};
+use crate::cloud::tagging::TagMap;
 use crate::cloud::tags::fingerprint;
 
 const MOUNT_OPTIONS: &str =
@@ -30,6 +31,14 @@ struct Item {
     mount_target_id: Option<String>,
     subnet_id: String,
     life_cycle_state: String,
+    tags: Vec<Tag>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Tag {
+    key: String,
+    value: String,
 }
 
 impl Item {
@@ -118,7 +127,13 @@ impl NfsService for Aws<'_> {
             &format!("file-systems?CreationToken={}", creation_token(self)),
         )? {
             let id = &system.file_system_id;
-            let server = system.resource(Kind::NfsServer, &self.spec.name());
+            let mut server = system.resource(Kind::NfsServer, &self.spec.name());
+            if let Some(wanted) = self.spec.options.aws_efs_backup
+                && server.ready
+                && has_backups(self, id)? != wanted
+            {
+                server = server.ready(false).marked(Property::Outdated, true);
+            }
             observed.resources.push(server.with(
                 Property::Endpoint,
                 Some(format!("{id}.efs.{}", domain(self))),
@@ -210,7 +225,63 @@ fn file_system(aws: &Aws<'_>) -> Value {
     if let Some(key) = stage.kms_key_id.as_deref().filter(|_| has_own_key) {
         body["KmsKeyId"] = key.into();
     }
+    if let Some(wanted) = aws.spec.options.aws_efs_backup {
+        body["Backup"] = wanted.into();
+    }
     body
+}
+
+fn has_backups(aws: &Aws<'_>, id: &str) -> Result<bool> {
+    // A file system that never had backups has no policy.
+    let found = request(
+        aws,
+        &Method::GET,
+        &format!("file-systems/{id}/backup-policy"),
+        None,
+    );
+    let policy = allow(Class::NotFound, found)?.map(|reply| reply.json::<Value>());
+    let policy = policy.transpose()?.unwrap_or_default();
+    Ok(matches!(
+        policy["BackupPolicy"]["Status"].as_str(),
+        Some("ENABLED" | "ENABLING")
+    ))
+}
+
+/// Turns the automatic backups of AWS Backup on or off.
+pub fn set_backups(aws: &Aws<'_>, id: &str) -> Result<()> {
+    let status = match aws.spec.options.aws_efs_backup {
+        Some(true) => "ENABLED",
+        _ => "DISABLED",
+    };
+    let body = json!({"BackupPolicy": {"Status": status}});
+    request(
+        aws,
+        &Method::PUT,
+        &format!("file-systems/{id}/backup-policy"),
+        Some(&body),
+    )
+    .map(drop)
+}
+
+pub fn tags(aws: &Aws<'_>, id: &str) -> Result<TagMap> {
+    let systems = settled(aws, &format!("file-systems?FileSystemId={id}"))?;
+    let tags = systems.into_iter().flat_map(|system| system.tags);
+    Ok(tags.map(|tag| (tag.key, tag.value)).collect())
+}
+
+pub fn add_tags(aws: &Aws<'_>, id: &str, tags: &TagMap) -> Result<()> {
+    let tags = Vec::from_iter(
+        tags.iter()
+            .map(|(key, value)| json!({"Key": key, "Value": value})),
+    );
+    let body = json!({"Tags": tags});
+    request(
+        aws,
+        &Method::POST,
+        &format!("resource-tags/{id}"),
+        Some(&body),
+    )
+    .map(drop)
 }
 
 pub fn delete(aws: &Aws<'_>, resource: &Resource) -> Result<()> {

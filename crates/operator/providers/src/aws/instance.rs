@@ -81,7 +81,6 @@ pub fn observe(aws: &Aws<'_>, addresses: &[Address], observed: &mut Observed) ->
             observed.copy(id, host);
             continue;
         }
-        aws.spec.review_tags(host, |key| tag(tags, key), observed);
         observed.resources.push(
             Resource::new(Kind::Instance, host)
                 .id(id)
@@ -95,7 +94,8 @@ pub fn observe(aws: &Aws<'_>, addresses: &[Address], observed: &mut Observed) ->
         // Reading volumes takes a permission that a stage with unchanged disks does not need.
         let has_changed =
             (aws.spec.machine(host)).is_ok_and(|m| Some(&*m.disks()) != tag(tags, DISKS_TAG));
-        if has_changed || aws.spec.stage.cloud.disk_type.is_some() {
+        let settings = &aws.spec.stage.cloud;
+        if has_changed || settings.disk_type.is_some() || !settings.tags.is_empty() {
             disks::observe(aws, instance, host, observed)?;
         }
     }

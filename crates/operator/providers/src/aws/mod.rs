@@ -10,19 +10,21 @@ mod instance;
 mod network;
 mod profiles;
 mod signed;
+mod tagging;
 mod tags;
 mod xml;
 
 use std::sync::{Mutex, OnceLock};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::cloud::api::{Api, Launch, SeedRemoval, Upload};
 use crate::cloud::balancer::BalancerService;
 use crate::cloud::doctor::{Permissions, Quota};
 use crate::cloud::nfs::NfsService;
-use crate::cloud::resource::{Kind, Observed, Resource};
+use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::spec::{Machine, Spec};
+use crate::cloud::tagging::TagService;
 
 const ROOT_DEVICE: &str = "/dev/sda1";
 
@@ -87,6 +89,10 @@ impl Api for Aws<'_> {
         checks::new_resource(self, wanted, observed)
     }
 
+    fn subnet_zones(&self) -> Result<Vec<String>> {
+        checks::subnet_zones(self)
+    }
+
     fn publish(&self, upload: &Upload<'_>, existing: &[Resource]) -> Result<Resource> {
         image::publish(self, upload, existing)
     }
@@ -98,12 +104,25 @@ impl Api for Aws<'_> {
         }
     }
 
+    fn update(&self, existing: &Resource, _: &Observed) -> Result<Resource> {
+        let id = &existing.id;
+        ensure!(
+            existing.has(Property::Outdated),
+            "{id} has failed; repair or delete it with the cloud's tools"
+        );
+        efs::set_backups(self, id).map(|()| existing.clone())
+    }
+
     fn nfs(&self) -> Option<&dyn NfsService> {
         Some(self)
     }
 
     fn balancer(&self) -> Option<&dyn BalancerService> {
         Some(self)
+    }
+
+    fn tagging(&self) -> &dyn TagService {
+        self
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {

@@ -331,7 +331,7 @@ pub fn delete(aws: &Aws<'_>, resource: &Resource, observed: &Observed) -> Result
     }
 }
 
-/// A subnet without `available_zone` takes its first host's. The inventory writes `REGION-a`, EC2 `REGIONa`.
+/// A subnet without `available_zone` takes its first host's.
 pub fn zone(aws: &Aws<'_>, subnet: &Resource) -> Option<String> {
     if let Some(zone) = subnet.get(Property::Zone) {
         return Some(zone.to_owned());
@@ -344,10 +344,15 @@ pub fn zone(aws: &Aws<'_>, subnet: &Resource) -> Option<String> {
         .find(|host| host.subnet == subnet.name)?
         .zone
         .as_deref()?;
-    Some(match zone.rsplit_once('-') {
+    Some(ec2_name(aws, zone))
+}
+
+/// The inventory writes `REGION-a`, EC2 `REGIONa`.
+pub fn ec2_name(aws: &Aws<'_>, zone: &str) -> String {
+    match zone.rsplit_once('-') {
         Some((region, letter)) if region == aws.spec.region => format!("{region}{letter}"),
         _ => zone.to_owned(),
-    })
+    }
 }
 
 fn main_route_table(aws: &Aws<'_>, vpc: &str) -> Result<RouteTable> {

@@ -22,7 +22,8 @@ use crate::error::CommandError;
 
 const ENDPOINT: &str = "https://management.azure.com";
 /// By a part of the path; the first match applies.
-const API_VERSIONS: [(&str, &str); 7] = [
+const API_VERSIONS: [(&str, &str); 8] = [
+    ("/providers/Microsoft.Resources/", RESOURCES_API_VERSION),
     ("/providers/Microsoft.Authorization/", "2022-04-01"),
     ("/providers/Microsoft.Compute/disks", "2026-03-02"),
     ("/providers/Microsoft.Compute/galleries", "2026-03-03"),

@@ -73,9 +73,6 @@ pub fn observe(azure: &Azure<'_>, observed: &mut Observed) -> Result<()> {
             .ok()
             .map(|machine| machine.instance_type);
         let host = &resource.name;
-        azure
-            .spec
-            .review_tags(host, |key| tags.other.get(key)?.as_str(), observed);
         if azure.spec.stage.not_support_az
             && vm.zones.is_none()
             && vm.properties().availability_set.is_none()

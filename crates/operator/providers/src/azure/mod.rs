@@ -12,6 +12,7 @@ mod image;
 mod instance;
 mod naming;
 mod network;
+mod tags;
 
 use std::sync::{Mutex, OnceLock};
 
@@ -25,6 +26,7 @@ use crate::cloud::http::Token;
 use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
 use crate::cloud::spec::{Machine, Spec};
+use crate::cloud::tagging::TagService;
 
 pub struct Azure<'a> {
     spec: &'a Spec<'a>,
@@ -120,6 +122,10 @@ impl Api for Azure<'_> {
 
     fn balancer(&self) -> Option<&dyn BalancerService> {
         Some(self)
+    }
+
+    fn tagging(&self) -> &dyn TagService {
+        self
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {

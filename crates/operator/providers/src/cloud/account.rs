@@ -80,16 +80,10 @@ impl Cloud<'_> {
     /// Without a record, a stage that had hosts has to have left something in the selected account.
     pub(super) fn check_unrecorded(&self, observed: &Observed) -> Result<()> {
         let (context, stage) = (self.local.context, self.spec.stage);
-        let had_hosts = (stage.hosts().iter()).any(|host| {
-            context
-                .host(host.short_name())
-                .join(PUBLIC_ADDRESS)
-                .exists()
-        });
         let exists = observed.resources.iter().any(|r| {
             !(r.kind.is_published() || r.kind == Kind::ReservedAddress || r.has(Property::Borrowed))
         });
-        if had_hosts && !exists {
+        if had_hosts(context, stage) && !exists {
             let error = anyhow!(
                 "stage {} has hosts, but nothing of it is in {}",
                 stage.name,
@@ -109,20 +103,37 @@ impl Cloud<'_> {
     }
 }
 
+fn had_hosts(context: &ContextFolder, stage: &Stage) -> bool {
+    let mut hosts = stage.hosts().iter();
+    hosts.any(|host| {
+        context
+            .host(host.short_name())
+            .join(PUBLIC_ADDRESS)
+            .exists()
+    })
+}
+
+/// Whether the stage's directory shows no sign that the stage exists in a cloud.
+pub fn is_new(context: &ContextFolder, stage: &Stage) -> bool {
+    !is_recorded(context) && !had_hosts(context, stage)
+}
+
 /// Whether `build-infra` has created or adopted the stage in a cloud.
 pub fn is_recorded(context: &ContextFolder) -> bool {
     context.path(FILE).exists()
 }
 
 pub(super) fn remove_record(context: &ContextFolder) -> Result<()> {
-    let path = context.path(FILE);
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => Ok(result.with_context(|| format!("removing {}", path.display()))?),
+    for path in [FILE, super::zones::FILE].map(|name| context.path(name)) {
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            result => result.with_context(|| format!("removing {}", path.display()))?,
+        }
     }
+    Ok(())
 }
 
-/// Forgets the stage's account, region and addresses, so that it can be created elsewhere.
+/// Forgets the stage's account, region, subnets and addresses, so that it can be created elsewhere.
 ///
 /// # Errors
 /// The stage's directory cannot be written.

@@ -9,6 +9,7 @@ use super::doctor::{Permissions, Quota};
 use super::nfs::NfsService;
 use super::resource::{Observed, Resource};
 use super::spec::Machine;
+use super::tagging::TagService;
 
 /// The name of the upload in progress reports.
 pub const UPLOAD: &str = "upload";
@@ -63,6 +64,10 @@ pub trait Api: Sync {
     fn check_new(&self, _wanted: &Resource, _observed: &Observed) -> Result<()> {
         Ok(())
     }
+    /// Where subnets have one zone: the zones to spread the hosts over, in order.
+    fn subnet_zones(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
     /// Uploads and registers an image, reusing what `existing` holds of an earlier attempt.
     fn publish(&self, upload: &Upload<'_>, existing: &[Resource]) -> Result<Resource>;
     /// Creates a resource other than an instance or image.
@@ -78,6 +83,8 @@ pub trait Api: Sync {
     fn nfs(&self) -> Option<&dyn NfsService>;
     /// The cloud's load balancer.
     fn balancer(&self) -> Option<&dyn BalancerService>;
+    /// The tags of existing resources.
+    fn tagging(&self) -> &dyn TagService;
     /// Creates an instance with its disks, and returns its identifier.
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String>;
     /// Updates the instance type of a stopped instance and, where the cloud allows it, the seed. Then starts it.

@@ -59,6 +59,8 @@ pub fn listed_permissions(guide: &str, spec: &Spec<'_>) -> Vec<String> {
     {
         let applies = match title {
             "For nfs volumes" => spec.needs_nfs,
+            "For tags" => !cloud.tags.is_empty(),
+            "For tags with nfs volumes" => !cloud.tags.is_empty() && spec.needs_nfs,
             "For load_balancer" => cloud.load_balancer,
             "For not_support_az" => spec.stage.not_support_az,
             "Without existing_network" => cloud.existing_network.is_none(),

@@ -1,4 +1,4 @@
-//! The [`Provider`] for clouds: observe by tag, plan, execute. Only the account is recorded locally.
+//! The [`Provider`] for clouds: observe by tag, plan, execute. Only the account and chosen subnets are recorded locally.
 //!
 //! To add a cloud, implement `api::Api` and list it in [`Cloud::connect`].
 
@@ -18,8 +18,10 @@ mod replicas;
 pub(crate) mod resource;
 pub(crate) mod retry;
 pub(crate) mod spec;
+pub(crate) mod tagging;
 pub(crate) mod tags;
 pub(crate) mod tls;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -31,11 +33,12 @@ use hive_seeds::admin_key::AdminKey;
 use hive_seeds::known_swarm;
 use hive_site::Provider as Vendor;
 
-pub use account::{forget_account, is_recorded};
+pub use account::{forget_account, is_new, is_recorded};
 pub use doctor::{Check, Status};
 pub use nfs::NfsExport;
 pub use publish::{DEFAULT_JOBS, Published};
 pub use spec::Spec;
+pub use zones::{can_spread, recorded_subnets};
 
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result};
@@ -160,6 +163,7 @@ impl<'a> Cloud<'a> {
         let changes = plan::changes(goal, hosts, &wanted, &observed);
         plan::guard(&changes, &observed)?;
         if goal == Goal::Running {
+            self.check_subnets(&observed)?;
             observed.warnings = [
                 self.spec.warnings.clone(),
                 observed.copies.clone(),
@@ -307,6 +311,10 @@ impl Provider for Cloud<'_> {
             false => Vec::new(),
         };
         lines.extend(changes.iter().map(Change::to_string));
+        if goal == Goal::Running {
+            let untagged = self.untagged(&observed, hosts)?;
+            lines.extend(untagged.iter().map(|resource| format!("tag {resource}")));
+        }
         Ok(Plan {
             changes: lines,
             warnings: observed.warnings,
@@ -331,15 +339,13 @@ impl Provider for Cloud<'_> {
             },
         };
         let known = observed.warnings.clone();
+        self.record_subnets()?;
         self.record_account()?;
         let wanted = self.wanted(&observed);
         let running = self.running(&observed, hosts);
         self.converge(&mut observed, &inputs, &|now| {
             plan::changes(Goal::Running, hosts, &wanted, now)
         })?;
-        if changes.is_empty() {
-            output::say("No changes.");
-        }
         // Only now is it known where the cloud has put them.
         if self.spec.stage.provider == Vendor::Openstack
             && changes.iter().any(Change::creates_instance)
@@ -355,7 +361,13 @@ impl Provider for Cloud<'_> {
             output::say(&format!("The load balancer is at {address}"));
         }
         self.save_logins(&observed)?;
-        self.clear_user_data(&self.with_own_seed(running, SeedRemoval::WhileRunning)?)
+        self.clear_user_data(&self.with_own_seed(running, SeedRemoval::WhileRunning)?)?;
+        // Also after creating, because some resources cannot be created with tags.
+        let has_tagged = self.add_tags(changes.is_empty().then_some(&observed), hosts)?;
+        if changes.is_empty() && !has_tagged {
+            output::say("No changes.");
+        }
+        Ok(())
     }
 
     fn halt(&self, hosts: &Selection) -> Result<()> {

@@ -77,7 +77,8 @@ pub fn changes(
                         .gib()
                         .zip(w.gib())
                         .is_some_and(|(now, then)| now < then);
-                    (grows && !disk.has(Property::InUse)).then(|| Action::Grow.on(disk))
+                    let grow = (grows && !disk.has(Property::InUse)).then(|| Action::Grow.on(disk));
+                    grow.or_else(|| (!disk.ready).then(|| Action::Update.on(disk)))
                 }
                 Some(existing) if existing.ready => None,
                 Some(existing) if w.kind == Kind::Instance => Some(Action::Start.on(existing)),
@@ -161,8 +162,11 @@ fn deletions(observed: &Observed, delete: impl Fn(&Resource) -> bool) -> Vec<Cha
 /// # Errors
 /// A resource exists twice, or one that is to be deleted contains resources of others.
 pub fn guard(changes: &[Change], observed: &Observed) -> Result<()> {
-    let unique =
-        |r: &&Resource| !r.kind.is_published() && !r.kind.is_disk() && r.kind != Kind::Rule;
+    let unique = |r: &&Resource| {
+        !r.kind.is_published()
+            && !r.kind.is_disk()
+            && !matches!(r.kind, Kind::Rule | Kind::UnusedDisk)
+    };
     for existing in observed.resources.iter().filter(unique) {
         let Resource { kind, name, id, .. } = existing;
         if let Some(other) = observed.find(*kind, name).filter(|first| first.id != *id) {

@@ -42,6 +42,8 @@ pub enum Kind {
     ReservedAddress,
     Address,
     Interface,
+    /// Created for an instance whose launch did not happen. It holds no data.
+    UnusedDisk,
     /// Disks are created and deleted with their instance. They are listed so that they can grow.
     BootDisk,
     MirrorDisk,
@@ -109,6 +111,7 @@ impl fmt::Display for Kind {
             Self::Instance => "instance",
             Self::Association => "address association",
             Self::PlacementGroup => "placement group",
+            Self::UnusedDisk => "unused disk",
             Self::BootDisk => "boot disk",
             Self::MirrorDisk => "mirror disk",
             Self::BalancerAddress => "load balancer address",
@@ -149,6 +152,8 @@ pub enum Property {
     FixedType,
     /// Present on an instance that hive has to unprotect before deleting it.
     Protected,
+    /// Present on an EFS file system that works, but whose backup setting differs.
+    Outdated,
 }
 
 impl fmt::Display for Property {
@@ -166,6 +171,7 @@ impl fmt::Display for Property {
             Self::DiskType => "type",
             Self::Tier => "network tier",
             Self::Seed => "seed",
+            Self::Outdated => "settings",
             Self::Borrowed | Self::InUse | Self::FixedType | Self::Protected => "restriction",
             Self::Image => "image",
         })

@@ -40,6 +40,8 @@ pub struct Spec<'a> {
 /// The variables that concern only one cloud, without their prefix `hive_`.
 #[derive(Debug)]
 pub struct Options {
+    #[cfg_attr(not(feature = "aws"), allow(dead_code, reason = "only EFS has it"))]
+    pub aws_efs_backup: Option<bool>,
     pub azure_resource_group: Option<String>,
     pub gcp_capacity_gb: Option<u64>,
     pub gcp_nfs_options: Option<String>,
@@ -147,6 +149,7 @@ impl<'a> Spec<'a> {
                 .of_stage("hive_openstack_virtual_ips")?
                 .unwrap_or_default(),
             options: Options {
+                aws_efs_backup: variables.of_stage("hive_aws_efs_backup")?,
                 azure_resource_group: variables.of_stage("hive_azure_resource_group")?,
                 gcp_capacity_gb: variables.of_stage("hive_gcp_capacity_gb")?,
                 gcp_nfs_options: variables.of_stage("hive_gcp_nfs_options")?,
@@ -369,22 +372,18 @@ impl<'a> Spec<'a> {
     }
 }
 
-/// Splitting the network would change the hosts' addresses, so hive does not do it on its own.
+/// Splitting the network of an existing stage would change the hosts' addresses.
 fn single_zone_warning(stage: &Stage) -> Option<String> {
-    let nodes: Vec<_> = stage.hosts().iter().filter(|host| host.is_hive()).collect();
-    let is_single = nodes.len() > 1 && nodes.iter().all(|host| host.zone == nodes[0].zone);
-    if !(is_single && stage.provider == Provider::Aws && stage.subnets.len() == 1) {
-        return None;
-    }
-    let parts = stage.cidr.subnets(stage.cidr.prefix_len() + 2).ok()?;
-    let parts: Vec<_> = parts
-        .take(3)
-        .map(|part| format!("{{cidr: {part}}}"))
-        .collect();
-    Some(format!(
-        "all swarm nodes are in one zone and fail with it; to spread a new stage, set `subnets: [{}]`",
-        parts.join(", ")
-    ))
+    let advice = match stage.cloud.existing_network {
+        Some(_) => "a new stage can list one range per zone in `subnets`",
+        None => {
+            "hive spreads a new stage that has neither `subnets` nor `ip_address_list`, if `cidr` has room"
+        }
+    };
+    let is_single = stage.provider == Provider::Aws && stage.subnets.len() == 1;
+    (is_single && stage.hosts().iter().filter(|host| host.is_hive()).count() > 1).then(|| {
+        format!("all swarm nodes are in one zone and fail with it; existing hosts cannot move, but {advice}")
+    })
 }
 
 /// The t3 type with the size of an EC2 t2 type, which hive-builder's project template uses.

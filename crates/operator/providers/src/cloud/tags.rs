@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::api::Launch;
-use super::resource::Observed;
 use super::spec::Spec;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -45,25 +44,6 @@ impl Spec<'_> {
                 .map(|(key, value)| (key.clone(), value.as_str().into()))
                 .collect(),
             ..self.tags(name)
-        }
-    }
-
-    /// Warns about an instance that was created before `tags` changed.
-    pub(crate) fn review_tags<'t>(
-        &self,
-        host: &str,
-        actual: impl Fn(&str) -> Option<&'t str>,
-        observed: &mut Observed,
-    ) {
-        let missing: Vec<_> = (self.stage.cloud.tags.iter())
-            .filter(|(key, value)| actual(key) != Some(value.as_str()))
-            .map(|(key, value)| format!("{key}={value}"))
-            .collect();
-        if !missing.is_empty() {
-            observed.warnings.push(format!(
-                "instance {host} lacks the tags {}; hive tags only new resources, so add them with the cloud's tools",
-                missing.join(", ")
-            ));
         }
     }
 

@@ -184,7 +184,9 @@ impl<'a> Gcp<'a> {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Operation> {
-        let id = uuid::Uuid::new_v4().to_string();
+        // This method takes none. Its fingerprint makes a repetition fail.
+        let has_id = !(path.contains("/global/images/") && path.ends_with("/setLabels"));
+        let id = has_id.then(|| uuid::Uuid::new_v4().to_string());
         let started: Operation = self.send(|http| {
             let request = http
                 .request(method.clone(), self.url(path))

@@ -10,6 +10,7 @@ use super::naming::valid;
 use crate::cloud::nfs::{NfsExport, NfsService};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{ApiError, Class, poll};
+use crate::cloud::tagging::TagMap;
 
 const SHARE: &str = "filestore_root";
 const DEFAULT_TIER: &str = "ENTERPRISE";
@@ -30,6 +31,7 @@ struct Instance {
     tier: Option<String>,
     networks: Vec<Network>,
     file_shares: Vec<Share>,
+    labels: TagMap,
 }
 
 #[derive(Default, Deserialize)]
@@ -208,6 +210,20 @@ pub fn create(gcp: &Gcp<'_>, wanted: &Resource) -> Result<Resource> {
         })?,
     )?;
     Ok(wanted.clone().id(&format!("{collection}/{name}")))
+}
+
+pub fn labels(gcp: &Gcp<'_>, id: &str) -> Result<TagMap> {
+    Ok(gcp
+        .send::<Instance>(|http| Ok(http.get(url(gcp, id))))?
+        .labels)
+}
+
+pub fn set_labels(gcp: &Gcp<'_>, id: &str, labels: &TagMap) -> Result<()> {
+    let (mask, body) = ([("updateMask", "labels")], json!({"labels": labels}));
+    wait(
+        gcp,
+        &gcp.send(|http| Ok(http.patch(url(gcp, id)).query(&mask).json(&body)))?,
+    )
 }
 
 pub fn delete(gcp: &Gcp<'_>, id: &str) -> Result<()> {

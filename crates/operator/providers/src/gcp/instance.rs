@@ -1,7 +1,5 @@
 //! Compute Engine instances.
 
-use std::collections::BTreeMap;
-
 use anyhow::{Context, Result, ensure};
 use hive_inventory::cloud::GCE_SEED_KEY;
 use reqwest::Method;
@@ -30,7 +28,6 @@ struct Instance {
     metadata: Metadata,
     network_interfaces: Vec<Interface>,
     disks: Vec<disks::Attached>,
-    labels: BTreeMap<String, String>,
     deletion_protection: bool,
 }
 
@@ -123,11 +120,6 @@ pub fn observe(gcp: &Gcp<'_>, observed: &mut Observed) -> Result<()> {
         let is_fixed = (gcp.spec.machine(&tags.name))
             .is_ok_and(|machine| !disks::fit(&tags, machine_type, machine.instance_type));
         disks::observe(&instance.disks, &tags, machine_type, observed);
-        (gcp.spec).review_tags(
-            &tags.name,
-            |key| instance.labels.get(key).map(String::as_str),
-            observed,
-        );
         observed.resources.push(
             Resource::new(Kind::Instance, tags.name)
                 .id(path_of(&instance.self_link))

@@ -9,6 +9,7 @@ mod filestore;
 mod http;
 mod image;
 mod instance;
+mod labels;
 mod naming;
 mod network;
 
@@ -22,6 +23,7 @@ use crate::cloud::http::Token;
 use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::spec::{Machine, Spec};
+use crate::cloud::tagging::TagService;
 
 pub struct Gcp<'a> {
     spec: &'a Spec<'a>,
@@ -96,6 +98,10 @@ impl Api for Gcp<'_> {
 
     fn balancer(&self) -> Option<&dyn BalancerService> {
         Some(self)
+    }
+
+    fn tagging(&self) -> &dyn TagService {
+        self
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::client::Service::Compute;
 use super::client::member;
-use super::{Openstack, volumes};
+use super::{Openstack, volumes, zonal};
 use crate::cloud::api::Launch;
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 use crate::cloud::retry::{Class, allow, poll};
@@ -112,7 +112,6 @@ pub fn observe(cloud: &Openstack<'_>, observed: &mut Observed) -> Result<()> {
         if spec.owns(&tags) && server.name != format!("{}.{}", tags.name, spec.stage.site) {
             observed.copy(&server.id, &tags.name);
         } else if spec.owns(&tags) {
-            spec.review_tags(&tags.name, |key| tags.other.get(key)?.as_str(), observed);
             if joins_group(cloud, &tags.name)
                 && groups
                     .iter()
@@ -252,10 +251,7 @@ pub fn check(cloud: &Openstack<'_>, machine: &Machine<'_>) -> Result<()> {
         !requires("os:secure_boot"),
         "flavor {name} requires Secure Boot with the cloud's keys; choose another"
     );
-    let endpoint = |service| cloud.session.endpoint(&cloud.config, service);
-    endpoint("volumev3")
-        .or_else(|_| endpoint("block-storage"))
-        .context("the hosts' disks need Cinder")?;
+    volumes::check_service(cloud).context("the hosts' disks need Cinder")?;
     zone(cloud, machine).map(drop)
 }
 
@@ -277,6 +273,8 @@ pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -
             disk["volume_type"] = json!(name);
         }
     }
+    let zone = zone(cloud, machine)?;
+    let own_volumes = zonal::create(cloud, host.short_name(), zone.as_deref(), &mut disks)?;
     let mut server = json!({
         "name": host.name,
         "metadata": cloud.spec.instance_tags(launch),
@@ -286,7 +284,7 @@ pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -
         "user_data": BASE64_STANDARD.encode(launch.seed),
         "config_drive": true,
     });
-    if let Some(zone) = zone(cloud, machine)? {
+    if let Some(zone) = zone {
         server["availability_zone"] = zone.into();
     }
     let mut body = json!({"server": server});
@@ -307,6 +305,9 @@ pub fn launch(cloud: &Openstack<'_>, launch: &Launch<'_>, observed: &Observed) -
             "{failure}; check the quotas and that the flavor supports UEFI, then run the command again"
         );
     }
+    own_volumes
+        .iter()
+        .try_for_each(|id| zonal::mark_used(cloud, id))?;
     Ok(server.id)
 }
 

@@ -5,9 +5,11 @@ mod config;
 mod identity;
 mod image;
 mod instance;
+mod metadata;
 mod network;
 mod quotas;
 mod volumes;
+mod zonal;
 
 use anyhow::Result;
 
@@ -18,6 +20,7 @@ use crate::cloud::http::Token;
 use crate::cloud::nfs::NfsService;
 use crate::cloud::resource::{Kind, Observed, Resource};
 use crate::cloud::spec::{Machine, Spec};
+use crate::cloud::tagging::TagService;
 
 pub struct Openstack<'a> {
     spec: &'a Spec<'a>,
@@ -88,7 +91,11 @@ impl Api for Openstack<'_> {
     }
 
     fn update(&self, existing: &Resource, _: &Observed) -> Result<Resource> {
-        network::update(self, existing).map(|()| existing.clone())
+        match existing.kind.is_disk() {
+            true => zonal::mark_used(self, &existing.id)?,
+            false => network::update(self, existing)?,
+        }
+        Ok(existing.clone())
     }
 
     fn nfs(&self) -> Option<&dyn NfsService> {
@@ -97,6 +104,10 @@ impl Api for Openstack<'_> {
 
     fn balancer(&self) -> Option<&dyn BalancerService> {
         None
+    }
+
+    fn tagging(&self) -> &dyn TagService {
+        self
     }
 
     fn launch(&self, launch: &Launch<'_>, observed: &Observed) -> Result<String> {
@@ -136,6 +147,7 @@ impl Api for Openstack<'_> {
         match resource.kind {
             Kind::Image => self.remove(client::Service::Image, &format!("images/{}", resource.id)),
             Kind::Instance => instance::delete(self, &resource.id),
+            Kind::UnusedDisk => volumes::delete(self, &resource.id),
             Kind::PlacementGroup => self.remove(
                 client::Service::Compute,
                 &format!("os-server-groups/{}", resource.id),

@@ -42,6 +42,12 @@ impl CloudSettings {
         (self.filestore_tier.as_deref()).is_some_and(|tier| BASIC_FILESTORE_TIERS.contains(&tier))
     }
 
+    /// The zone that the host would have in a subnet of its own.
+    pub fn preferred_zone<'a>(&'a self, host: &'a Host) -> Option<&'a str> {
+        let label = self.zone_labels.get(&host.name);
+        label.or(host.zone.as_ref()).map(String::as_str)
+    }
+
     pub(super) fn read(fields: &Fields<'_>, provider: Provider, report: &mut Report<'_>) -> Self {
         let settings = Self {
             disk_type: fields.text("disk_type", report),

@@ -15,6 +15,7 @@ pub struct Injected {
     /// The number of the host that is the first hive of the stage that is worked on.
     pub first_hive: usize,
     pub(crate) test_copy: Option<crate::test_copy::Overrides>,
+    pub(crate) default_subnets: BTreeMap<crate::StageName, Vec<crate::Subnet>>,
 }
 
 impl Injected {
