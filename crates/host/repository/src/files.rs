@@ -36,6 +36,12 @@ impl Partial {
         })
     }
 
+    /// Writes in the background, so that [`Self::commit`] waits less and the services keep their page cache.
+    pub fn start_writeback(&self) {
+        // It is only advice; `commit` reports write errors.
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     pub fn commit(self) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.path, &self.destination)?;

@@ -23,6 +23,8 @@ const STAMP: &str = "%Y%m%d%H%M%S";
 const ADMIN_SUDOERS: &str = "/etc/sudoers.d/50-hive-admin";
 /// How often a directory is read before a changing one is stored with a warning.
 const ATTEMPTS: u32 = 3;
+/// Free space is checked, and writeback started, once per this many bytes.
+const CHECK_BYTES: i64 = 4 << 20;
 /// An archive without files is smaller than this.
 const EMPTY_ARCHIVE_BYTES: i64 = 4096;
 /// Prints `top`, `member` or `staged` for each run of such members in archive `$0`, and its uncompressed size.
@@ -195,17 +197,24 @@ impl Store {
         produce: impl FnOnce(Sink<'_>) -> Result,
     ) -> Result<Result<(Partial, String), i64>> {
         let room = self.room()?;
-        let (limit, mut size) = (room.limit(), 0);
+        let (limit, mut size, mut next_check) = (room.limit(), 0, 0);
         let mut partial = Partial::create(&self.path(name)?, 0o600)?;
         let checksum = stream::hashed(produce, &mut |bytes| {
             size += bytes.len() as i64;
             if size > room.free && size <= limit {
                 return Ok(());
             }
-            // Others write to the file system too.
-            let space = files::space(&self.directory)?;
-            if size > limit || space.free < self.reserve(space.total) {
+            if size > limit {
                 return Err(self.no_space());
+            }
+            if size >= next_check {
+                next_check = size + CHECK_BYTES;
+                // Others write to the file system too.
+                let space = files::space(&self.directory)?;
+                if space.free < self.reserve(space.total) {
+                    return Err(self.no_space());
+                }
+                partial.start_writeback();
             }
             partial
                 .file
