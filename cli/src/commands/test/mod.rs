@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::value_parser;
 use hive_runner::copy::{Settings, TestCopy};
+use hive_runner::failover::Cut;
 use hive_runner::report::{Case, Outcome, Report};
 use hive_runner::run::Run;
 use hive_runner::scripts;
@@ -34,9 +35,12 @@ pub struct Test {
     /// Tests by file name, with or without extension [default: all; none with --failover]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Cut the power of each host in turn, and report how long each service takes to recover
+    /// Cut the power of each host in turn, and report how long services and clients' requests take to recover
     #[arg(long)]
     failover: bool,
+    /// Cut only this host: `leader`, `follower` or a name; repeat it for several cuts in order
+    #[arg(long, value_name = "HOST", requires = "failover")]
+    cut: Vec<String>,
     /// Use this many hosts, all of them swarm nodes
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=32))]
     hosts: Option<u8>,
@@ -199,7 +203,8 @@ impl Test {
             cache: global.cache.as_ref().map(absolute).transpose()?,
             verbose: real.is_true("verbose"),
         };
-        run.execute(report).await
+        let cuts = Vec::from_iter(self.cut.iter().map(|cut| Cut::from(cut.as_str())));
+        run.execute_with(&cuts, report).await
     }
 
     fn write_junit(&self, report: &Report, real: &Variables) -> Result<()> {

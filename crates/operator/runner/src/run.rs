@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
-use hive_context::error::Result;
+use hive_context::error::{Result, Usage};
 use hive_context::output;
 use hive_site::{Host, Stage};
 use tokio::time::timeout;
 
 use crate::copy::TestCopy;
+use crate::failover::{Cut, probe};
 use crate::report::{Case, Outcome, Report};
 use crate::{diagnostics, failover, fault, process, scripts};
 
@@ -50,6 +51,25 @@ pub struct Run<'a> {
 impl Run<'_> {
     /// Runs all steps. `report` is valid even if the future is dropped.
     pub async fn execute(&self, report: &mut Report) -> Result<()> {
+        self.execute_with(&[], report).await
+    }
+
+    /// Like [`Self::execute`], with these power cuts. If there are none, each host is cut once.
+    pub async fn execute_with(&self, cuts: &[Cut], report: &mut Report) -> Result<()> {
+        let probes = match self.failover {
+            true => probe::scripts(&self.copy.root())?,
+            false => Vec::new(),
+        };
+        for cut in cuts {
+            if let Cut::Host(name) = cut
+                && !self.hosts().contains(&name.as_str())
+            {
+                let hosts = self.hosts().join(", ");
+                let message =
+                    format!("cannot cut `{name}`; use leader, follower or one of {hosts}");
+                return Err(Usage(message).into());
+            }
+        }
         let Report {
             cases,
             failover: outages,
@@ -70,15 +90,21 @@ impl Run<'_> {
         if !self.failover {
             return Ok(());
         }
-        let (context, mut hosts) = (self.copy.context(), self.hosts());
-        // The leader is the slowest case, and an earlier cut would move its services.
-        if deployed && let Some(leader) = failover::leader(&context, self.stage).await {
-            hosts.sort_by_key(|host| *host != leader);
-        }
-        for host in hosts {
+        let (context, mut done) = (self.copy.context(), Vec::new());
+        let each = Cut::each_of(self.hosts().len());
+        for cut in if cuts.is_empty() { &each } else { cuts } {
+            let cut = if deployed { cut } else { &Cut::Next };
+            let host = &failover::choose(&context, self.stage, cut, &done).await;
+            done.push(host.clone());
+            let name = match done.iter().filter(|earlier| *earlier == host).count() {
+                1 => host.clone(),
+                count => format!("{host}-{count}"),
+            };
             let work = async |directory: &Path| {
                 self.restore(directory).await?;
-                let outage = failover::measure(&context, self.stage, host, self.timeout).await?;
+                let (stage, limit) = (self.stage, self.timeout);
+                let outage =
+                    failover::measure(&context, stage, host, &probes, directory, limit).await?;
                 fs::write(directory.join(LOG), outage.text())?;
                 if self.verbose {
                     output::say(&outage.text());
@@ -87,7 +113,7 @@ impl Run<'_> {
                 outages.push(outage);
                 Ok(outcome)
             };
-            self.case(cases, "failover", host, deployed, work).await?;
+            self.case(cases, "failover", &name, deployed, work).await?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use bollard::models::{NodeState, TaskState};
 use hive_context::output;
 use serde::Serialize;
 
+use super::gap::Gap;
 use super::snapshot::{Service, Snapshot};
 
 /// Seconds without a change after which the result is final. A task may crash right after it starts.
@@ -52,6 +53,8 @@ pub struct Outage {
     pub leader: bool,
     /// The result for each service.
     pub services: BTreeMap<String, Recovery>,
+    /// What clients saw.
+    pub probes: Vec<Gap>,
     /// The changes in order.
     pub timeline: Vec<Event>,
     #[serde(skip)]
@@ -74,6 +77,7 @@ impl Outage {
             host: host.into(),
             leader: before.leader.as_deref() == Some(host),
             services: BTreeMap::new(),
+            probes: Vec::new(),
             timeline: Vec::new(),
             wanted: before
                 .services
@@ -125,11 +129,16 @@ impl Outage {
         if !names.is_empty() {
             return Some(format!("services did not come back: {}", names.join(", ")));
         }
+        let failed = self.probes.iter().filter(|gap| gap.has_failed());
+        let names: Vec<String> = failed.map(|gap| gap.probe.to_string()).collect();
+        if !names.is_empty() {
+            return Some(format!("probes did not recover: {}", names.join(", ")));
+        }
         let state = self.last.1.nodes.get(&self.host)?;
         (*state != NodeState::DOWN).then(|| format!("the swarm did not mark {} down", self.host))
     }
 
-    /// The timeline and a table of the services.
+    /// The timeline, and tables of the services and probes.
     pub fn text(&self) -> String {
         let row = |(name, recovery): (&String, &Recovery)| {
             let result = match recovery {
@@ -149,8 +158,16 @@ impl Outage {
             .iter()
             .map(|Event { seconds, event }| format!("{seconds:5.0} s  {event}\n"))
             .collect();
+        let row = |gap: &Gap| vec![gap.probe.to_string(), gap.text()];
+        let probes = match Vec::from_iter(self.probes.iter().map(row)) {
+            rows if rows.is_empty() => String::new(),
+            rows => output::table(&["PROBE", "LONGEST GAP"], &rows),
+        };
         let role = if self.leader { " (leader)" } else { "" };
-        format!("Power cut of {}{role}\n{timeline}{table}", self.host)
+        format!(
+            "Power cut of {}{role}\n{timeline}{table}{probes}",
+            self.host
+        )
     }
 }
 

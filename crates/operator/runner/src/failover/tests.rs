@@ -1,8 +1,14 @@
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
 use bollard::models::NodeState::{self, DOWN, READY};
 use bollard::models::TaskState::{self, PENDING, RUNNING, STARTING};
 
+use super::probe::{self, Probe, Running};
 use super::snapshot::{Service, Snapshot, Task};
-use super::{Outage, Recovery};
+use super::{Cut, Gap, Outage, Recovery};
 
 /// Node `a` in the given state, and the service `db`.
 fn swarm(a: NodeState, replicas: Option<usize>, tasks: &[(&str, TaskState)]) -> Snapshot {
@@ -80,4 +86,104 @@ fn a_stable_swarm_has_all_nodes_and_tasks() {
             .is_ok()
     };
     assert!(is_stable(READY, RUNNING) && !is_stable(DOWN, RUNNING) && !is_stable(READY, STARTING));
+}
+
+fn address() -> Probe {
+    Probe::Address {
+        name: [192, 0, 2, 1].into(),
+    }
+}
+
+#[test]
+fn a_stalled_probe_is_reported_although_no_task_moved() {
+    let unaffected = |node| swarm(node, Some(1), &[("b", RUNNING)]);
+    let mut outage = Outage::new("a", unaffected(READY));
+    outage.probes = vec![Gap::new(address(), true)];
+    outage.observe(15.0, unaffected(DOWN));
+    outage.observe(30.0, unaffected(DOWN));
+    outage.probes[0].succeed(1.0);
+    outage.probes[0].advance(30.0);
+    assert!(!outage.is_over());
+    assert_eq!(
+        outage.failure().unwrap(),
+        "probes did not recover: address 192.0.2.1"
+    );
+    for seconds in [31.5, 32.0] {
+        outage.probes[0].succeed(seconds);
+    }
+    assert!(outage.is_over());
+    assert_eq!(outage.services["db"], Recovery::Unaffected);
+    assert!(outage.text().ends_with("address 192.0.2.1  30.5 s\n"));
+    assert_eq!(
+        serde_json::to_string(&outage.probes[0]).unwrap(),
+        r#"{"kind":"address","name":"192.0.2.1","longest_gap_seconds":30.5,"responding":true}"#
+    );
+}
+
+#[test]
+fn an_address_out_of_reach_is_not_measured() {
+    let mut gap = Gap::new(address(), false);
+    gap.advance(60.0);
+    assert!(!gap.has_failed() && gap.text().starts_with("not measured"));
+}
+
+#[test]
+fn the_leader_and_a_follower_are_cut_whoever_is_elected() {
+    let hosts = ["a", "b", "c"];
+    let cuts = |cuts: &[Cut], leaders: [&str; 3]| {
+        let mut done = Vec::new();
+        for (cut, leader) in cuts.iter().zip(leaders) {
+            let mut swarm = swarm(READY, Some(1), &[("c", RUNNING)]);
+            swarm.nodes = hosts.map(|host| (host.into(), READY)).into();
+            swarm.leader = Some(leader.into());
+            done.push(cut.choose(&swarm, &hosts, &done));
+        }
+        done.concat()
+    };
+    assert_eq!(cuts(&Cut::each_of(3), ["b", "a", "a"]), "bca");
+    assert_eq!(cuts(&Cut::each_of(3), ["b", "c", "c"]), "bac");
+    let named = ["follower", "leader", "a"].map(Cut::from);
+    assert_eq!(cuts(&named, ["a", "a", "b"]), "caa");
+}
+
+/// Reads a site that has this probe.
+fn read(name: &str, text: &str) -> anyhow::Result<Vec<Probe>> {
+    let site = tempfile::tempdir().unwrap();
+    let directory = site.path().join("tests/probes");
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join(name), text).unwrap();
+    probe::scripts(site.path())
+}
+
+#[test]
+fn unusable_probes_are_refused() {
+    for (name, text, cause) in [
+        ("a.py", "print(1)", "a.py is not a .sh file"),
+        ("a.sh", "true\nfalse\r\n", "a.sh:2: a carriage return"),
+        ("a.sh", "#!/bin/sh\n\n", "a.sh has no command"),
+        ("a.sh", &"true\n".repeat(4000), "exceed 16 KiB"),
+    ] {
+        let error = read(name, text).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn only_a_script_that_succeeds_counts_and_its_output_does_not() {
+    let scripts = ["echo 0; false; true", r#"[ "it's" = 'it'"'"s ]; echo 0"#];
+    let probes = scripts.map(|text| read("a.sh", text).unwrap().remove(0));
+    // The outer shell stands in for ssh: when it is killed, the program sees the end of its input.
+    let program = probe::program(&probes, true).unwrap();
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &format!("({program}) <&0 & wait")])
+        .process_group(0);
+    let (mut running, log) = (Running::new(), tempfile::NamedTempFile::new().unwrap());
+    running.start(bash, log.path()).unwrap();
+    let (start, mut numbers) = (Instant::now(), Vec::new());
+    while numbers.len() < 2 && start.elapsed() < Duration::from_secs(60) {
+        std::thread::sleep(Duration::from_millis(50));
+        numbers.extend(running.successes().map(|(number, _)| number));
+    }
+    assert_eq!(numbers[..2], [1, 1]);
+    assert!(!probe::program(&probes, false).unwrap().contains("script 1"));
 }
