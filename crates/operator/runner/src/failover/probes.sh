@@ -23,10 +23,14 @@ volume() {
     done
 }
 
-# script NUMBER TEXT: attempts overlap, so that one that hangs does not delay the next.
+# script NUMBER TEXT: attempts overlap, so that one that hangs does not delay the next. More than three could overload
+# an emulated host.
 script() {
-    while :; do
+    local attempts=()
+    for ((slot = 0; ; slot = (slot + 1) % 3)); do
+        [ -z "${attempts[slot]}" ] || wait "${attempts[slot]}"
         (timeout -k 1 5 bash -ec "$2" </dev/null >&2 && echo "$1") &
+        attempts[slot]=$!
         pause 1
     done
 }
