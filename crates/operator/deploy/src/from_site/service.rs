@@ -35,6 +35,7 @@ pub fn map(
 ) -> Result<DesiredService, Error> {
     let service = &standalone::complete(service);
     let mut labels = strings(&service.labels);
+    labels.remove(Service::START_INTERVAL);
     labels.insert(owner.label.clone(), owner.value.clone());
     let (mode, keep_replicas) = match service.mode {
         Mode::Replicated(wanted) => {
@@ -113,7 +114,8 @@ fn container(
         read_only: service.read_only.then_some(true),
         mounts: list(service.mounts.iter().map(|one| mount(one, volumes))),
         stop_grace_period: Some(nanoseconds(service.stop_grace_period)),
-        health_check: service.healthcheck.as_ref().map(health),
+        health_check: (service.healthcheck.as_ref())
+            .map(|check| health(check, service.start_interval())),
         hosts: list(hosts.map(|(name, address)| format!("{address} {name}"))),
         dns_config: (*dns != Default::default()).then(|| TaskSpecContainerSpecDnsConfig {
             nameservers: list(dns.servers.iter().cloned()),
@@ -194,7 +196,7 @@ fn port(port: &Port) -> EndpointPortConfig {
     }
 }
 
-fn health(check: &Healthcheck) -> HealthConfig {
+fn health(check: &Healthcheck, start_interval: Option<Duration>) -> HealthConfig {
     HealthConfig {
         test: list(check.test.iter().cloned()),
         interval: check.interval.map(nanoseconds),
@@ -203,11 +205,9 @@ fn health(check: &Healthcheck) -> HealthConfig {
         // Docker ignores the start interval outside a start period.
         start_period: (check.start_period.map(nanoseconds)).or_else(|| {
             let interval = check.interval.map(nanoseconds);
-            check
-                .start_interval
-                .map(|_| failover::start_period(interval))
+            start_interval.map(|_| failover::start_period(interval))
         }),
-        start_interval: check.start_interval.map(nanoseconds),
+        start_interval: start_interval.map(nanoseconds),
     }
 }
 

@@ -60,7 +60,6 @@ pub fn full() -> Services {
             timeout: Some(Duration::from_secs(3)),
             retries: Some(5),
             start_period: Some(Duration::from_secs(1)),
-            start_interval: None,
         }),
         restart: Some(Restart {
             condition: Some(RestartCondition::OnFailure),

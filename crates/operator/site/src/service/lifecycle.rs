@@ -30,8 +30,11 @@ const TESTS: &[&str] = &["NONE", "CMD", "CMD-SHELL"];
 /// Docker refuses shorter ones.
 const SHORTEST: Duration = Duration::from_millis(1);
 
-/// Reads `healthcheck`.
-pub(crate) fn healthcheck(entry: &Entry, report: &mut Report<'_>) -> Option<Healthcheck> {
+/// Reads `healthcheck`, and returns its `start_interval` separately.
+pub(crate) fn healthcheck(
+    entry: &Entry,
+    report: &mut Report<'_>,
+) -> Option<(Healthcheck, Option<Duration>)> {
     let what = "`healthcheck`";
     let fields = Fields::open(&entry.node, entry.place, what, HEALTH_KEYS, report)?;
     let mut check = Healthcheck {
@@ -39,11 +42,12 @@ pub(crate) fn healthcheck(entry: &Entry, report: &mut Report<'_>) -> Option<Heal
         retries: fields.whole("retries", 0..=u64::from(u32::MAX), report),
         ..Healthcheck::default()
     };
+    let mut start_interval = None;
     for (key, target) in [
         ("interval", &mut check.interval),
         ("timeout", &mut check.timeout),
         ("start_period", &mut check.start_period),
-        ("start_interval", &mut check.start_interval),
+        ("start_interval", &mut start_interval),
     ] {
         *target = values::duration(&fields, key, report);
         if let Some(entry) = fields.entry(key)
@@ -56,7 +60,7 @@ pub(crate) fn healthcheck(entry: &Entry, report: &mut Report<'_>) -> Option<Heal
             );
         }
     }
-    Some(check)
+    Some((check, start_interval))
 }
 
 fn test(fields: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {

@@ -106,6 +106,24 @@ pub struct Service {
     pub ulimits: BTreeMap<String, (i64, i64)>,
 }
 
+impl Service {
+    /// The key in `labels` that holds [`Self::start_interval`] in nanoseconds, and is not deployed. A new field in
+    /// [`Healthcheck`] would break programs that construct one.
+    pub const START_INTERVAL: &str = "hive.healthcheck.start_interval";
+
+    /// The health check's interval during its start period, until the first success.
+    pub fn start_interval(&self) -> Option<Duration> {
+        let nanoseconds = self.labels.get(Self::START_INTERVAL)?.parse().ok()?;
+        Some(Duration::from_nanos(nanoseconds))
+    }
+
+    /// Sets [`Self::start_interval`].
+    pub fn set_start_interval(&mut self, interval: Duration) {
+        let nanoseconds = interval.as_nanos().to_string();
+        self.labels.insert(Self::START_INTERVAL.into(), nanoseconds);
+    }
+}
+
 /// What the containers of a service are made from.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Image {
@@ -266,8 +284,6 @@ pub struct Healthcheck {
     pub retries: Option<u64>,
     /// Failures this soon after the start don't count.
     pub start_period: Option<Duration>,
-    /// The interval during the start period, until the first success.
-    pub start_interval: Option<Duration>,
 }
 
 /// When tasks are started again.
