@@ -51,7 +51,7 @@ impl Carried {
     pub fn unpack(&self) -> Result<Record, String> {
         // It becomes a part of a path of docker's API.
         if !self.id.bytes().all(|b| b.is_ascii_alphanumeric()) {
-            return Err(format!("{:?} is no id of docker's", self.id));
+            return Err(format!("{:?} is not a Docker ID", self.id));
         }
         let read = document::read(Config {
             id: &self.id,

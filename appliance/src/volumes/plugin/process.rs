@@ -31,7 +31,7 @@ pub fn has_ended(run: &str) -> bool {
 fn began(process: i32) -> io::Result<u64> {
     let path = format!("/proc/{process}/stat");
     let stat = fs::read_to_string(&path)?;
-    field(&stat).ok_or_else(|| io::Error::other(format!("{path} does not read: {stat:?}")))
+    field(&stat).ok_or_else(|| io::Error::other(format!("cannot parse {path}: {stat:?}")))
 }
 
 fn field(stat: &str) -> Option<u64> {

@@ -29,7 +29,7 @@ pub enum Error {
         source: io::Error,
     },
     /// A program's answer is not what it is known to give.
-    #[error("the answer of `{program}` does not read as the JSON that is expected")]
+    #[error("cannot parse the JSON output of `{program}`")]
     Answer {
         /// The command.
         program: String,
@@ -39,12 +39,12 @@ pub enum Error {
     },
     /// The disk that the host runs from was not found among the disks.
     #[error(
-        "the disk that the host runs from, {0}, is not among its disks, so none of them is safe to be taken; this is a fault of hive, please report it with what `lsblk -o +MODEL,SERIAL` prints"
+        "the boot disk {0} is not among the listed disks, so no disk is safe to use; please report this bug with the output of `lsblk -o +MODEL,SERIAL`"
     )]
     NoBootDisk(String),
     /// What is on a disk changed between looking and writing.
     #[error(
-        "{0} changed while it was being prepared; nothing was written. Restart the host to look at it again"
+        "{0} changed while it was being prepared; nothing was written. Restart the host to check it again"
     )]
     Changed(String),
     /// A step ended well and changed nothing.

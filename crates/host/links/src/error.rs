@@ -19,7 +19,7 @@ pub enum Error {
         source: io::Error,
     },
     /// No answer in time.
-    #[error("{doing}: no answer within {} s, it will be tried again", after.as_secs())]
+    #[error("{doing}: no response within {} s; it will be retried", after.as_secs())]
     Late {
         /// What was being done, to which thing.
         doing: String,
@@ -27,7 +27,7 @@ pub enum Error {
         after: Duration,
     },
     /// An answer does not read.
-    #[error("{doing}: the answer does not read ({what}); please report it")]
+    #[error("{doing}: cannot parse the response ({what}); please report this")]
     Answer {
         /// What was being done, to which thing.
         doing: String,
@@ -35,11 +35,11 @@ pub enum Error {
         what: String,
     },
     /// The interface is gone.
-    #[error("there is no interface of number {0} any more; look at the interfaces again")]
+    #[error("the interface with index {0} no longer exists")]
     NoInterface(u32),
     /// The address is there and carries no mark of ours.
     #[error(
-        "{ip} on {interface} was not added by us and is left alone; remove it by hand if it is a leftover, or take another address"
+        "{ip} on {interface} was not added by hive, which does not change it; remove it if it is unused, or choose another address"
     )]
     NotOurs {
         /// The address.
@@ -48,7 +48,7 @@ pub enum Error {
         interface: String,
     },
     /// Two addresses that have to be of one family are not.
-    #[error("{0} and {1} are of different families; take two of IPv4 or two of IPv6")]
+    #[error("{0} and {1} are in different address families; use two IPv4 or two IPv6 addresses")]
     Families(IpAddr, IpAddr),
     /// A program is missing or failed.
     #[error("{doing}")]

@@ -141,7 +141,7 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
                     remains,
                 } if !remains.is_empty() => {
                     return Some(format!(
-                        "and in its free part something is left of an earlier partition ({}). If that is not needed, clear both ends of that part with `blkdiscard -z -f -o {start} -l 1048576 {path} && blkdiscard -z -f -o {} -l 1048576 {path}`.",
+                        "and its free space has remains of an earlier partition ({}). If they are not needed, clear both ends of that space with `blkdiscard -z -f -o {start} -l 1048576 {path} && blkdiscard -z -f -o {} -l 1048576 {path}`.",
                         remains.join(", "),
                         (start + bytes).saturating_sub(1 << 20)
                     ));
@@ -157,7 +157,7 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
         }
         Content::Begun | Content::Bytes | Content::Zeros => {
             return Some(format!(
-                "but it holds {}. hive divides disks with a GUID partition table only, and empty ones. If nothing on it is needed, empty it with `{}`.",
+                "but it holds {}. hive partitions only disks that are empty or have a GUID partition table. If nothing on it is needed, empty it with `{}`.",
                 verdict::holds(disk),
                 empty(disk)
             ));

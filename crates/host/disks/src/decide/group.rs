@@ -51,7 +51,7 @@ fn whole(wanted: &MirroredDisk, scan: &Scan, group: &Group) -> Decision {
     });
     if let Some(carrier) = on_boot {
         return Decision::Wait(format!(
-            "volume group {name} lies on {}, on the disk that this host starts from, where hive does not put volumes: give the host a disk of its own for them, and remove the group with `vgremove {name}` if nothing in it is needed",
+            "volume group {name} is on {}, part of the boot disk, where hive does not put volumes: add a separate disk for them, and remove the group with `vgremove {name}` if nothing in it is needed",
             carrier.path
         ));
     }
@@ -67,7 +67,7 @@ fn whole(wanted: &MirroredDisk, scan: &Scan, group: &Group) -> Decision {
                 devices: devices(group),
             }),
             None => Decision::Wait(format!(
-                "volume group {name} has no thin pool {pool}, and it is not hive that was making it: make the pool with `lvcreate --type thin-pool --extents 95%FREE --chunksize 128k --zero y --name {pool} {name}`, or remove the group with `vgremove {name}`"
+                "volume group {name} has no thin pool {pool}, and hive did not create the group: create the pool with `lvcreate --type thin-pool --extents 95%FREE --chunksize 128k --zero y --name {pool} {name}`, or remove the group with `vgremove {name}`"
             )),
         };
     }
@@ -83,7 +83,7 @@ fn making(wanted: &MirroredDisk, scan: &Scan, group: &Group, has_pool: bool) -> 
     };
     let Some((carrier, part)) = ours else {
         return Decision::Wait(format!(
-            "volume group {name} has the tag {MAKING}, but does not lie on a partition that hive made ({}): take the tag off with `vgchange --deltag {MAKING} {name}` if the group is as it should be",
+            "volume group {name} has the tag {MAKING}, but is not on a partition that hive created ({}); if the group is correct, remove the tag with `vgchange --deltag {MAKING} {name}`",
             devices(group).join(", ")
         ));
     };
@@ -102,7 +102,7 @@ fn making(wanted: &MirroredDisk, scan: &Scan, group: &Group, has_pool: bool) -> 
     let strange = group.volumes.iter().find(|v| !known(v));
     if let Some(volume) = strange {
         return Decision::Wait(format!(
-            "volume group {name} is not finished by hive, and yet has the volume {}: take it away with `lvremove {name}/{}`, or keep all as it is with `vgchange --deltag {MAKING} {name}`",
+            "volume group {name} is incomplete but already has the volume {}: remove it with `lvremove {name}/{}`, or keep everything with `vgchange --deltag {MAKING} {name}`",
             volume.name, volume.name
         ));
     }

@@ -99,20 +99,20 @@ impl fmt::Display for Step {
         match self {
             Self::WriteTable { disk, .. } => write!(f, "writing the partition table of {disk}"),
             Self::Publish { disk, number } => {
-                write!(f, "telling the kernel about partition {number} of {disk}")
+                write!(f, "notifying the kernel of partition {number} of {disk}")
             }
             Self::CreatePhysical { device, .. } => write!(f, "making {device} a physical volume"),
-            Self::CreateGroup { device } => write!(f, "making the volume group on {device}"),
+            Self::CreateGroup { device } => write!(f, "creating the volume group on {device}"),
             Self::RemoveLeftovers { device } => write!(
                 f,
                 "removing what an interrupted start left in the volume group on {device}"
             ),
             Self::CreatePool { device, mib, .. } => {
-                write!(f, "making the thin pool of {mib} MiB on {device}")
+                write!(f, "creating the thin pool of {mib} MiB on {device}")
             }
             Self::ZeroNew { devices } => write!(
                 f,
-                "having the thin pool on {} zero what it gives to volumes",
+                "enabling zeroing of new chunks in the thin pool on {}",
                 devices.join(", ")
             ),
             Self::Finish { device } => {

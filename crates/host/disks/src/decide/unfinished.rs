@@ -90,7 +90,7 @@ fn go_on(wanted: &MirroredDisk, scan: &Scan, disk: &Disk, part: &Part) -> Decisi
                 group: Some(group), ..
             }),
         ) => Decision::Wait(format!(
-            "{device} was made by hive and carries volume group {group}, where this host's seed says {}: rename the group with `vgrename {group} {}` if it is the right one, or name another disk",
+            "{device} was created by hive and has volume group {group}, where this host's seed says {}: rename the group with `vgrename {group} {}` if it is the right one, or name another disk",
             wanted.volume_group, wanted.volume_group
         )),
         // The label says that there is a group, which did not come into being.
@@ -100,17 +100,17 @@ fn go_on(wanted: &MirroredDisk, scan: &Scan, disk: &Disk, part: &Part) -> Decisi
         }),
         (["LVM2_member"], Some(_)) if new => Decision::Do(Step::CreateGroup { device }),
         (["LVM2_member"], None) => Decision::Wait(format!(
-            "{device} was made by hive and is a physical volume of LVM, but LVM does not see it: look what `pvs --all {device}` says"
+            "{device} was created by hive and is an LVM physical volume, but LVM does not list it: check the output of `pvs --all {device}`"
         )),
         ([] | ["LVM2_member"], _) => Decision::Wait(format!(
-            "{device} was made by hive and has been in use, but has no volume group that LVM can read: bring the group back with `vgcfgrestore`, or, if nothing on it is needed, empty it with `{}` and restart the host",
+            "{device} was created by hive and has been in use, but has no volume group that LVM can read: restore the group with `vgcfgrestore`, or, if nothing on it is needed, empty it with `{}` and restart the host",
             empty_partition(&device)
         )),
         (found, _) => wait(
             wanted,
             scan,
             format!(
-                "{device} was made by hive, but now holds {}: empty it with `{}` if nothing on it is needed.",
+                "{device} was created by hive, but now holds {}: empty it with `{}` if nothing on it is needed.",
                 found.join(" and "),
                 empty_partition(&device)
             ),

@@ -34,7 +34,7 @@ struct Ids {
 #[derive(Debug, thiserror::Error)]
 pub enum UsersError {
     /// Not JSON, or not of this shape.
-    #[error("the list of containers that use a volume does not read")]
+    #[error("cannot parse the list of containers that use a volume")]
     Shape(#[from] serde_json::Error),
     /// Written by another release.
     #[error(
