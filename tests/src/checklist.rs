@@ -158,7 +158,7 @@ pub fn rows<C>(items: &[Item<C>]) -> String {
     let mut rows = String::new();
     for Item { id, name, how } in items {
         let how = match how {
-            How::Run(_) => "runs",
+            How::Run(_) => "automated",
             How::Skip(reason) => reason,
         };
         writeln!(rows, "| {id} | {name} | {how} |").unwrap();

@@ -21,9 +21,6 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Those after which the host is what it was.
-    pub const PASSING: [Self; 4] = [Self::Kill, Self::Drain, Self::PowerCut, Self::Partition];
-
     /// For people.
     pub const fn name(self) -> &'static str {
         match self {

@@ -1,30 +1,49 @@
-//! `cargo xtask bench vip`: how long an address is not answered for, ours beside keepalived's, on the
-//! same hosts and for the same failures.
+//! `cargo xtask bench vip`: the longest time without a response from an address, beside keepalived's on the same
+//! hosts and in the same failures.
 
-use std::fmt::Write;
+use std::net::Ipv4Addr;
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use hive_tests::cluster::{Cluster, mac};
+use hive_tests::cluster::{Cluster, HOSTS, mac};
 use hive_tests::{Site, skipped};
 
 use super::deployed::write_services;
-use super::keepalived::{self, RIVALS};
+use super::keepalived;
 use super::stage::{SERVICE, Stage, VIP};
 use super::takeover::takeover;
 use crate::failure::Failure;
 
-/// Seconds that a rival is given on a quick computer before it counts as not having moved.
-const LIMIT: u64 = 30;
+/// The address of the global service that keepalived tracks.
+const GLOBAL: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 92);
+const ADDRESSES: [(&str, Ipv4Addr); 3] = [
+    ("global service", GLOBAL),
+    ("single replica", VIP),
+    ("keepalived", keepalived::ADDRESS),
+];
 
-/// One failure.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The role of the failing host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Leader,
+    Follower,
+}
+
+const CASES: [(Failure, Role); 6] = [
+    (Failure::Kill, Role::Follower),
+    (Failure::Drain, Role::Follower),
+    (Failure::Partition, Role::Follower),
+    (Failure::Partition, Role::Leader),
+    (Failure::PowerCut, Role::Follower),
+    (Failure::PowerCut, Role::Leader),
+];
+
+/// What the prober saw of one address in one failure.
+#[derive(Debug, Clone, Copy)]
 struct Measured {
-    /// From the failure to an answer: ours, and the rivals'; `None`: nobody else took it.
-    outages: [Option<Duration>; 3],
-    /// Ours from the task running.
-    running: Duration,
-    /// Moments with two answerers, of each.
-    doubles: [usize; 3],
+    gap: Duration,
+    /// Moments with two holders.
+    conflicts: usize,
 }
 
 #[test]
@@ -34,23 +53,27 @@ fn keepalived_beside_ours() {
         skipped("a benchmark; `cargo xtask bench vip` runs it");
         return;
     }
-    let rounds = std::env::var("HIVE_ROUNDS").ok();
-    let rounds: usize = rounds.map_or(1, |n| n.parse().unwrap());
     let cluster = Cluster::running()
         .unwrap_or_else(|| Cluster::start(site()))
         .with_boxes();
-    let stage = Stage::new(cluster, &[VIP, RIVALS[0].vip, RIVALS[1].vip]);
+    let stage = Stage::new(cluster, &ADDRESSES.map(|(_, address)| address));
     stage.cluster.ok(&["build-networks"]);
     stage.cluster.ok(&["deploy-services"]);
-    keepalived::create(&stage);
-    let mut rows = Vec::new();
-    for failure in Failure::PASSING {
-        let measured: Vec<Measured> = (0..rounds).map(|_| measure(&stage, failure)).collect();
-        rows.push((failure, measured));
-    }
+    keepalived::create(&stage, &format!("--label HIVE_VIP={GLOBAL}"));
+    let results = CASES.map(|(failure, role)| measure(&stage, failure, role));
     keepalived::stop(&stage);
     stage.remove(keepalived::SERVICE);
-    println!("\n{}", table(&rows));
+
+    let names = ADDRESSES.map(|(name, _)| format!("{name:>16}")).concat();
+    println!(
+        "\nlongest gap in seconds (moments with two holders)\n{:28}{names}",
+        ""
+    );
+    for (case, result) in CASES.iter().zip(results) {
+        println!("{}", row(*case, result));
+    }
+    let ours = results.iter().flat_map(|result| &result[..2]);
+    assert_eq!(ours.map(|measured| measured.conflicts).sum::<usize>(), 0);
 }
 
 fn site() -> Site {
@@ -61,136 +84,80 @@ fn site() -> Site {
     site
 }
 
-fn measure(stage: &Stage, failure: Failure) -> Measured {
-    let host = stage.settled(SERVICE, VIP).host;
-    keepalived::start(stage, &host);
-    for rival in RIVALS {
-        let what = format!("{} on {host}", rival.name);
-        stage
-            .prober
-            .wait(&what, stage.cluster.patient(120), |history| {
-                let now = Instant::now();
-                let holders = history.holders(rival.vip, now - Duration::from_secs(3)..now);
-                (holders == [mac(&host)]).then_some(())
-            });
+fn row((failure, role): (Failure, Role), result: [Measured; 3]) -> String {
+    let cell = |m: Measured| format!("{:12.1} ({})", m.gap.as_secs_f64(), m.conflicts);
+    let case = format!("{}, {role:?}", failure.name());
+    format!("{case:28}{}", result.map(cell).concat())
+}
+
+/// Whether only `host` responded at `address` in the last two seconds.
+fn holds(stage: &Stage, host: &str, address: Ipv4Addr) -> bool {
+    let now = Instant::now();
+    let recently = now - Duration::from_secs(2)..now;
+    stage.prober.look(|h| h.holders(address, recently)) == [mac(host)]
+}
+
+fn wait_until_held(stage: &Stage, host: &str, address: Ipv4Addr) {
+    let what = format!("{address} on {host}");
+    stage.cluster.eventually(&what, 120, || {
+        let is_held = holds(stage, host, address);
+        is_held.then_some(()).ok_or("it is not there".into())
+    });
+}
+
+/// Moves all addresses to a host with this role, and returns it.
+fn gather(stage: &Stage, role: Role) -> &'static str {
+    let sh = |script: &str| stage.cluster.sh(HOSTS[0], script);
+    let leader = sh("docker node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep Leader");
+    let hosts = HOSTS.into_iter();
+    let fitting = hosts.filter(|host| leader.starts_with(host) == (role == Role::Leader));
+    let held = |host: &str| [VIP, GLOBAL].map(|address| holds(stage, host, address));
+    let host = fitting.max_by_key(|host| held(host)).unwrap();
+    if held(host) != [true; 2] {
+        let others = Vec::from_iter(HOSTS.into_iter().filter(|other| *other != host)).join(" ");
+        let set = |availability: &str| {
+            sh(&format!(
+                "for node in {others}; do docker node update --availability {availability} $node; done"
+            ))
+        };
+        set("drain");
+        wait_until_held(stage, host, VIP);
+        wait_until_held(stage, host, GLOBAL);
+        set("active");
     }
-    let took = takeover(
-        stage,
-        failure,
-        SERVICE,
-        VIP,
-        &[SERVICE, keepalived::SERVICE],
-    );
+    sh(&format!("within 120 runs {} 3", keepalived::SERVICE));
+    keepalived::start(stage, host);
+    for (_, address) in ADDRESSES {
+        wait_until_held(stage, host, address);
+    }
+    host
+}
+
+fn measure(stage: &Stage, failure: Failure, role: Role) -> [Measured; 3] {
+    let host = gather(stage, role);
+    let services = [SERVICE, keepalived::SERVICE];
+    let took = takeover(stage, failure, SERVICE, VIP, &services);
     assert_eq!(took.from, host, "the service moved before the failure");
-    let moved = RIVALS.map(|rival| {
-        let until = Instant::now() + stage.cluster.patient(LIMIT);
-        loop {
-            let found = stage
-                .prober
-                .look(|history| history.first_echo(rival.vip, took.failed, |by| by != mac(&host)));
-            if found.is_some() || Instant::now() > until {
-                return found.map(|at| at - took.failed);
-            }
-            std::thread::sleep(Duration::from_millis(200));
+    let since = Instant::now();
+    let gaps = ADDRESSES.map(|(name, address)| {
+        let limit = stage.cluster.patient(60);
+        let responded = stage.prober.wait(name, limit, |history| {
+            history.first_echo(address, since, |_| true)
+        });
+        let time = took.failed..responded;
+        stage.prober.look(|history| history.silence(address, time))
+    });
+    failure.mend(&stage.cluster, host);
+    // A returning host may still believe that it holds an address.
+    sleep(Duration::from_secs(5));
+    let result = [0, 1, 2].map(|index| {
+        let time = took.failed..Instant::now();
+        let conflicts = stage.prober.look(|h| h.doubles(ADDRESSES[index].1, time));
+        Measured {
+            gap: gaps[index],
+            conflicts: conflicts.len(),
         }
     });
-    failure.mend(&stage.cluster, &host);
-    // Who comes back may believe that it has its address still.
-    std::thread::sleep(Duration::from_secs(15));
-    let time = took.failed..Instant::now();
-    let vips = [VIP, RIVALS[0].vip, RIVALS[1].vip];
-    let doubles = vips.map(|ip| stage.prober.look(|h| h.doubles(ip, time.clone()).len()));
-    let measured = Measured {
-        outages: [Some(took.outage()), moved[0], moved[1]],
-        running: took.ours(),
-        doubles,
-    };
-    println!("{}: {measured:?}", failure.name());
-    measured
-}
-
-/// The result, with what the rivals were told.
-fn table(rows: &[(Failure, Vec<Measured>)]) -> String {
-    let mut text = format!(
-        "{:<18} {:>10} {:>16} {:>16} {:>16}   moments with two answerers\n{:<18} {:>10} {:>16} {:>16} {:>16}   ours, default, 1 s\n",
-        "seconds to the",
-        "ours, from",
-        "ours, from the",
-        "keepalived,",
-        "keepalived,",
-        "first answer",
-        "failure",
-        "task running",
-        "default timers",
-        "1 s"
-    );
-    for (failure, measured) in rows {
-        let of = |index: usize| median(measured.iter().map(|m| m.outages[index]).collect());
-        let doubles = |index: usize| measured.iter().map(|m| m.doubles[index]).sum::<usize>();
-        writeln!(
-            text,
-            "{:<18} {:>10} {:>16} {:>16} {:>16}   {}, {}, {}",
-            failure.name(),
-            of(0),
-            median(measured.iter().map(|m| Some(m.running)).collect()),
-            of(1),
-            of(2),
-            doubles(0),
-            doubles(1),
-            doubles(2)
-        )
-        .unwrap();
-    }
-    for rival in RIVALS {
-        let told = [rival.timers, rival.script].concat();
-        let told = match told.is_empty() {
-            true => "no line about time (advert_int is 1 s by default, the script's interval too)"
-                .to_owned(),
-            false => told.join(", "),
-        };
-        writeln!(text, "{}: {told}", rival.name).unwrap();
-    }
-    text + "Both keepalived addresses follow a script that looks for the process of a global service on their host.\n\
-            A swarm waits 5 s before it starts a killed task again, and about 15 s before it takes a host for dead.\n\
-            A drain counts from the start of the command. Several rounds (HIVE_ROUNDS): the median, and all moments.\n"
-}
-
-/// The middle one in seconds; never is longer than anything.
-fn median(mut times: Vec<Option<Duration>>) -> String {
-    times.sort_by_key(|time| time.unwrap_or(Duration::MAX));
-    let middle = times
-        .get(times.len().saturating_sub(1) / 2)
-        .copied()
-        .flatten();
-    middle.map_or_else(
-        || "—".to_owned(),
-        |time| format!("{:.2}", time.as_secs_f64()),
-    )
-}
-
-#[test]
-fn the_table_has_medians_and_all_moments() {
-    let seconds = |n| Some(Duration::from_secs(n));
-    let one = |ours, rival, doubles| Measured {
-        outages: [seconds(ours), rival, None],
-        running: Duration::from_millis(1500),
-        doubles,
-    };
-    let rows = [(
-        Failure::PowerCut,
-        vec![
-            one(20, seconds(4), [0, 1, 0]),
-            one(30, seconds(3), [0, 2, 0]),
-            one(21, None, [0, 0, 0]),
-        ],
-    )];
-    let text = table(&rows);
-    let line = text.lines().find(|l| l.starts_with("power cut")).unwrap();
-    let words: Vec<&str> = line.split_whitespace().collect();
-    assert_eq!(
-        words,
-        [
-            "power", "cut", "21.00", "1.50", "4.00", "—", "0,", "3,", "0"
-        ]
-    );
+    println!("{}", row((failure, role), result));
+    result
 }

@@ -12,7 +12,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "V7",
-    name: "duplicate addresses, multiple replicas and invalid labels affect only their own services",
+    name: "duplicate addresses and invalid labels affect only their own services",
     how: How::Run(complaints),
 }];
 
@@ -21,9 +21,8 @@ const SHARED: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 96);
 const DOUBLE: Ipv4Addr = Ipv4Addr::new(192, 168, 77, 97);
 
 /// Services that something is wrong with, and what they are made of.
-const WRONG: [(&str, &str); 6] = [
+const WRONG: [(&str, &str); 5] = [
     ("t-twin2", "--label HIVE_VIP=192.168.77.96"),
-    ("t-two", "--label HIVE_VIP=192.168.77.97 --replicas 2"),
     ("t-address", "--label HIVE_VIP=300.1.2.3"),
     ("t-outside", "--label HIVE_VIP=10.99.0.1"),
     ("t-interface", "--label HIVE_VIP=192.168.77.98/24@nosuch0"),
@@ -40,6 +39,10 @@ fn complaints(stage: &Stage) {
     let sleeps = "box:1 sleep 100000";
     stage.create("t-good", &format!("--label HIVE_VIP={GOOD} {sleeps}"));
     stage.create("t-twin1", &format!("--label HIVE_VIP={SHARED} {sleeps}"));
+    stage.create(
+        "t-two",
+        &format!("--label HIVE_VIP={DOUBLE} --replicas 2 {sleeps}"),
+    );
     let holder = stage.settled("t-good", GOOD);
     let since = Instant::now();
     for (name, words) in WRONG {
@@ -89,7 +92,7 @@ fn complaints(stage: &Stage) {
         let well = services(&vips["complaints"]).is_empty();
         well.then_some(()).ok_or(vips.to_string())
     });
-    stage.remove("t-good t-twin1");
+    stage.remove("t-good t-twin1 t-two");
     stage
         .cluster
         .eventually("nobody to have what nobody wants", 120, || {
