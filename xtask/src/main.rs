@@ -36,7 +36,7 @@ cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
-cargo xtask bench failover  PostgreSQL outage when the leader loses power, beside the CLI in HIVE_BASELINE
+cargo xtask bench failover  PostgreSQL outage when a follower or the leader loses power, beside the CLI in HIVE_BASELINE
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates

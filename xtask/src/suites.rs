@@ -88,8 +88,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]),
     ("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
         all("appliance follow_engines").only("eviction::"),
-        all("tests failover").cluster(),
+        all("tests failover").only("postgresql::").cluster(),
     ]),
+    ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
     ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),

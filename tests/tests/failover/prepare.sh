@@ -1,4 +1,4 @@
-# Puts the database on the leader and commits a row.
+# Puts the standby replica on the leader and the database on a follower, and creates a table.
 docker() { hive ssh -t p-hive0 -- docker "$@"; }
 leader() { docker node ls | grep Leader | grep -o 'p-hive[0-9]'; }
 
@@ -9,10 +9,11 @@ until leader=$(leader) && [ "$leader" != p-hive2 ]; do
 done
 hive fault restore p-hive2
 
-if ! docker service ps -f desired-state=running db | grep "$leader"; then
-    other=$(echo "$leader" | tr 01 10)
-    docker node update --availability drain "$other"
-    until docker service ps -f desired-state=running db | grep "$leader *Running *Running"; do sleep 10; done
-    docker node update --availability active "$other"
+follower=$(echo "$leader" | tr 01 10)
+runs_there() { docker service ps -f desired-state=running db | grep "$follower *Running *Running"; }
+if ! runs_there; then
+    docker node update --availability drain "$leader"
+    until runs_there; do sleep 10; done
+    docker node update --availability active "$leader"
 fi
-hive exec db -- psql -c 'CREATE TABLE IF NOT EXISTS kept AS SELECT 42'
+hive exec db -- psql -c 'CREATE TABLE IF NOT EXISTS kept (id bigint)'

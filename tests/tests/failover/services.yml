@@ -17,10 +17,12 @@ services:
           chown postgres /srv
           rm -rf /srv/new
           $as_postgres initdb --no-sync --no-locale -A trust /srv/new
+          echo 'host all all all trust' >>/srv/new/pg_hba.conf
           mv /srv/new /srv/db
           sync -f /srv
         fi
-        exec $as_postgres postgres -k /tmp
+        exec $as_postgres postgres -k /tmp -h '*'
+    labels: {HIVE_VIP: 192.168.77.90, HIVE_DNAT_PORTS: "5432"}
     # Swarm reports the task as running only once PostgreSQL accepts connections.
     healthcheck:
       test: [CMD, pg_isready]
