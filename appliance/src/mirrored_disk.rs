@@ -10,6 +10,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::Duration;
 
+use hive_disks::encrypted::Keys;
 use hive_disks::{Outcome, prepare, prepare_groups, report};
 use hive_inventory::node::{BootReport, DiskReport, NODE_VERSION};
 use hive_inventory::options::{ETC_VOLUME_GROUPS, VolumeGroup};
@@ -23,8 +24,16 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Works until the disk is there; returns at once for a host that has none.
 ///
 /// # Errors
-/// Seed or boot report can't be used, or the report can't be written.
+/// Seed or boot report can't be used, the report can't be written, or a recovery key can't be replaced.
 pub fn run(paths: &Paths) -> Result<(), String> {
+    wait_for_disk(paths)?;
+    // Finishes a rotation that was interrupted, or that the disk missed.
+    Keys::load(paths.root())
+        .and_then(|keys| keys.map_or(Ok(()), |keys| keys.rekey()))
+        .map_err(|error| error.with_causes())
+}
+
+fn wait_for_disk(paths: &Paths) -> Result<(), String> {
     let seed = observe::seed(&paths.seed)?;
     let groups = volume_groups(paths, seed.as_ref().map_or("", |seed| seed.short_name()))?;
     let Some(wanted) = seed.and_then(|seed| seed.disks.mirrored) else {

@@ -14,10 +14,12 @@ use crate::boot_disk::BootDisk;
 use crate::cloud::{self, Cloud};
 use crate::cmdline::{self, ARG_HOST, ARG_SEED_WAIT, CHOICE_SECONDS, FAULT_SECONDS};
 use crate::console::Console;
+use crate::encryption::Store;
 use crate::etc_layer::{self, SiteLayer, UNSEEDED};
 use crate::gpt::Table;
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
+use crate::mounts::SYSROOT;
 use crate::seed_choice::{Chosen, KeyFault, Reader};
 use crate::seed_copy::{self, Kept};
 use crate::seed_keys;
@@ -57,9 +59,17 @@ pub fn find_seed(
     drivers: &mut Drivers,
     console: &Console,
 ) -> Identity {
-    let rotated = seed_keys::adopt(boot_disk.info());
+    // It exists only if an encrypted state partition has been unlocked. The ESP's keys are then not trusted.
+    let store = Some(Store::new(SYSROOT)).filter(Store::exists);
+    let rotated = match &store {
+        Some(store) => store.seed_keys().and_then(seed_keys::replace),
+        None => seed_keys::adopt(boot_disk.info()),
+    };
     let key = seed_key(Path::new(INITRD_SITE_ETC));
     let usable = |seed: &Seed| {
+        if let Some(store) = &store {
+            store.check_successor(seed)?;
+        }
         etc_layer::render(Some(seed), site)
             .map(drop)
             .map_err(|e| e.to_string())
@@ -71,11 +81,12 @@ pub fn find_seed(
     };
     let metadata = Cloud::probe(cmdline, drivers, console).map_or(Ok(None), |cloud| {
         let others = seed_source::search(cmdline, &boot_disk.info().name, &boot_disk.disks);
-        cloud.seed(!others.is_empty(), drivers, console)
+        cloud.seed(!others.is_empty() || store.is_some(), drivers, console)
     });
     let mut around = Machinery {
         metadata: metadata.clone().unwrap_or_default(),
         rotated,
+        store: store.as_ref().map(|store| (store, key.as_ref().ok())),
         began: Instant::now(),
         cmdline,
         boot_disk: boot_disk.info().name.clone(),
@@ -147,6 +158,8 @@ struct Machinery<'a> {
     metadata: Option<Source>,
     /// The seed keys, if they replace the image's.
     rotated: Option<VerifyingKey>,
+    /// The encrypted store, with the keys that verify seeds.
+    store: Option<(&'a Store, Option<&'a VerifyingKey>)>,
     cmdline: &'a str,
     boot_disk: String,
     /// The disks as the search for the root saw them, for the first look.
@@ -169,6 +182,9 @@ impl Surroundings for Machinery<'_> {
         let mut sources =
             seed_source::search(self.cmdline, &self.boot_disk, &disks.unwrap_or_default());
         sources.extend(self.metadata.clone());
+        if let Some((store, keys)) = self.store {
+            store.add_source(&mut sources, keys);
+        }
         if let Some(keys) = &self.rotated {
             seed_keys::drop_superseded(&mut sources, keys);
         }
@@ -200,6 +216,18 @@ impl Surroundings for Machinery<'_> {
     }
 }
 
+/// Records the host on its disk if its seed names hardware.
+pub(crate) fn record_owner(disk: &dyn Disk, name: &str, table: &Table, identity: &mut Identity) {
+    if let Some(chosen) = &identity.chosen
+        && chosen.seed.me().is_some_and(|me| !me.machine.is_empty())
+        && let Err(error) = disk_owner::write(disk, table, &chosen.seed.host)
+    {
+        identity.notices.push(format!(
+            "cannot record the host on {name} ({error}); after a hardware change, choose it at the console"
+        ));
+    }
+}
+
 /// Keeps the seed on the machine's own disk where that spares the next start a stick or a question.
 pub fn keep_seed(
     disk: &dyn Disk,
@@ -208,16 +236,10 @@ pub fn keep_seed(
     identity: &mut Identity,
     console: &Console,
 ) {
+    record_owner(disk, name, table, identity);
     let Some(chosen) = &identity.chosen else {
         return;
     };
-    if chosen.seed.me().is_some_and(|me| !me.machine.is_empty())
-        && let Err(error) = disk_owner::write(disk, table, &chosen.seed.host)
-    {
-        identity.notices.push(format!(
-            "cannot record the host on {name} ({error}); after a hardware change, choose it at the console"
-        ));
-    }
     if cloud::is_source(&chosen.place) {
         match seed_copy::replace(disk, table, chosen) {
             // Notices about the previous copy no longer apply.

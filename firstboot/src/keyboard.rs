@@ -42,6 +42,11 @@ impl Keyboards {
         }
     }
 
+    /// The open consoles, such as `tty0` and `ttyS0`.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.open.iter().map(|(name, _, _)| name.as_str())
+    }
+
     /// The console that was typed at last, such as `ttyS0`.
     pub(crate) fn last(&self) -> &str {
         &self.last

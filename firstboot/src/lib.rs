@@ -7,7 +7,7 @@
 //! - start: [`mounts`], [`sealed_image`] and [`cmdline`] (the sealed words), [`modules`] and [`modalias`] (drivers)
 //! - the disk: [`boot_disk`] (which one: [`block_scan`], [`slot`]), [`gpt`], [`grow`] (once), [`kernel_partitions`]
 //! - the root: [`verity`]
-//! - what lasts: [`state`], [`tree_copy`]
+//! - what lasts: [`state`], [`encryption`], [`tree_copy`]
 //! - identity: [`identity`] puts together [`seed_source`] (where seeds are), [`seed_choice`] (which one
 //!   is this machine's: [`hardware`]), [`seed_wait`] (for a stick or a person: [`seed_menu`],
 //!   [`keyboard`]) and [`seed_copy`]; [`etc_layer`] turns the seed into files
@@ -22,6 +22,7 @@ pub mod cloud;
 pub mod cmdline;
 pub mod console;
 mod disk_owner;
+pub mod encryption;
 pub mod etc_layer;
 pub mod failure;
 pub mod gpt;

@@ -1,16 +1,19 @@
 //! `hive-init`, the first process of a machine: from the kernel's initrd to the verified root.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hive_firstboot::blockdev::FileDisk;
 use hive_firstboot::boot_disk::{self, BootDisk};
 use hive_firstboot::cmdline::{self, SealedRoot};
 use hive_firstboot::console::Console;
+use hive_firstboot::encryption::{self, Opener};
 use hive_firstboot::failure::{Explain, Failure};
 use hive_firstboot::gpt::{self, Partition, Table};
+use hive_firstboot::grow::GrowError;
 use hive_firstboot::guid::Guid;
+use hive_firstboot::identity::Identity;
 use hive_firstboot::modules::Drivers;
 use hive_firstboot::root_program::RootPrograms;
 use hive_firstboot::state::{self, State};
@@ -18,7 +21,8 @@ use hive_firstboot::{
     block_scan, etc_layer, grow, handover, identity, kernel_partitions, last_words, mounts,
     sealed_image, seed_override, slot, switch_root, trial, verity,
 };
-use hive_inventory::disk::NAME_STATE;
+use hive_inventory::disk::{NAME_STATE, NAME_STATE_NEW};
+use hive_inventory::encryption::DiskEncryption;
 use rustix::mount::{MountFlags, mount};
 
 const REBAKE: &str = "bake the image again and flash it";
@@ -80,18 +84,73 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     let disk_name = boot_disk.info().name.clone();
     check_root(&boot_disk, root_guid, &root)?;
 
+    // An encrypted state partition holds the seed, so it is opened first.
+    let mode = encryption::mode()?;
+    let mut unlocked = None;
+    if let Some(host) = encrypted_host(&boot_disk) {
+        if mode.is_none() {
+            return Err(Failure::new(
+                format!(
+                    "the state partition on {disk_name} is encrypted, but this image has no disk encryption"
+                ),
+                "select the previous image in the boot menu, or reinstall the host",
+            ));
+        }
+        let system = System::mount(&disk_name, root_guid, &root, &mut notices, console)?;
+        let (partition, owner) = (system.state_partition()?, (&*image.stage, &*host));
+        let state = encryption::unlock(
+            &system.programs,
+            &partition,
+            owner,
+            &root.hash_hex(),
+            console,
+        )?;
+        unlocked = Some((system, state));
+    }
+
     let site = etc_layer::site_layer();
     let mut identity =
         identity::find_seed(cmdline, boot_disk, &image, &site, &mut drivers, console);
     let mut files = etc_layer::render(identity.seed(), &site)
         .explain("the seed cannot be applied", "rewrite the seed and reboot")?;
 
-    let (disk, table, first_boot) = grow_disk(&disk_name, root_guid, &root, &mut notices, console)?;
-    let slot = activate_root(&disk_name, &table, root_guid, &root)?;
-    let programs = RootPrograms::new(mounts::SYSROOT)?;
-    let state = open_state(&disk, &disk_name, &table, &programs, &root, console)?;
+    let (system, state, opener) = match unlocked {
+        Some((system, (state, opener))) => (system, state, Some(opener)),
+        None => {
+            let system = System::mount(&disk_name, root_guid, &root, &mut notices, console)?;
+            let encrypts = mode.is_some() && system.table.named(NAME_STATE).is_none();
+            let state = system.open_state(encrypts.then_some(&identity), &root, console)?;
+            (system, state, encrypts.then_some(Opener::Tpm))
+        }
+    };
     files = seed_override::apply(&mut identity, &site).unwrap_or(files);
-    identity::keep_seed(&disk, &disk_name, &table, &mut identity, console);
+    let partition = system.state_partition()?;
+    let System {
+        disk,
+        table,
+        first_boot,
+        slot,
+        programs,
+        ..
+    } = system;
+    if let Some((mode, opener)) = mode.zip(opener) {
+        encryption::finish(
+            &programs,
+            (&disk, &table, &partition),
+            mode,
+            opener,
+            &mut identity,
+        )?;
+        files.extend(encryption::etc_files());
+    } else {
+        identity::keep_seed(&disk, &disk_name, &table, &mut identity, console);
+        if mode.is_some() {
+            notices.push("the disks are not encrypted, because the host was installed without `encryption.disks`; reinstall it".into());
+        }
+    }
+    if mode == Some(DiskEncryption::SecureBoot) {
+        notices.extend(encryption::close_tpm(&programs, &partition)?);
+    }
     let own_key = match identity.seed() {
         Some(seed) if seed.ssh_host_key.is_some() => None,
         _ => state.host_key(&programs)?,
@@ -195,28 +254,86 @@ fn activate_root(
     Ok(partition.name.clone())
 }
 
-fn open_state(
-    disk: &FileDisk,
-    disk_name: &str,
-    table: &Table,
-    programs: &RootPrograms,
-    root: &SealedRoot,
-    console: &Console,
-) -> Result<State, Failure> {
-    let hash = root.hash_hex();
-    let device =
-        |p: &Partition| Path::new("/dev").join(block_scan::partition_name(disk_name, p.number));
-    if let Some(partition) = table.named(NAME_STATE) {
-        return State::open(programs, &device(partition), &hash, console);
+/// The host that the boot disk's encrypted state partition belongs to.
+fn encrypted_host(boot_disk: &BootDisk) -> Option<String> {
+    let info = boot_disk.info();
+    encryption::encrypted_state(
+        &FileDisk::read_only(&info.path()).ok()?,
+        &info.found()?.table,
+    )
+}
+
+/// The system disk, with its root mounted.
+struct System {
+    name: String,
+    disk: FileDisk,
+    table: Table,
+    first_boot: bool,
+    slot: String,
+    programs: RootPrograms,
+}
+
+impl System {
+    fn mount(
+        name: &str,
+        guid: Guid,
+        root: &SealedRoot,
+        notices: &mut Vec<String>,
+        console: &Console,
+    ) -> Result<Self, Failure> {
+        let (disk, table, first_boot) = grow_disk(name, guid, root, notices, console)?;
+        Ok(Self {
+            name: name.to_owned(),
+            slot: activate_root(name, &table, guid, root)?,
+            programs: RootPrograms::new(mounts::SYSROOT)?,
+            disk,
+            table,
+            first_boot,
+        })
     }
-    let mut made = None;
-    grow::complete(disk, table, |partition| {
-        made = Some(State::make(programs, &device(partition), &hash, console)?);
-        Ok(())
-    })
-    .explain(
-        format!("cannot complete the first start on {disk_name}"),
-        REPLACE,
-    )?;
-    made.ok_or_else(|| Failure::new("the state partition was not made", REPLACE))
+
+    fn device(&self, partition: &Partition) -> PathBuf {
+        Path::new("/dev").join(block_scan::partition_name(&self.name, partition.number))
+    }
+
+    fn state_partition(&self) -> Result<PathBuf, Failure> {
+        let mut names = [NAME_STATE, NAME_STATE_NEW].into_iter();
+        let partition = names.find_map(|name| self.table.named(name));
+        partition
+            .map(|partition| self.device(partition))
+            .ok_or_else(|| Failure::new("the state partition vanished", REPLACE))
+    }
+
+    /// Opens an unencrypted state partition, or creates one. A new one is encrypted for `encrypt_for`, if given.
+    fn open_state(
+        &self,
+        encrypt_for: Option<&Identity>,
+        root: &SealedRoot,
+        console: &Console,
+    ) -> Result<State, Failure> {
+        let (programs, hash) = (&self.programs, root.hash_hex());
+        if let Some(partition) = self.table.named(NAME_STATE) {
+            return State::open(programs, &self.device(partition), &hash, console);
+        }
+        let mut made = None;
+        let result = grow::complete(&self.disk, &self.table, |partition| {
+            let device = self.device(partition);
+            made = Some(
+                match encrypt_for.map(|identity| identity.chosen.as_deref()) {
+                    Some(chosen) => encryption::create(programs, &device, chosen, &hash, console)?,
+                    None => State::make(programs, &device, &hash, console)?,
+                },
+            );
+            Ok(())
+        });
+        match result {
+            // It has its own next step.
+            Err(GrowError::State(failure)) if encrypt_for.is_some() => return Err(failure),
+            result => result.explain(
+                format!("cannot complete the first start on {}", self.name),
+                REPLACE,
+            )?,
+        };
+        made.ok_or_else(|| Failure::new("the state partition was not made", REPLACE))
+    }
 }

@@ -24,7 +24,11 @@ pub fn installed(disk: &dyn Disk) -> Option<VerifyingKey> {
 
 /// Puts the boot disk's keys into the site layer, from where they also reach `/etc`.
 pub(crate) fn adopt(boot_disk: &DiskInfo) -> Option<VerifyingKey> {
-    let keys = installed(&FileDisk::read_only(&boot_disk.path()).ok()?)?;
+    replace(installed(&FileDisk::read_only(&boot_disk.path()).ok()?)?)
+}
+
+/// Puts these keys into the site layer.
+pub(crate) fn replace(keys: VerifyingKey) -> Option<VerifyingKey> {
     let path = Path::new(INITRD_SITE_ETC).join(ETC_SEED_KEY);
     fs::write(path, keys.to_text() + "\n").ok()?;
     Some(keys)

@@ -26,6 +26,7 @@ mod socket;
 mod speed;
 mod start;
 mod switch;
+mod tpm;
 mod vm;
 
 pub use accel::{Accelerator, Version};
@@ -40,4 +41,5 @@ pub use patience::{Patience, wait_until};
 pub use qmp::{Event, Qmp};
 pub use saved::Saved;
 pub use switch::{Port, Switch, Tap};
+pub use tpm::{add_tpm, remove_tpm};
 pub use vm::{Exit, Vm};

@@ -17,6 +17,7 @@ use crate::nic::{Network, Protocol, switch_link};
 use crate::process::{Identity, lock};
 use crate::record::{Record, VARS};
 use crate::saved::Saved;
+use crate::tpm::{self, Tpm};
 use crate::vm::Vm;
 
 /// Beside the variables: which firmware they belong to.
@@ -72,6 +73,10 @@ impl Vm {
         lay_out_files(&config)?;
         let held = choose_ports(&mut config)?;
         let mut program = program(&config, version, code.as_deref()).args(arguments);
+        let tpm = Tpm::start(&dir, config.lifetime)?;
+        if tpm.is_some() {
+            program = program.args(tpm::ARGUMENTS);
+        }
         if let Some(clock) = clock {
             program = clock.apply(program)?;
         }
@@ -84,6 +89,9 @@ impl Vm {
         };
         let write_down = |process: &Identity, from| record(process, from).write(&dir);
         let mut engine = Engine::start(&config.name, &program, &dir, config.lifetime, write_down)?;
+        if let Some(tpm) = tpm {
+            tpm.release();
+        }
         for nic in &config.nics {
             if let Network::Switch(port) = &nic.network {
                 port.claim(&engine.process)?;

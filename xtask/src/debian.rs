@@ -75,6 +75,9 @@ pub const TO_DEMO: &[Need] = &[program_of("curl", "curl", "fetches the sample pa
 /// For the suite `cloud`.
 pub const FOR_CLOUD: &[Need] = &[program_of("xorriso", "xorriso", "writes a config drive")];
 
+/// For the suite `encryption`.
+pub const FOR_ENCRYPTION: &[Need] = &[program_of("swtpm", "swtpm", "emulates a TPM")];
+
 /// For the suite `cloud-api`.
 pub const FOR_CLOUD_API: &[Need] = &[
     program_of("npm", "npm", "installs Azurite"),

@@ -92,6 +92,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
+    ("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
+        all("tests encryption").only("disks::"),
+    ]),
     ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),
         all("appliance three_engines").only("overlay_probe"),

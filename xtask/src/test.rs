@@ -48,6 +48,9 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite == "cloud" {
         debian::install(&[debian::FOR_CLOUD])?;
     }
+    if suite == "encryption" {
+        debian::install(&[debian::FOR_ENCRYPTION])?;
+    }
     if suite == "cloud-api" {
         debian::install(&[debian::FOR_CLOUD_API])?;
     }

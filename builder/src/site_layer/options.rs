@@ -1,5 +1,6 @@
 //! The site layer files for [`HostOptions`].
 
+use hive_inventory::encryption::ETC_DISK_ENCRYPTION;
 use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_NETWORK, HostOptions};
 
 use super::{LayerFile, firewall};
@@ -50,6 +51,10 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
             .map(|rules| LayerFile::text("hive/firewall.d/30-site.nft", rules)),
     );
     files.extend(crate::secure_boot::mode_file(options.secure_boot));
+    if let Some(mode) = options.disk_encryption {
+        let text = serde_json::json!(mode).to_string();
+        files.push(LayerFile::text(ETC_DISK_ENCRYPTION, text));
+    }
     files
 }
 

@@ -34,7 +34,8 @@ use crate::failure::{Explain, Failure};
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::root_program::RootPrograms;
-use crate::{cmdline, disk_owner, mounts, network_cards, sealed_image};
+use crate::seed_choice::Chosen;
+use crate::{cmdline, disk_owner, encryption, mounts, network_cards, sealed_image};
 use choice::Request;
 use dialog::Dialog;
 use media::Media;
@@ -122,6 +123,8 @@ fn install(
             REBAKE,
         )
     })?;
+    let encrypt_for = encryption::mode()?.map(|_| -> &Chosen { &chosen });
+    encrypt_for.map_or(Ok(()), encryption::check_prerequisites)?;
     let mut settings = settings.clone();
     settings.overwrite &= !is_unmatched;
     let request = Request {
@@ -148,8 +151,16 @@ fn install(
         writer.check_media()?;
     }
     *is_written = true;
-    writer.install(&disk, &layout, &chosen.text, || {
-        state::create(name, &layout, &root, &writer, takeover.as_ref())
+    let clear_seed = encrypt_for.is_none().then_some(&*chosen.text);
+    writer.install(&disk, &layout, clear_seed, || {
+        state::create(
+            name,
+            &layout,
+            &root,
+            &writer,
+            takeover.as_ref(),
+            encrypt_for,
+        )
     })?;
     // The system's initrd may lack the driver of the card that identified the machine.
     if chosen.seed.me().is_some_and(|me| me.machine.mac.is_some()) {

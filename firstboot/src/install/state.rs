@@ -16,8 +16,9 @@ use crate::cmdline::SealedRoot;
 use crate::failure::{Explain, Failure};
 use crate::mounts::SYSROOT;
 use crate::root_program::RootPrograms;
+use crate::seed_choice::Chosen;
 use crate::state::State;
-use crate::{kernel_partitions, verity};
+use crate::{encryption, kernel_partitions, verity};
 
 /// Fills the state partition of `disk`. The table exists only in the kernel at this point.
 pub fn create(
@@ -26,6 +27,7 @@ pub fn create(
     root: &SealedRoot,
     writer: &Writer<'_>,
     takeover: Option<&Takeover>,
+    encrypt_for: Option<&Chosen>,
 ) -> Result<(), Failure> {
     kernel_partitions::publish(disk, &layout.table)
         .and_then(|()| fs::create_dir_all(SYSROOT))
@@ -34,12 +36,12 @@ pub fn create(
         .and_then(|device| Ok(mount(&device, SYSROOT, "erofs", MountFlags::RDONLY, None)?))
         .explain("cannot mount the installed root", CHECK_DISK)?;
     let device = Path::new("/dev").join(partition_name(disk, layout.state.number));
-    State::make(
-        &RootPrograms::new(SYSROOT)?,
-        &device,
-        &root.hash_hex(),
-        writer.console,
-    )?;
+    let (programs, hash) = (RootPrograms::new(SYSROOT)?, root.hash_hex());
+    match encrypt_for {
+        Some(_) => encryption::create(&programs, &device, encrypt_for, &hash, writer.console)?,
+        None => State::make(&programs, &device, &hash, writer.console)?,
+    };
+    drop(programs);
     if let Some(takeover) = takeover {
         Store::new(SYSROOT)
             .create(Name::Network, "takeover", &takeover.network)

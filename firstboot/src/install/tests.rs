@@ -164,7 +164,7 @@ impl Fixture {
             manifest: &self.manifest,
             console: &Console::default(),
         };
-        writer.install(disk, &layout, "{}", || Ok(()))?;
+        writer.install(disk, &layout, Some("{}"), || Ok(()))?;
         Ok(layout)
     }
 }

@@ -44,7 +44,7 @@ impl Writer<'_> {
         &self,
         disk: &dyn Disk,
         layout: &Layout,
-        seed: &str,
+        seed: Option<&str>,
         create_state: impl FnOnce() -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let mut boot_files = Vec::new();
@@ -66,7 +66,8 @@ impl Writer<'_> {
             .explain("cannot write the root", CHECK_DISK)?;
         self.verify(root, slot())?;
         fat(disk, &layout.esp, "ESP", &boot_files).explain("cannot write the ESP", CHECK_DISK)?;
-        fat(disk, &layout.seed, NAME_SEED, &[(SEED_FILE, seed.into())])
+        let seed = seed.map(|text| (SEED_FILE, text.into()));
+        fat(disk, &layout.seed, NAME_SEED, seed.as_slice())
             .explain("cannot write the seed", CHECK_DISK)?;
         create_state()?;
         gpt::write(disk, &layout.table).explain("cannot write the partition table", CHECK_DISK)

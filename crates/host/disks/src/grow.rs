@@ -16,7 +16,7 @@ use crate::gpt::growth::{self, Blocked};
 use crate::gpt::{MINIMUM, Partition};
 use crate::layout::Layout;
 use crate::scan::{self, Block, lvm, rows};
-use crate::size;
+use crate::{encrypted, size};
 
 /// Marks a volume group from before its physical volume grows until its pool has grown.
 const GROWING: &str = "hive-growing";
@@ -61,7 +61,8 @@ pub fn system_disk(disk: &str) -> Result<Option<String>, Error> {
     if !growth::is_state(&partition) {
         return Ok(None);
     }
-    let bytes = partition.sectors() * block.sector;
+    let device = encrypted::grow(&device)?;
+    let bytes = device_bytes(&device)?;
     let used = ext4_bytes(&device).map_err(Error::io("reading", &device))?;
     if used + LEAST_GAIN > bytes {
         return Ok(None);
@@ -98,6 +99,7 @@ pub fn pool(layout: &Layout, group: &str, pool: &str) -> Result<Option<String>, 
             // The predecessor's groups are on whole disks or on its own partitions, which stay as they are.
             drop(extend_partition(&scan::again(&disk)?)?);
         }
+        encrypted::grow(Path::new(device))?;
         if number(row, "pv_size") + LEAST_GAIN <= device_bytes(Path::new(device))? {
             run("vgchange", &["--addtag", GROWING, group])?;
             run("pvresize", &[device])?;
@@ -182,7 +184,7 @@ fn number(row: &BTreeMap<String, String>, field: &str) -> u64 {
     row[field].parse().unwrap_or(0)
 }
 
-fn device_bytes(device: &Path) -> Result<u64, Error> {
+pub(crate) fn device_bytes(device: &Path) -> Result<u64, Error> {
     File::open(device)
         .and_then(|mut file| io::Seek::seek(&mut file, io::SeekFrom::End(0)))
         .map_err(Error::io("reading", device))

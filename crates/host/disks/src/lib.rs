@@ -5,12 +5,13 @@
 //! decide. A disk that holds anything that is not hive's own is never written, unless a person named
 //! it, and then only what its partition table calls free.
 //!
-//! [`grow`] uses the new space of a disk that was enlarged.
+//! [`grow`] uses the new space of a disk that was enlarged, and [`encrypted`] puts LUKS below LVM.
 
 mod area;
 pub mod cloud;
 mod decide;
 mod disk;
+pub mod encrypted;
 mod error;
 mod gpt;
 mod groups;
@@ -23,6 +24,7 @@ mod size;
 mod table;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use hive_inventory::node::{DiskReport, NODE_VERSION};
 use hive_inventory::seed::MirroredDisk;
@@ -81,12 +83,31 @@ pub fn prepare_on(
     spares: &BTreeSet<String>,
 ) -> Result<Outcome, Error> {
     let mut last = None;
+    let keys = match layout.only {
+        None => encrypted::Keys::load(Path::new("/"))?,
+        Some(_) => None,
+    };
     for _ in 0..MOST_STEPS {
         let mut seen = scan(layout, wanted, boot_disk)?;
         for disk in &mut seen.disks {
             disk.spare = spares.contains(&disk.serial);
         }
-        match decide(wanted, &seen) {
+        let decision = decide(wanted, &seen);
+        if let Some(keys) = &keys {
+            if keys.open(&seen)? {
+                continue;
+            }
+            if let Some(why) = encrypted::unencrypted(&seen) {
+                return Ok(Outcome::Waiting(why));
+            }
+            if let Decision::Do(Step::CreatePhysical { device, .. }) = &decision
+                && encrypted::mapping(device).is_none()
+            {
+                keys.format(device)?;
+                continue;
+            }
+        }
+        match decision {
             Decision::Ready { devices } => {
                 return Ok(Outcome::Ready {
                     devices,

@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
+use hive_inventory::encryption::RECOVERY_KEYS;
 use hive_inventory::seed::{SigningKey, fingerprint};
 use hive_site::Stage;
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use crate::error::Result;
 use crate::site_keys::authority::Authority;
 use crate::site_keys::certificate::Certificate;
 use crate::site_keys::signer::Signer;
-use crate::site_keys::{host_certificate, seed_key};
+use crate::site_keys::{host_certificate, recovery_keys, seed_key};
 use crate::{host_key, ssh_files};
 
 /// Below the stage directory.
@@ -40,7 +41,7 @@ pub enum Key {
     Seed,
     /// The admin's ssh key.
     Admin,
-    /// The TLS and ssh keys of the host with this short name.
+    /// The TLS, ssh and recovery keys of the host with this short name.
     Host(String),
 }
 
@@ -234,6 +235,11 @@ impl Rotation {
                     &directory.join("ssh_host_ed25519_key.pub"),
                     &line(&ssh.public),
                 );
+                let recovery = recovery_keys::find(context, &name)?;
+                if !recovery.is_empty() {
+                    let text = recovery_keys::with_new_key(&recovery)?;
+                    add(&directory.join(RECOVERY_KEYS), text.as_bytes());
+                }
                 rotation.old = host_certificate::key_fingerprint(context, &name)?;
                 rotation.new = fingerprint(&signer.public());
                 rotation.ssh_host_keys = vec![

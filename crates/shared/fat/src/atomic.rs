@@ -3,7 +3,8 @@
 //! Each is on the medium when it returns. An interruption can leak clusters or leave a complete file
 //! under its short name alone, but never a partial file.
 
-use std::io::{Read, Seek, Write};
+use std::collections::BTreeSet;
+use std::io::{Read, Seek, SeekFrom, Write};
 
 use crate::error::io;
 use crate::volume::{Place, Volume, runs, split};
@@ -45,6 +46,40 @@ impl<T: Read + Write + Seek> Volume<T> {
         directory::delete(&mut bytes, &entry);
         self.update_directory(&place, &bytes)?;
         self.free(entry.cluster)
+    }
+
+    /// Zeroes the clusters that belong to no file or directory, including leaked ones. Writes nothing if they are zero.
+    pub fn wipe_unused(&mut self) -> Result<(), FatError> {
+        let mut used = BTreeSet::new();
+        let mut directories = vec![String::new()];
+        if let Place::Clusters(chain) = self.folder("")? {
+            used.extend(chain);
+        }
+        while let Some(path) = directories.pop() {
+            for entry in self.list(&path)? {
+                if entry.cluster == 0 || used.contains(&entry.cluster) {
+                    continue;
+                }
+                used.extend(self.table.chain(entry.cluster)?);
+                if entry.folder {
+                    directories.push(format!("{path}/{}", entry.name));
+                }
+            }
+        }
+        let unused = Vec::from_iter((2..self.geometry.clusters + 2).filter(|c| !used.contains(c)));
+        for (first, count) in runs(&unused, self.clusters_at_once()) {
+            let at = self.geometry.cluster_offset(first);
+            let zeros = vec![0; count * self.geometry.cluster_bytes() as usize];
+            let mut bytes = zeros.clone();
+            self.disk
+                .seek(SeekFrom::Start(at))
+                .and_then(|_| self.disk.read_exact(&mut bytes))
+                .map_err(io("read unused clusters"))?;
+            if bytes != zeros {
+                self.write_at(at, &zeros)?;
+            }
+        }
+        self.disk.flush().map_err(io("flush unused clusters"))
     }
 
     fn file_entry(&mut self, path: &str) -> Result<Option<directory::Entry>, FatError> {

@@ -8,6 +8,7 @@
 
 pub mod cloud;
 pub mod disk;
+pub mod encryption;
 pub mod firewall;
 pub mod follow;
 pub mod image;

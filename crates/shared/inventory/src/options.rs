@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
 
+use crate::encryption::DiskEncryption;
 use crate::firewall::Firewall;
 
 /// Below `/etc`: [`NetworkOptions`] as JSON.
@@ -60,6 +61,8 @@ pub struct HostOptions {
     pub kernel_arguments: Vec<String>,
     /// `image.secure_boot`.
     pub secure_boot: SecureBoot,
+    /// `encryption.disks`.
+    pub disk_encryption: Option<DiskEncryption>,
     /// `drbd.resync_min_rate`, in MiB/s.
     pub resync_min_rate: Option<u64>,
     /// `failover`. Without it, each host chooses by its platform.

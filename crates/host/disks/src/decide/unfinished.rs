@@ -106,6 +106,10 @@ fn go_on(wanted: &MirroredDisk, scan: &Scan, disk: &Disk, part: &Part) -> Decisi
             "{device} was created by hive and has been in use, but has no volume group that LVM can read: restore the group with `vgcfgrestore`, or, if nothing on it is needed, empty it with `{}` and restart the host",
             empty_partition(&device)
         )),
+        (["crypto_LUKS"], _) => Decision::Wait(format!(
+            "{device} holds encrypted volumes, and this host has no key for them. Restore `encryption.disks` and the host's file `recovery-keys`, and reinstall it; or, if nothing on the partition is needed, empty it with `{}`",
+            empty_partition(&device)
+        )),
         (found, _) => wait(
             wanted,
             scan,

@@ -7,7 +7,6 @@ use std::path::Path;
 
 use super::block::Block;
 use super::probe;
-use crate::area;
 use crate::decide::MAKING;
 use crate::disk::{Content, Device, Part, Physical, Room, TableView};
 use crate::error::Error;
@@ -15,6 +14,7 @@ use crate::gpt::state::{State, state};
 use crate::gpt::target::added;
 use crate::gpt::{EDGE, Edges, MINIMUM, Partition, Table};
 use crate::layout::Layout;
+use crate::{area, encrypted};
 
 /// Signatures on the disk as a whole, and its content.
 pub(super) fn look(
@@ -107,7 +107,9 @@ fn part(
         .into_iter()
         .find(|known| known.number == partition.number);
     let device = match known {
-        Some(known) if known.start == start && known.bytes == bytes => Device::Path(known.path),
+        Some(known) if known.start == start && known.bytes == bytes => {
+            Device::Path(encrypted::mapping(&known.path).map_or(known.path, |open| open.device))
+        }
         Some(_) => Device::Stale,
         None => Device::Unknown,
     };

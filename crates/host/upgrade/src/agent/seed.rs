@@ -7,8 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use hive_disks::encrypted::Keys;
 use hive_fat::Volume;
 use hive_firstboot::blockdev::{FileDisk, Window};
+use hive_firstboot::encryption::Store;
 use hive_firstboot::etc_layer::{self, EtcFile, SiteLayer};
 use hive_firstboot::state::write_lasting;
 use hive_firstboot::{gpt, hardware};
@@ -49,6 +51,8 @@ impl Agent {
         self.revert_seed()?;
         let old: Seed = self.load(RUN_SEED)?;
         changes::check_seed(&old, &new)?;
+        let store = Store::new(&self.root);
+        store.check_recovery_key(&new).map_err(anyhow::Error::msg)?;
         self.render(&old, &new)?;
         if let Some(me) = new
             .me()
@@ -108,6 +112,24 @@ impl Agent {
             peers.is_empty() || peers.iter().any(is_reachable),
             "the host no longer reaches its peers"
         );
+        let store = Store::new(&self.root);
+        if store.exists() {
+            let seed = self.load(RUN_SEED)?;
+            store.save(&seed, text).context("storing the seed")?;
+            Keys::load(&self.root)?.map_or(Ok(()), |keys| keys.rekey())?;
+        } else {
+            self.write_seed_partition(text)?;
+        }
+        let mut stored: SeedOverride = self.load(SEED_OVERRIDE).unwrap_or_default();
+        stored.replaces.push(self.load(PREVIOUS_SEED)?);
+        stored.text = text.to_owned();
+        self.store(SEED_OVERRIDE, &stored)?;
+        self.remove(PREVIOUS_SEED)?;
+        self.stop_timer();
+        Ok(())
+    }
+
+    fn write_seed_partition(&self, text: &str) -> Result<()> {
         let (disk, _) = self.disk(FileDisk::read_write)?;
         let table = gpt::read(&disk)?.table;
         let partition = table
@@ -120,12 +142,6 @@ impl Agent {
                 volume.remove_atomically(&entry.name)?;
             }
         }
-        let mut stored: SeedOverride = self.load(SEED_OVERRIDE).unwrap_or_default();
-        stored.replaces.push(self.load(PREVIOUS_SEED)?);
-        stored.text = text.to_owned();
-        self.store(SEED_OVERRIDE, &stored)?;
-        self.remove(PREVIOUS_SEED)?;
-        self.stop_timer();
         Ok(())
     }
 

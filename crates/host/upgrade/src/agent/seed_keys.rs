@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use hive_fat::Volume;
 use hive_firstboot::blockdev::{Disk, FileDisk, Window};
+use hive_firstboot::encryption::Store;
 use hive_firstboot::gpt;
 use hive_firstboot::state::write_lasting;
 use hive_inventory::disk::{ETC_SEED_KEY, NAME_SEED, SEED_FILE};
@@ -47,7 +48,10 @@ impl Agent {
     pub(super) fn key_state(&self) -> Result<KeyState> {
         let text = self.text(&format!("/etc/{ETC_SEED_KEY}"))?;
         let seed_keys: Vec<String> = text.lines().map(str::to_owned).collect();
-        let seed = stored_seed(&self.disk(FileDisk::read_only)?.0).unwrap_or_default();
+        let seed = match Store::new(&self.root).seed_text() {
+            Some(text) => text,
+            None => stored_seed(&self.disk(FileDisk::read_only)?.0).unwrap_or_default(),
+        };
         let has_signed =
             |key: &&String| VerifyingKey::from_text(key).is_ok_and(|key| key.open(&seed).is_ok());
         Ok(KeyState {
@@ -89,6 +93,12 @@ impl Agent {
         esp.volume
             .write_atomically(ESP_SEED_KEYS, text.as_bytes())?;
         disk.flush()?;
+        let store = Store::new(&self.root);
+        if store.exists() {
+            store
+                .save_seed_keys(&text)
+                .context("storing the seed keys")?;
+        }
         write_lasting(
             &self.path("/etc").join(ETC_SEED_KEY),
             0o644,

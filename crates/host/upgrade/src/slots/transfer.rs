@@ -7,10 +7,12 @@ use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
 use hive_firstboot::blockdev::{Disk, Window};
+use hive_firstboot::encryption::encrypted_state;
 use hive_firstboot::gpt::{self, Partition};
 use hive_firstboot::guid::Guid;
 use hive_firstboot::state::random_guid;
 use hive_inventory::disk::{ETC_SEED_KEY, MIB, NAME_ROOT_A, NAME_ROOT_B, root_partition_uuid};
+use hive_inventory::encryption::ETC_DISK_ENCRYPTION;
 use hive_inventory::seed::VerifyingKey;
 
 use super::esp::{Esp, LOADER, UKIS, loader_path, uki_path};
@@ -261,6 +263,11 @@ impl<'a> Transfer<'a> {
         ensure!(
             self.seed_keys.to_text().lines().any(|key| key == baked),
             "the image has another seed key and would reject this host's seed; run `hive bake`"
+        );
+        ensure!(
+            settings.contains_key(ETC_DISK_ENCRYPTION)
+                || encrypted_state(self.disk, &gpt::read(self.disk)?.table).is_none(),
+            "the host's disks are encrypted, and the image could not open them; restore `encryption.disks` and run `hive bake`, or reinstall the host"
         );
         let version = &self.manifest.image.image_version;
         let mut esp = Esp::open(self.disk)?;

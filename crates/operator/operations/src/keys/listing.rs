@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use hive_inventory::encryption::RECOVERY_KEYS;
 use hive_seeds::rotation::{self, Key, Rotation};
 use serde::Serialize;
 
@@ -86,6 +87,13 @@ pub fn list(context: &Context<'_>) -> Result<Vec<Entry>> {
             name,
             "ssh host key",
             file("ssh_host_ed25519_key"),
+            None,
+            is_rotating,
+        );
+        add(
+            name,
+            "Opens the encrypted disks",
+            file(RECOVERY_KEYS),
             None,
             is_rotating,
         );

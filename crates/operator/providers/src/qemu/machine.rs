@@ -154,6 +154,9 @@ impl Machine<'_> {
                 disk::make_empty(&path, size)?;
             }
         }
+        if self.stage.options.disk_encryption.is_some() {
+            hive_qemu::add_tpm(&folder)?;
+        }
         let config = self.config(switch, how.accelerator, made.ssh_port)?;
         let vm = Vm::start_with_clock(config, ScaledClock::load(&self.context.vm_clock())?)?;
         let address = vm.forwarded(self.stage.ssh_port());

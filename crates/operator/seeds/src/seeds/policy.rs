@@ -6,7 +6,7 @@ use hive_site::Stage;
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
 use crate::rotation::{self, Key, Rotation, Step};
-use crate::site_keys::{SiteKeys, host_certificate};
+use crate::site_keys::{SiteKeys, host_certificate, recovery_keys};
 
 /// Adds the current keys, and both keys of each unfinished rotation.
 pub(super) fn add(
@@ -33,6 +33,9 @@ pub(super) fn add(
         )?);
         if let Some(rotation) = overlapping(Key::Host(host.short_name().to_owned()))? {
             accepted.extend([rotation.old, rotation.new]);
+        }
+        if host.name == seed.host && stage.options.disk_encryption.is_some() {
+            policy.recovery_keys = recovery_keys::find_or_make(context, host.short_name())?;
         }
         if host.name == seed.host && host.is_repository() {
             policy.server = Some(host_certificate::of_servers(

@@ -8,6 +8,7 @@ pub(crate) mod certificate;
 mod der;
 pub mod host_certificate;
 mod private_file;
+pub(crate) mod recovery_keys;
 pub(crate) mod seed_key;
 pub(crate) mod signer;
 

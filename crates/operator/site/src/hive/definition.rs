@@ -20,6 +20,7 @@ const KEYS: &[&str] = &[
     "firewall",
     "network_mtu",
     "failover",
+    "encryption",
 ];
 
 /// What one hive definition says.

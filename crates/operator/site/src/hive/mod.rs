@@ -15,6 +15,7 @@ pub mod addresses;
 mod attributes;
 pub mod cloud;
 pub mod definition;
+mod encryption;
 mod firewall;
 pub mod hardware;
 pub mod host;

@@ -56,6 +56,7 @@ pub(crate) const KEYS: &[&str] = &[
     "firewall",
     "network_mtu",
     "failover",
+    "encryption",
     "data_path_port",
     "machines",
 ];

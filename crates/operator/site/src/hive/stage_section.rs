@@ -97,9 +97,11 @@ pub(crate) fn read(
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
-    let (image, drbd) = sealed.finish(report);
+    let (mut image, drbd) = sealed.finish(report);
 
     let provider = provider?;
+    let levels = [around.top, &fields];
+    super::encryption::read(levels, provider, &mut options, &mut image, report);
     rules::provider_needs(&fields, provider, separate, report);
     let mut cloud = CloudSettings::read(&fields, provider, report);
 

@@ -10,6 +10,7 @@ file:
   firewall: [firewall, Host firewall for all stages]
   network_mtu: [integer, "MTU of the network between hosts, for all stages"]
   failover: ["'fast' or 'slow'", Failover timers for all stages]
+  encryption: [encryption, Encryption for all stages]
 
 stages:
   private: [stage, "The default stage; host names start with `p-`"]
@@ -41,6 +42,7 @@ stage:
   network_mtu: [integer, MTU of the network between hosts]
   failover: ["'fast' or 'slow'", "Failover timers; default slow on clouds, otherwise fast"]
   firewall: [firewall, Host firewall]
+  encryption: [encryption, Encryption by the hosts themselves]
   nameservers: [string or list of string, DNS servers (kickstart)]
   kickstart_config: [kickstart, Install media and static networks (kickstart)]
   region: [string, Cloud region]
@@ -121,6 +123,9 @@ image:
   archives: [list of archive, Extra apt archives]
   locale: [string, System locale; default C.UTF-8]
   addon: [string, Directory of programs to run as root in the image]
+
+encryption:
+  disks: ["boolean or 'secure-boot'", "Encrypt /var and mirrored volumes, unlocked by the TPM; secure-boot also binds to the Secure Boot state"]
 
 mirror:
   url: [string, Base URL]

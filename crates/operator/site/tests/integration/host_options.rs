@@ -1,5 +1,6 @@
 //! Console, kernel, DRBD, MTU and firewall settings of a hive definition.
 
+use hive_inventory::encryption::DiskEncryption;
 use hive_inventory::firewall::PublishedPorts;
 use hive_inventory::options::HostOptions;
 use hive_site::{SourceFile, StageName};
@@ -43,6 +44,19 @@ fn a_stage_overrides_the_top_level_key_by_key() {
 }
 
 #[test]
+fn disk_encryption_is_off_unless_the_last_level_sets_it() {
+    let mode = |top, stage| read(top, stage).unwrap().disk_encryption;
+    let top = "encryption: {disks: true}\nimage: {secure_boot: true}";
+    assert_eq!(mode("", ""), None);
+    assert_eq!(mode(top, ""), Some(DiskEncryption::Tpm));
+    assert_eq!(mode(top, "encryption: {disks: false}"), None);
+    assert_eq!(
+        mode(top, "encryption: {disks: secure-boot}"),
+        Some(DiskEncryption::SecureBoot)
+    );
+}
+
+#[test]
 fn invalid_values_are_rejected_with_their_line() {
     let long = format!("image: {{kernel_arguments: [{}]}}", "x".repeat(1024));
     for (top, cause) in [
@@ -51,6 +65,13 @@ fn invalid_values_are_rejected_with_their_line() {
         ("image: {kernel_arguments: [rdinit=/x]}", "reserved"),
         (&long, "exceeds 1024"),
         ("image: {secure_boot: enrol}", "not a Secure Boot mode"),
+        ("encryption: {disks: luks}", "not a mode of disk encryption"),
+        ("encryption: {disk: true}", "disks"),
+        ("encryption: {disks: secure-boot}", "needs a signed image"),
+        (
+            "encryption: {disks: true}\nimage: {suite: bookworm}",
+            "needs Debian 13",
+        ),
         ("drbd: {resync_min_rate: 0}", "1 to 1000"),
         ("failover: 5s", "fast or slow"),
         ("network_mtu: 9000", "1280 to 1500"),

@@ -29,6 +29,9 @@ pub struct KeyPolicy {
     /// For the registry and the log receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<ServerIdentity>,
+    /// For encrypted disks, newest first. The host replaces the others with the first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recovery_keys: Vec<String>,
 }
 
 /// A certificate that cannot authenticate a client, and its key. Both are PEM.
