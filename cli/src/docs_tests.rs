@@ -163,11 +163,17 @@ fn relative_links_resolve() {
 }
 
 #[test]
-fn the_readme_lists_every_guide() {
-    let links = Page::read(&workspace().join("README.md")).links;
-    let mut guides = markdown_files(&workspace().join("docs/guide"));
-    guides.retain(|guide| !links.iter().any(|link| workspace().join(link) == *guide));
-    assert!(guides.is_empty(), "not in README.md: {guides:?}");
+fn the_index_lists_every_guide() {
+    let docs = workspace().join("docs");
+    let links = Page::read(&docs.join("README.md")).links;
+    let mut guides = markdown_files(&docs.join("guide"));
+    guides.retain(|guide| !links.iter().any(|link| docs.join(link) == *guide));
+    // Released hosts print the path of this one page, which points to its successor.
+    assert_eq!(
+        guides,
+        [docs.join("guide/swarm.md")],
+        "not in docs/README.md"
+    );
 }
 
 #[test]

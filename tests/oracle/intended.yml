@@ -8,7 +8,7 @@
 #   persisted  device ids and ports afterwards (HOST is the map, VARIABLE the key)
 #   failed     what refused to be read
 # An entry with `gap: true` is not meant: it is to be closed, and then removed here.
-# docs/guide/differences.md is made from this: UPDATE_DIFFERENCES=1 cargo test -p hive-tests --test oracle
+# docs/guide/start/differences.md is made from this: UPDATE_DIFFERENCES=1 cargo test -p hive-tests --test oracle
 
 - title: "`hive_swarm_master` is per stage"
   where: ["*/*/listed/*/hive_swarm_master", "*/*/values/*/hive_swarm_master"]

@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 Json = dict[str, Any]
 GIB = 1 << 30
-GUIDES = Path(__file__).parents[3] / "docs/guide"
+GUIDES = Path(__file__).parents[3] / "docs/guide/provision"
 RELEASED = Path(__file__).parent / "released"
 HEALTH_PORT = 2373
 CONSOLE = "\x1b[0mBooting\r\nhive-init: no seed was found\r\n"

@@ -11,7 +11,7 @@ const END: &str = "<!-- end -->\n";
 
 /// Fails when the page does not list what is intended; writes it with `UPDATE_DIFFERENCES`.
 pub fn check(intended: &Intended) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guide/differences.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guide/start/differences.md");
     let text = fs::read_to_string(&path).unwrap();
     let (head, rest) = text.split_once(START).unwrap();
     let (_, tail) = rest.split_once(END).unwrap();
@@ -22,7 +22,7 @@ pub fn check(intended: &Intended) {
     }
     assert!(
         text == fresh,
-        "docs/guide/differences.md is stale: run this test with UPDATE_DIFFERENCES=1"
+        "docs/guide/start/differences.md is stale: run this test with UPDATE_DIFFERENCES=1"
     );
 }
 

@@ -10,7 +10,7 @@ use hive_tests::{Site, has, hive_program, said, skipped};
 
 use crate::eventually;
 
-const GUIDE: &str = include_str!("../../../docs/guide/recovery.md");
+const GUIDE: &str = include_str!("../../../docs/guide/recover/total-loss.md");
 const SERVICES: &str = "plugin: hive_services
 secrets:
   password: {generate: {length: 24}}

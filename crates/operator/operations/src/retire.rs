@@ -94,7 +94,7 @@ fn select(stage: &Stage, name: &str) -> Result<Host> {
     if host.is_repository() {
         let error = CommandError::from(anyhow!("{short} is the repository host"));
         return Err(error.hint(
-            "set `repository_host` to another host first, as docs/guide/hosts.md describes; backups and images do not move by themselves",
+            "set `repository_host` to another host first, as docs/guide/operate/host-maintenance.md describes; backups and images do not move by themselves",
         ));
     }
     let others = stage.hosts().iter().filter(|other| other.name != host.name);

@@ -167,7 +167,7 @@ mod tests {
         for why in [
             "the swarm has lost quorum. If they are permanently lost, `hive recover a`",
             "Docker cannot use its swarm state (manager stopped); to join again: `hive rejoin a`",
-            "if certificates expired while all were off, see docs/guide/swarm.md",
+            "if certificates expired while all were off, see docs/guide/recover/swarm.md",
         ] {
             assert_eq!(shown(why), "waiting for a");
         }

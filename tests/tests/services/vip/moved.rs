@@ -32,7 +32,7 @@ pub const BOXES: &[Item<Stage>] = &[
     },
 ];
 
-// The bounds that docs/guide/virtual-ips.md promises.
+// The bounds that docs/guide/deploy/virtual-ips.md promises.
 /// A host releases its addresses this long after it last heard from the swarm.
 const PROOF_AGE: Duration = Duration::from_secs(6);
 /// Swarm reschedules its tasks after this long at the earliest.

@@ -26,7 +26,7 @@ pub(super) fn last_copy(why: &str) -> String {
         "Docker cannot use its swarm state ({why}), and no manager with quorum is reachable. \
          This node may have the last copy of the swarm, so do not let it leave, whatever Docker \
          advises. Turn on the unreachable nodes; if certificates expired while all were off, see \
-         docs/guide/swarm.md"
+         docs/guide/recover/swarm.md"
     )
 }
 

@@ -9,7 +9,7 @@ pub fn advises_recovery(line: &str) -> bool {
         "`hive recover",
         "`hive rejoin",
         "`hive found",
-        "docs/guide/swarm.md",
+        "docs/guide/recover/swarm.md",
     ];
     advice.iter().any(|advice| line.contains(advice))
 }

@@ -10,7 +10,7 @@ use crate::cloud::doctor::{Permissions, Quota, listed_permissions};
 use crate::cloud::resource::{Kind, Resource};
 use crate::cloud::spec::Machine;
 
-const GUIDE: &str = include_str!("../../../../../docs/guide/azure.md");
+const GUIDE: &str = include_str!("../../../../../docs/guide/provision/azure.md");
 
 /// A resource SKU.
 #[derive(Default, Deserialize)]

@@ -15,7 +15,7 @@ use crate::cloud::resource::{Kind, Resource};
 use crate::cloud::retry::{Class, allow};
 use crate::cloud::spec::Machine;
 
-const GUIDE: &str = include_str!("../../../../../docs/guide/gcp.md");
+const GUIDE: &str = include_str!("../../../../../docs/guide/provision/gcp.md");
 /// The limit of `testIamPermissions`.
 const PERMISSIONS_PER_REQUEST: usize = 100;
 

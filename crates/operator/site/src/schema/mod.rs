@@ -66,7 +66,7 @@ impl Schema {
     pub fn markdown(&self) -> String {
         let mut page = format!(
             "<!-- Generated from crates/operator/site/src/schema; see CONTRIBUTING.md. -->\n\n# {}\n\n\
-             Keys of a YAML file in a [site's](../guide/site.md) `inventory/` directory, starting \
+             Keys of a YAML file in a [site's](../guide/configure/site.md) `inventory/` directory, starting \
              with the top level.\nKeys that start with `x-` are ignored.\n",
             self.title
         );

@@ -213,7 +213,7 @@ pub(super) fn unknown(observation: &Observation) -> Vec<Finding> {
         );
         findings.push(if observation.is_drbd9 {
             finding.advice(format!(
-                "copy the data as docs/guide/volume-recovery.md describes. {discard}"
+                "copy the data as docs/guide/recover/volumes.md describes. {discard}"
             ))
         } else {
             let remove = record.map(|_| Step::here(&["hive", "build-volumes", "-D", "-l", name]));
