@@ -16,6 +16,7 @@ use hive_system::{Failure, Program};
 
 use crate::disk::{Content, Scan};
 use crate::error::Error;
+use crate::layout::Layout;
 use crate::{area, scan};
 
 /// cryptsetup's exit status for a wrong key.
@@ -135,6 +136,10 @@ impl Keys {
             ])
             .text()
             .map_err(Error::program(format!("identifying {partition}")))?;
+        if uuid.trim().is_empty() {
+            let cause = io::Error::other("it has no partition GUID");
+            return Err(Error::io("identifying", Path::new(partition))(cause));
+        }
         Ok(self.directory.join(format!("formatting-{}", uuid.trim())))
     }
 
@@ -174,19 +179,24 @@ impl Keys {
             .map_err(Error::io("removing", &intent))
     }
 
-    /// Opens hive's encrypted partitions, and finishes an interrupted [`Self::format`]. Returns whether the scan is outdated.
-    pub(crate) fn open(&self, seen: &Scan) -> Result<bool, Error> {
-        let mut has_changed = false;
-        for (device, signatures) in partitions(seen) {
-            let partition = mapping(device).map_or(device.to_owned(), |open| open.partition);
-            if self.intent(&partition)?.exists() {
-                self.format(&partition)?;
-                has_changed = true;
-            } else if partition == device && signatures == ["crypto_LUKS"] {
-                has_changed |= self.try_all(&open_command(device).0)?.is_some();
+    /// Opens hive's encrypted partitions, and finishes an interrupted [`Self::format`].
+    ///
+    /// It goes by the kernel's partitions, as LVM does. A scan shows none on a disk that has just been enlarged.
+    pub(crate) fn open(&self, layout: &Layout) -> Result<(), Error> {
+        let disks = scan::list(layout)?;
+        let all = disks.iter().flat_map(|disk| disk.partitions());
+        for part in all.filter(|part| part.has_name(hive_gpt::mirrored::NAME)) {
+            let partition = &part.path;
+            // The scan reports a disk that cannot be read.
+            if self.intent(partition).is_ok_and(|intent| intent.exists()) {
+                self.format(partition)?;
+            } else if mapping(partition).is_none()
+                && scan::probe::device(partition).is_ok_and(|found| found == ["crypto_LUKS"])
+            {
+                self.try_all(&open_command(partition).0)?;
             }
         }
-        Ok(has_changed)
+        Ok(())
     }
 
     /// Replaces earlier recovery keys with the newest on all open partitions, including the state partition.

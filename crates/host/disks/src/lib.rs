@@ -87,6 +87,9 @@ pub fn prepare_on(
         None => encrypted::Keys::load(Path::new("/"))?,
         Some(_) => None,
     };
+    if let Some(keys) = &keys {
+        keys.open(layout)?;
+    }
     for _ in 0..MOST_STEPS {
         let mut seen = scan(layout, wanted, boot_disk)?;
         for disk in &mut seen.disks {
@@ -94,9 +97,6 @@ pub fn prepare_on(
         }
         let decision = decide(wanted, &seen);
         if let Some(keys) = &keys {
-            if keys.open(&seen)? {
-                continue;
-            }
             if let Some(why) = encrypted::unencrypted(&seen) {
                 return Ok(Outcome::Waiting(why));
             }

@@ -45,6 +45,15 @@ pub(crate) struct KernelPart {
     folder: PathBuf,
 }
 
+impl KernelPart {
+    /// Whether this is its name in the partition table.
+    pub fn has_name(&self, name: &str) -> bool {
+        let text = fs::read_to_string(self.folder.join("uevent")).unwrap_or_default();
+        text.lines()
+            .any(|line| line.strip_prefix("PARTNAME=") == Some(name))
+    }
+}
+
 /// The disks, in the order in which they are shown.
 pub(crate) fn list(layout: &Layout) -> Result<Vec<Block>, Error> {
     let names: Vec<String> = match &layout.only {
