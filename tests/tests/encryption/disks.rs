@@ -292,7 +292,6 @@ fn reinstall(fixture: &Fixture) {
     fixture.assert_nothing_in_clear(&fixture.secrets());
 
     println!("== the installer");
-    site.edit("secure_boot: enroll", "secure_boot: false");
     site.ok(&["bake", "--format", "iso"]);
     fs::copy(site.images().join("hive.iso"), site.path("install.iso")).unwrap();
     site.ok(&["seed", "--all", "--into", "install.iso"]);
