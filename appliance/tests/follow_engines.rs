@@ -139,7 +139,7 @@ impl Site {
         }
     }
 
-    fn stories(&self) -> String {
+    fn daemon_logs(&self) -> String {
         self.machines.each_ref().map(Machine::story).join("\n")
     }
 }
@@ -167,8 +167,8 @@ fn watch(what: &str, machines: &[Machine], there: impl Fn(&[usize]) -> bool) -> 
             return start.elapsed();
         }
         if start.elapsed() > Duration::from_secs(120) {
-            let stories: Vec<String> = machines.iter().map(Machine::story).collect();
-            panic!("waited in vain: {what}\n{}", stories.join("\n"));
+            let daemon_logs: Vec<String> = machines.iter().map(Machine::story).collect();
+            panic!("waited in vain: {what}\n{}", daemon_logs.join("\n"));
         }
         sleep(Duration::from_millis(100));
     }

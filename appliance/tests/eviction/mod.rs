@@ -138,7 +138,12 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
     );
     let evicted = !swarm.tasks(&mirrored, TaskState::REJECTED).is_empty();
     let states = site.docker(other, "service ps web --format {{.CurrentState}}");
-    assert_eq!(states.contains("Rejected"), evicted, "{}", site.stories());
+    assert_eq!(
+        states.contains("Rejected"),
+        evicted,
+        "{}",
+        site.daemon_logs()
+    );
 
     set_failed(machines[victim], false);
     wait(
@@ -170,11 +175,15 @@ fn an_unreachable_host_is_evicted_and_a_stalled_one_is_not() {
     let Some(site) = Site::start() else { return };
     let unplug = |machine: &Machine, is_out: bool| machine.plug(&site.switch, !is_out);
     let follower = || (site.leader() + 1) % 3;
-    assert!(fail(&site, 1, follower(), unplug), "{}", site.stories());
-    assert!(fail(&site, 2, site.leader(), unplug), "{}", site.stories());
-    assert!(!fail(&site, 3, follower(), stall), "{}", site.stories());
+    assert!(fail(&site, 1, follower(), unplug), "{}", site.daemon_logs());
+    assert!(
+        fail(&site, 2, site.leader(), unplug),
+        "{}",
+        site.daemon_logs()
+    );
+    assert!(!fail(&site, 3, follower(), stall), "{}", site.daemon_logs());
     if std::env::var_os("HIVE_STORIES").is_some() {
-        eprintln!("{}", site.stories());
+        eprintln!("{}", site.daemon_logs());
     }
 }
 
@@ -215,10 +224,10 @@ fn load_and_short_pauses_evict_nobody() {
         sleep(Duration::from_secs(4));
     }
     site.docker(0, "service rm load");
-    let stories = site.stories();
+    let daemon_logs = site.daemon_logs();
     assert!(
-        stories.contains("STEP=silent") && !stories.contains("STEP=evicted"),
-        "{stories}"
+        daemon_logs.contains("STEP=silent") && !daemon_logs.contains("STEP=evicted"),
+        "{daemon_logs}"
     );
     assert_eq!(tasks(), before);
     watch("the address is where it was", &site.machines, |now| {

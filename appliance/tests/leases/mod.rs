@@ -11,7 +11,7 @@ use crate::{Site, VIP, holders, watch};
 fn stays(site: &Site, holder: usize, seconds: u64) {
     let end = Instant::now() + Duration::from_secs(seconds);
     watch("the holder stays", &site.machines, |now| {
-        assert_eq!(now, [holder], "{}", site.stories());
+        assert_eq!(now, [holder], "{}", site.daemon_logs());
         Instant::now() > end
     });
 }
@@ -24,7 +24,7 @@ fn moves(site: &Site, what: &str, former: usize) -> usize {
     assert!(
         elapsed < DECLARED_DEAD,
         "it waited for Swarm\n{}",
-        site.stories()
+        site.daemon_logs()
     );
     holders(&site.machines)[0]
 }
@@ -99,7 +99,7 @@ fn a_replicated_service_keeps_its_address_without_swarm() {
         stays(&site, next, if wants_leader { 25 } else { 3 });
         site.machines[holder].plug(&site.switch, true);
         holder = settles(&site, 3);
-        assert_eq!(holder, next, "{}", site.stories());
+        assert_eq!(holder, next, "{}", site.daemon_logs());
     }
 
     let signal = |host: usize, signal: &str| {
@@ -135,6 +135,6 @@ fn a_replicated_service_keeps_its_address_without_swarm() {
     });
     settles(&site, 3);
     if std::env::var_os("HIVE_STORIES").is_some() {
-        eprintln!("{}", site.stories());
+        eprintln!("{}", site.daemon_logs());
     }
 }
