@@ -123,6 +123,7 @@ async fn rounds(
     let clock = crate::time_sync::start(paths.clone());
     let heartbeat = crate::failover::watch_heartbeat(paths);
     let interfaces = crate::interfaces::start(paths.clone());
+    let tunnels = crate::wireguard::start(paths.clone());
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
@@ -151,6 +152,7 @@ async fn rounds(
             status.notices.extend_from_slice(&disks);
             let network = interfaces.borrow().clone();
             status.notices.extend(network.notices);
+            status.notices.extend(tunnels.borrow().clone());
             status.volumes = report;
             let lines = console::issue_with_interfaces(&status, &network.lines);
             if lines != shown {

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use hive_inventory::options::{ETC_NETWORK, NetworkOptions};
+use hive_inventory::seed::Seed;
+use hive_inventory::wireguard;
 use hive_system::Program;
 use ipnet::IpNet;
 use serde::Deserialize;
@@ -59,7 +61,12 @@ pub fn configure_mtu(paths: &Paths) -> Result<(), String> {
             .join("device")
             .exists()
     };
-    let Some(mtu) = mtu(&ip("address")?, own, options(paths).mtu, is_hardware) else {
+    let options = options(paths);
+    let mut mtu = mtu(&links()?, own, options.mtu, is_hardware);
+    if options.wireguard {
+        mtu = Some(mtu.unwrap_or(DEFAULT_MTU) - wireguard::OVERHEAD);
+    }
+    let Some(mtu) = mtu else {
         return Ok(());
     };
     // dockerd refuses to start with a key that it does not know.
@@ -83,6 +90,26 @@ pub fn configure_mtu(paths: &Paths) -> Result<(), String> {
         .or_insert(json!({"bridge": option, "overlay": option}));
     durable::replace(&path, format!("{:#}\n", Value::Object(config)).as_bytes())
         .map_err(|e| e.to_string())
+}
+
+/// All links but the WireGuard tunnel, which has the host's private address too.
+fn links() -> Result<Vec<Link>, String> {
+    let mut links: Vec<Link> = ip("address")?;
+    links.retain(|link| link.ifname != wireguard::INTERFACE);
+    Ok(links)
+}
+
+/// The MTU for the WireGuard tunnel; `None` until the host has its private address.
+pub(crate) fn tunnel_mtu(paths: &Paths, seed: &Seed) -> Result<Option<u32>, String> {
+    let own = seed.me().map(|me| me.address);
+    let has_own = |link: &Link| {
+        link.addr_info
+            .iter()
+            .any(|address| Some(address.local) == own)
+    };
+    let limit = options(paths).mtu.map_or(u32::MAX, u32::from);
+    let link = links()?.into_iter().find(has_own);
+    Ok(link.map(|link| link.mtu.min(limit).saturating_sub(wireguard::OVERHEAD)))
 }
 
 /// The MTU of the link with the host's private address, or of the smallest hardware link until there is one.

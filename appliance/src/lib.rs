@@ -44,3 +44,4 @@ pub mod swarm;
 mod time_sync;
 pub mod unix_socket;
 pub mod volumes;
+pub mod wireguard;

@@ -165,10 +165,15 @@ fn selected(
 
 /// Runs the three-host benchmark with this name. The measured code runs on the hosts, so the debug CLI is enough.
 pub fn benchmark(name: &str) -> Result {
+    benchmark_of(suites::SERVICES.program, name)
+}
+
+/// The same for a benchmark of another test program.
+pub fn benchmark_of(program: &str, name: &str) -> Result {
     debian::install(&[debian::TO_RUN, debian::FOR_STORIES])?;
     debian::subordinate_ids()?;
     let programs = built(&build::node_programs()?)?;
-    let mut command = find(&programs, suites::SERVICES.program)?.command();
+    let mut command = find(&programs, program)?.command();
     command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
     step::run(&mut slow_motion::fitting(command, None))

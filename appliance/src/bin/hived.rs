@@ -25,6 +25,7 @@ hived layer begin NAME | commit NAME [REVISION] | reset NAME
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
 hived docker-mtu         write the network's MTU into Docker's configuration
 hived docker-prepare     the same, and keep the image store that is in use (docker.service)
+hived wireguard-wait     wait for the WireGuard tunnels, and print those that stay down
 hived volumes up         start the mirrored volumes at boot (hive-volumes.service)
 hived volumes down       unmount and stop them at shutdown
 hived volumes request JSON
@@ -78,6 +79,7 @@ fn main() -> ExitCode {
         ["health", "serve"] => hive_appliance::health::serve(&paths),
         ["health", "stop"] => hive_appliance::health::stop(&paths),
         ["disks"] => mirrored_disk::run(&paths),
+        ["wireguard-wait"] => hive_appliance::wireguard::wait(&paths).and_then(|text| say(&text)),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["docker-prepare"] => hive_appliance::docker_storage::keep_store(&paths)
             .map_err(|e| format!("updating /etc/docker/daemon.json: {e}"))

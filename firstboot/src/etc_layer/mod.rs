@@ -8,6 +8,7 @@ mod render;
 mod repository;
 mod ssh_key;
 mod tls;
+pub mod wireguard;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

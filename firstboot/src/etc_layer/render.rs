@@ -86,6 +86,7 @@ pub fn render(seed: Option<&Seed>, site: &SiteLayer) -> Result<Vec<EtcFile>, Ren
         return Ok(files);
     };
     files.extend(peers::firewall(seed));
+    files.extend(super::wireguard::files(seed)?);
     if let Some(identity) = &seed.identity {
         files.extend(tls::files(identity)?);
     }

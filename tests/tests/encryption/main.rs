@@ -1,8 +1,10 @@
-//! Encryption on disk.
+//! Encryption on disk and between hosts.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod bench;
 mod disks;
+mod network;
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_inventory::options::ETC_CONSOLE_PASSWORD;
 use hive_inventory::seed::Seed;
+use hive_inventory::wireguard::{INTERFACE, KEY_FILE, Step};
 use serde::{Deserialize, Serialize};
 
 type Map = BTreeMap<String, String>;
@@ -88,14 +89,16 @@ pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
             .map(str::to_owned),
         )
     };
+    let changes_tunnel = Step::of(old) != Step::of(new);
     let parts = [
         ("peers", old.peers != new.peers),
         ("network", old.interfaces != new.interfaces),
         ("certificate", identity(old) != identity(new)),
         (
             "accepted keys",
-            old.peers == new.peers && old.key_policy() != new.key_policy(),
+            old.peers == new.peers && !changes_tunnel && old.key_policy() != new.key_policy(),
         ),
+        ("WireGuard", changes_tunnel),
         ("admin keys", old.admin_keys != new.admin_keys),
         ("ssh host key", old.ssh_host_key != new.ssh_host_key),
         ("swarm options", old.swarm != swarm),
@@ -154,6 +157,14 @@ pub fn check_seed(old: &Seed, new: &Seed) -> Result<()> {
         old.host,
         old.stage
     );
+    if let Some((running, next)) = old.key_policy().wireguard.zip(new.key_policy().wireguard) {
+        let (stage, host) = (&old.stage, old.short_name());
+        ensure!(
+            running.private_key == next.private_key,
+            "the stage directory lacks the WireGuard key of {host}; restore it with `hive -s {stage} ssh -t {host} -- \
+             sudo wg show {INTERFACE} private-key > .hive/{stage}/hosts/{host}/{KEY_FILE}`"
+        );
+    }
     if let Some(node) = old.me().filter(|peer| peer.member.is_some()) {
         ensure!(
             new.me()

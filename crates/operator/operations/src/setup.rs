@@ -1,6 +1,7 @@
 //! The `setup-hosts` phase: waits until all hosts are ready and form one swarm, and delivers seeds and settings.
 
 mod delivery;
+mod wireguard;
 
 use std::time::{Duration, Instant};
 
@@ -45,6 +46,9 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         let lines = progress(&hosts, &missing, since.elapsed());
         for news in lines.iter().filter(|line| !told.contains(*line)) {
             output::say(news);
+        }
+        if missing.is_empty() && seeds.advance(context)? {
+            continue;
         }
         if missing.is_empty() && seeds.revoke(context)? {
             following = site_status::follow(&context.private, stage);

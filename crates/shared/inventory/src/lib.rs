@@ -21,3 +21,4 @@ pub mod settings;
 pub mod syntax;
 pub mod upgrade;
 pub mod volumes;
+pub mod wireguard;

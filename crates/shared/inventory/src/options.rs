@@ -86,6 +86,9 @@ pub struct NetworkOptions {
     pub mtu: Option<u16>,
     /// Networks that the stage uses, which overlays must avoid.
     pub reserved: Vec<String>,
+    /// `encryption.network`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wireguard: bool,
 }
 
 /// A host's `hive_internal_net_*` and `hive_auxiliary_networks`.

@@ -4,6 +4,7 @@ mod probe;
 mod seed;
 mod seed_keys;
 mod trial;
+mod wireguard;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -73,6 +74,9 @@ impl Agent {
                 "supports",
                 protocol::VERSION | protocol::ROLLOUT_VERSION | "keys",
             ] => Ok(()),
+            ["supports", "wireguard"] => {
+                Ok(self.program("wg").arg("--version").output().map(drop)?)
+            }
             ["probe", "container"] => self.probe_container(),
             ["probe", "overlay"] => self.probe_overlay(),
             ["keys"] => protocol::send(&mut io::stdout(), &self.key_state()?),

@@ -190,6 +190,7 @@ impl Agent {
         // All are attempted: one failing unit must not keep a revert from restoring the network.
         let mut results = vec![
             self.systemctl(&["reload", "hive-firewall.service"]),
+            self.update_tunnel(&before, &after),
             self.systemctl(&["restart", "hived.service"]),
         ];
         let mut restart = vec!["--no-block", "try-restart"];

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 const FUNCTIONS: &str = include_str!("probe.sh");
 const GOSSIP: u16 = 7946;
+const WIREGUARD: u16 = 2378;
 /// Swarm management, hived, gossip, and a port in DRBD's range that no volume uses.
 const SWARM_TCP: [u16; 4] = [2377, 2378, GOSSIP, 7999];
 /// The registry and the log receiver.
@@ -59,6 +60,8 @@ enum Probe {
         path: u32,
         kernel: u32,
         docker: u32,
+        /// Whether the route goes through WireGuard.
+        tunnel: bool,
     },
 }
 
@@ -158,11 +161,26 @@ fn path(sender: &Host, receiver: &Host, sent: &[Probe], received: &[Probe]) -> P
                 port,
                 open: false,
             } if to == receiver.private_ip => result.blocked.push(format!("{port}/tcp")),
+            // The tunnel hides everything else from the firewalls between the hosts.
+            Probe::Mtu {
+                to,
+                path: 0,
+                tunnel: true,
+                ..
+            } if to == receiver.private_ip => {
+                let port = format!("{WIREGUARD}/udp");
+                result.problems = vec![format!(
+                    "the WireGuard tunnel is down; allow {port} between the hosts, and run `hive setup-hosts`"
+                )];
+                result.blocked = vec![port];
+                return result;
+            }
             Probe::Mtu {
                 to,
                 path,
                 kernel,
                 docker,
+                ..
             } if to == receiver.private_ip => {
                 result.mtu = Some(path).filter(|mtu| *mtu > 0);
                 result.problems.extend(mtu_problem(path, kernel, docker));

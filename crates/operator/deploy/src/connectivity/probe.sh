@@ -54,7 +54,8 @@ kernel_mtu() {
 
 # mtu ADDRESS: bisect for the largest packet that passes; 0 if none does.
 mtu() {
-    local low=0 high middle docker=1500
+    local low=0 high middle docker=1500 tunnel=false
+    [[ $(ip route get "$1") == *" dev hive-wg "* ]] && tunnel=true
     high=$(kernel_mtu "$1")
     if passes "$1" "$high" || passes "$1" "$high"; then
         low=$high
@@ -66,5 +67,5 @@ mtu() {
         done
     fi
     [[ $(cat /etc/docker/daemon.json 2>/dev/null) =~ \"mtu\":\ *([0-9]+) ]] && docker=${BASH_REMATCH[1]}
-    echo "{\"mtu\": {\"to\": \"$1\", \"path\": $low, \"kernel\": $(kernel_mtu "$1"), \"docker\": $docker}}"
+    echo "{\"mtu\": {\"to\": \"$1\", \"path\": $low, \"kernel\": $(kernel_mtu "$1"), \"docker\": $docker, \"tunnel\": $tunnel}}"
 }

@@ -5,6 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
+use hive_inventory::wireguard::Step;
 use hive_seeds::rotation::{self, Key};
 use hive_site::Host;
 use hive_upgrade::changes;
@@ -64,6 +65,13 @@ impl<'a> Fleet<'a> {
             let seed =
                 seed.with_context(|| format!("{} has no seed; see `hive status`", host.name))?;
             changes::check_revision(&seed, rotation::revision(&context.private)?)?;
+            if Step::of(&seed) != Step::goal(context.stage.options.network.wireguard) {
+                let error = anyhow!(
+                    "{} has not followed the change of `encryption.network`",
+                    host.name
+                );
+                return Err(CommandError::from(error).hint("run `hive setup-hosts` first"));
+            }
             let is_seed_key_lost =
                 keys.contains(&Key::Seed) && !context.private.path("seed-key.pk8").exists();
             if !is_seed_key_lost && !Seeder::has_keys(&context.private, host) {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use hive_inventory::encryption::RECOVERY_KEYS;
+use hive_inventory::wireguard::KEY_FILE;
 use hive_seeds::rotation::{self, Key, Rotation};
 use serde::Serialize;
 
@@ -97,6 +98,7 @@ pub fn list(context: &Context<'_>) -> Result<Vec<Entry>> {
             None,
             is_rotating,
         );
+        add("-", "WireGuard between hosts", file(KEY_FILE), None, false);
         if host.is_repository() {
             add(
                 name,

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
+use hive_inventory::wireguard::Step;
 use hive_site::Provider;
 use hive_upgrade::changes;
 use hive_upgrade::client::in_parallel;
 
+use super::wireguard::Transition;
 use crate::error::Result;
 use crate::phase_context::Context;
 use crate::seeds::Seeder;
 use crate::site_status::HostStatus;
-use crate::upgrade::seeds::{trust_seed_key, wanted};
+use crate::upgrade::seeds::{trust_seed_key, wanted_at};
 use crate::upgrade::{self, stale};
 use crate::{keys, output, roles, ssh_files};
 
@@ -21,11 +23,23 @@ pub struct Delivery {
     handled: BTreeSet<String>,
     /// The number of hosts whose seed is known to be current.
     current: usize,
+    tunnel: Transition,
     /// In check mode: the seeds that would be delivered.
     pub pending: Vec<String>,
 }
 
 impl Delivery {
+    /// Takes the next step in turning WireGuard on or off, once all hosts are ready. Returns whether there is one.
+    pub fn advance(&mut self, context: &Context<'_>) -> Result<bool> {
+        let is_whole = self.current == context.stage.hosts().len();
+        let advances = self.tunnel.advance(context, is_whole)?;
+        if advances {
+            self.handled.clear();
+            self.current = 0;
+        }
+        Ok(advances)
+    }
+
     /// Revokes the keys of replaced machines, once all hosts are ready. Returns whether seeds were delivered.
     pub fn revoke(&mut self, context: &Context<'_>) -> Result<bool> {
         let is_whole = std::mem::take(&mut self.current) == context.stage.hosts().len();
@@ -47,6 +61,8 @@ impl Delivery {
             .map(|host| upgrade::agent(context, host))
             .collect();
         let probes = in_parallel(&agents, |agent| agent.probe().or_else(|_| agent.probe()));
+        let running = probes.iter().flatten().flat_map(|probe| &probe.seed);
+        let step = self.tunnel.observe(context, running.map(Step::of));
         let mut outdated = Vec::new();
         // Every seed lists all hosts' keys, so a key generated now would lock out the running host.
         let keyless = statuses
@@ -58,7 +74,10 @@ impl Delivery {
             let unchecked = |reason: String| {
                 output::warn(&format!("cannot check the seed of {}: {reason}", host.name))
             };
-            match (probe.map(|probe| probe.seed), wanted(context, host)?) {
+            match (
+                probe.map(|probe| probe.seed),
+                wanted_at(context, host, step)?,
+            ) {
                 (Err(error), _) => unchecked(format!("{error:#}")),
                 (Ok(None), _) => {}
                 (_, None) => unchecked("its private keys are not in the stage's directory".into()),

@@ -1,6 +1,7 @@
 //! What seed delivery, key rotation and plans share.
 
 use hive_inventory::seed::Seed;
+use hive_inventory::wireguard::Step;
 use hive_site::Host;
 use hive_upgrade::client::Remote;
 
@@ -11,6 +12,16 @@ use crate::seeds::{Machines, Seeder};
 
 /// The seed that a host should have, and its signed text. `None` without the keys of its current seed.
 pub fn wanted(context: &Context<'_>, host: &Host) -> Result<Option<(Seed, String)>> {
+    let goal = Step::goal(context.stage.options.network.wireguard);
+    wanted_at(context, host, goal)
+}
+
+/// The same while WireGuard is being turned on or off.
+pub(crate) fn wanted_at(
+    context: &Context<'_>,
+    host: &Host,
+    step: Step,
+) -> Result<Option<(Seed, String)>> {
     if !Seeder::has_keys(&context.private, host) {
         return Ok(None);
     }
@@ -18,7 +29,7 @@ pub fn wanted(context: &Context<'_>, host: &Host) -> Result<Option<(Seed, String
         true => Machines::Here,
         false => Machines::OfProvider,
     };
-    let seeder = Seeder::open(&context.private, context.stage, machines)?;
+    let seeder = Seeder::open(&context.private, context.stage, machines)?.at_step(step);
     Ok(Some((
         Seed::from_json(&seeder.seed(host)?.seed)?,
         seeder.text(host)?,

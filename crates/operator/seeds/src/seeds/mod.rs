@@ -10,6 +10,7 @@ mod policy;
 
 use anyhow::Context;
 use hive_inventory::seed::{KnownSwarm, SignedSeed};
+use hive_inventory::wireguard::Step;
 use hive_site::{Host, Provider, Stage};
 
 use crate::admin_key::AdminKey;
@@ -29,6 +30,7 @@ pub struct Seeder<'a> {
     machines: Machines,
     keys: SiteKeys,
     known: Option<KnownSwarm>,
+    tunnel: Step,
 }
 
 impl<'a> Seeder<'a> {
@@ -46,11 +48,18 @@ impl<'a> Seeder<'a> {
             stage,
             machines,
             keys: SiteKeys::find_or_make(context, &stage.site)?,
+            tunnel: Step::goal(stage.options.network.wireguard),
             known: match stand_in {
                 true => None,
                 false => known_swarm::load(context)?,
             },
         })
+    }
+
+    /// Writes seeds for a stage that is turning WireGuard on or off.
+    #[must_use]
+    pub fn at_step(self, tunnel: Step) -> Self {
+        Self { tunnel, ..self }
     }
 
     /// Whether the host's seed can be recreated without generating a key.
@@ -80,7 +89,7 @@ impl<'a> Seeder<'a> {
         };
         let known = self.known.clone();
         let mut seed = document::seed(self.stage, host, self.machines, keys, known)?;
-        policy::add(&mut seed, self.context, self.stage, &self.keys)?;
+        policy::add(&mut seed, self.context, self.stage, &self.keys, self.tunnel)?;
         Ok(self.keys.seed.sign(&seed)?)
     }
 

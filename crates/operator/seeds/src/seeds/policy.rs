@@ -1,12 +1,13 @@
 //! The keys that a seed tells its host to accept.
 
 use hive_inventory::seed::{KeyPolicy, Seed};
+use hive_inventory::wireguard::Step as TunnelStep;
 use hive_site::Stage;
 
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
 use crate::rotation::{self, Key, Rotation, Step};
-use crate::site_keys::{SiteKeys, host_certificate, recovery_keys};
+use crate::site_keys::{SiteKeys, host_certificate, recovery_keys, wireguard};
 
 /// Adds the current keys, and both keys of each unfinished rotation.
 pub(super) fn add(
@@ -14,6 +15,7 @@ pub(super) fn add(
     context: &ContextFolder,
     stage: &Stage,
     keys: &SiteKeys,
+    tunnel: TunnelStep,
 ) -> Result<()> {
     let Some(identity) = &mut seed.identity else {
         return Ok(());
@@ -44,6 +46,9 @@ pub(super) fn add(
                 host,
             )?);
         }
+    }
+    if let Some(host) = stage.host(&seed.host).filter(|_| tunnel != TunnelStep::Off) {
+        policy.wireguard = Some(wireguard::tunnel(context, stage, host, tunnel)?);
     }
     if let Some(rotation) = overlapping(Key::Admin)? {
         seed.admin_keys = vec![rotation.old, rotation.new];

@@ -11,6 +11,7 @@ mod private_file;
 pub(crate) mod recovery_keys;
 pub(crate) mod seed_key;
 pub(crate) mod signer;
+pub(crate) mod wireguard;
 
 use hive_builder::site_layer::PublicKeys;
 use hive_inventory::seed::{Identity, SigningKey, VerifyingKey};

@@ -3,12 +3,13 @@
 use hive_inventory::encryption::{DiskEncryption, PACKAGES};
 use hive_inventory::image::ImageSettings;
 use hive_inventory::options::{HostOptions, SecureBoot};
+use hive_inventory::wireguard;
 
 use crate::Provider;
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 
-const KEYS: &[&str] = &["disks"];
+const KEYS: &[&str] = &["disks", "network"];
 
 /// Sets the options, and adds the packages that they need to the image.
 pub(super) fn read(
@@ -18,7 +19,7 @@ pub(super) fn read(
     image: &mut ImageSettings,
     report: &mut Report<'_>,
 ) {
-    let mut disks_place = None;
+    let (mut disks_place, mut network_place) = (None, None);
     for entry in levels.iter().filter_map(|level| level.entry("encryption")) {
         let Some(fields) = Fields::open(&entry.node, entry.place, "`encryption`", KEYS, report)
         else {
@@ -28,6 +29,20 @@ pub(super) fn read(
             options.disk_encryption = disks(&fields, report);
             disks_place = Some(entry.node.place);
         }
+        if let Some(entry) = fields.entry("network") {
+            options.network.wireguard = fields.flag("network", report) == Some(true);
+            network_place = Some(entry.node.place);
+        }
+    }
+    if let Some(place) = network_place.filter(|_| options.network.wireguard) {
+        if image.suite == "bookworm" {
+            report.error(
+                place,
+                "`encryption.network` needs Debian 13",
+                "write `suite: trixie` under `image`",
+            );
+        }
+        add_packages(image, &[wireguard::PACKAGE]);
     }
     let Some((mode, place)) = options.disk_encryption.zip(disks_place) else {
         return;

@@ -3,6 +3,7 @@
 
 use hive_inventory::cloud::HEALTH_PORT;
 use hive_inventory::disk::HIVED_PORT;
+use hive_inventory::wireguard;
 
 use super::stage::Stage;
 
@@ -29,6 +30,7 @@ impl Stage {
                 Some("the load balancer's health check")
             }
             ("tcp", HIVED_PORT) => Some("their membership in the swarm"),
+            ("udp", wireguard::PORT) if self.options.network.wireguard => Some("WireGuard"),
             ("udp", port) if port == self.data_path_port.unwrap_or(4789) => {
                 Some("the swarm's overlay networks")
             }

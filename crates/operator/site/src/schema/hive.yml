@@ -126,6 +126,7 @@ image:
 
 encryption:
   disks: ["boolean or 'secure-boot'", "Encrypt /var and mirrored volumes, unlocked by the TPM; secure-boot also binds to the Secure Boot state"]
+  network: [boolean, Send all traffic between hosts through WireGuard]
 
 mirror:
   url: [string, Base URL]

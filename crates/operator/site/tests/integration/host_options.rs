@@ -66,6 +66,10 @@ fn invalid_values_are_rejected_with_their_line() {
         (&long, "exceeds 1024"),
         ("image: {secure_boot: enrol}", "not a Secure Boot mode"),
         ("encryption: {disks: luks}", "not a mode of disk encryption"),
+        (
+            "encryption: {network: true}\nimage: {suite: bookworm}",
+            "needs Debian 13",
+        ),
         ("encryption: {disk: true}", "disks"),
         ("encryption: {disks: secure-boot}", "needs a signed image"),
         (

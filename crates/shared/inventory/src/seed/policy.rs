@@ -11,6 +11,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::{Identity, Seed};
+use crate::wireguard::Tunnel;
 
 const HEADER: &str = "Hive-Key-Policy: ";
 
@@ -32,6 +33,9 @@ pub struct KeyPolicy {
     /// For encrypted disks, newest first. The host replaces the others with the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recovery_keys: Vec<String>,
+    /// For encrypted traffic between hosts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wireguard: Option<Tunnel>,
 }
 
 /// A certificate that cannot authenticate a client, and its key. Both are PEM.
