@@ -95,8 +95,8 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
     ]),
-    ("wireguard", "two VMs: captures with and without WireGuard, a failed tunnel, key rotation", &[
-        all("tests encryption").only("network::"),
+    ("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
+        all("tests encryption").only("network::").cluster(),
     ]),
     ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),

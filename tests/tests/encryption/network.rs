@@ -27,7 +27,11 @@ services:
 /// Two hosts that form a swarm, with this value of `encryption`.
 pub fn hosts(encryption: &str) -> Cluster {
     let site = Site::new();
-    site.edit("number_of_hosts: 3", "number_of_hosts: 2");
+    // A single manager keeps its role however slow the VMs are.
+    site.edit(
+        "number_of_hosts: 3",
+        "number_of_hosts: 2\n    number_of_managers: 1\n    repository_host: p-hive1",
+    );
     site.edit(
         "\nstages:\n",
         &format!("\nencryption: {encryption}\nstages:\n"),
@@ -56,6 +60,10 @@ fn start() -> Cluster {
         cluster.ok(&[phase]);
     }
     cluster
+        .switch()
+        .capture(HOSTS[0], &cluster.path("capture.pcap"))
+        .unwrap();
+    cluster
 }
 
 /// Writes a marker to the mirrored volume and fetches another over the overlay. Returns those that the cable showed.
@@ -68,7 +76,7 @@ fn exposed(cluster: &Cluster, round: &str) -> Vec<&'static str> {
             "inside server sh -c 'yes {volume} | head -c 100000 >/data/marker; sync; yes {overlay} | head -c 3000000 >/www/large'"
         ),
     );
-    let fetch = "inside client wget -q -T 60 -O - http://server/large | wc -c";
+    let fetch = "inside client timeout 120 wget -q -O - http://server/large | wc -c";
     assert_eq!(cluster.sh(HOSTS[1], fetch), "3000000");
     let capture = cluster.path("capture.pcap");
     assert!(capture.metadata().unwrap().len() > 3_000_000);
@@ -92,13 +100,8 @@ fn without_outage(cluster: &Cluster, change: impl FnOnce()) {
 }
 
 pub fn switch(cluster: &Cluster, is_on: bool) {
-    let path = cluster.path("inventory/hive.yml");
     let [from, to] = [!is_on, is_on].map(|value| format!("network: {value}"));
-    fs::write(
-        &path,
-        fs::read_to_string(&path).unwrap().replace(&from, &to),
-    )
-    .unwrap();
+    edit(cluster, &from, &to);
     contains(
         &said(&cluster.hive(&["keys", "rotate", "ca"])),
         "run `hive setup-hosts` first",
@@ -109,11 +112,7 @@ pub fn switch(cluster: &Cluster, is_on: bool) {
 #[test]
 #[ignore = "suite wireguard"]
 fn traffic_between_hosts_is_unreadable_only_with_the_setting() {
-    let cluster = &start();
-    cluster
-        .switch()
-        .capture(HOSTS[0], &cluster.path("capture.pcap"))
-        .unwrap();
+    let cluster = &Cluster::running().unwrap_or_else(start);
     println!("== a new stage");
     assert_eq!(exposed(cluster, "new"), [""; 0]);
     contains(&cluster.ok(&["doctor", "network"]), "1440");
@@ -134,6 +133,33 @@ fn traffic_between_hosts_is_unreadable_only_with_the_setting() {
 
     rotate_keys(cluster);
     fail_closed(cluster);
+    add_and_replace_a_host(cluster);
+}
+
+fn add_and_replace_a_host(cluster: &Cluster) {
+    const NEW: &str = "p-hive2";
+    let joins = || {
+        cluster.power_on(NEW);
+        cluster.joined();
+        let script = "for peer in 4 5; do ping -c 1 -W 30 192.168.77.$peer; done
+            same 2 $(wg show hive-wg latest-handshakes | grep -cv '\\s0$')";
+        cluster.sh(NEW, script);
+    };
+    println!("== an added host");
+    edit(cluster, "number_of_hosts: 2", "number_of_hosts: 3");
+    without_outage(cluster, joins);
+
+    println!("== a replaced host");
+    cluster.vm(NEW).power_cut().unwrap();
+    fs::remove_file(cluster.path(".hive/private/run/p-hive2/disk.raw")).unwrap();
+    joins();
+}
+
+fn edit(cluster: &Cluster, from: &str, to: &str) {
+    let path = cluster.path("inventory/hive.yml");
+    let text = fs::read_to_string(&path).unwrap();
+    contains(&text, from);
+    fs::write(path, text.replace(from, to)).unwrap();
 }
 
 fn rotate_keys(cluster: &Cluster) {
