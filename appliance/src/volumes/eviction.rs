@@ -22,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::access::short;
+use super::gossip;
 use super::host::{Host, locked};
 use crate::failover::Timers;
 use crate::follow::view::{Stage, SwarmView};
@@ -106,7 +107,7 @@ pub(crate) fn start(host: &Arc<Host>, hive: &Hive) -> Result<Answers, String> {
     });
     for (peer, address) in host.addresses.iter().filter(|(peer, _)| *peer != host.me()) {
         tokio::spawn(Arc::clone(&evictor).probe(peer.clone(), *address));
-        tokio::spawn(Arc::clone(&evictor).watch(peer.clone()));
+        tokio::spawn(Arc::clone(&evictor).watch(peer.clone(), *address));
     }
     Ok(Arc::new(move |_, body| {
         let peer = serde_json::from_slice::<String>(&body).ok();
@@ -138,7 +139,7 @@ impl Evictor {
         }
     }
 
-    async fn watch(self: Arc<Self>, peer: String) {
+    async fn watch(self: Arc<Self>, peer: String, address: IpAddr) {
         loop {
             while self.silence(&peer) < NOTABLE {
                 sleep(PROBE).await;
@@ -148,12 +149,13 @@ impl Evictor {
                 "silent",
                 &format!("has not responded for {NOTABLE:?}"),
             );
-            self.handle_outage(&peer).await;
+            tokio::join!(gossip::set_silent(address, true), self.handle_outage(&peer));
             self.host.labels.resume(&peer);
             self.host.nudge.notify_one();
             while !self.silence(&peer).is_zero() {
                 sleep(PROBE).await;
             }
+            gossip::set_silent(address, false).await;
             log(&peer, "returned", "responds again");
         }
     }

@@ -21,6 +21,7 @@ mod events;
 mod eviction;
 pub mod fence;
 mod format;
+mod gossip;
 mod grow;
 mod host;
 mod kept;

@@ -120,6 +120,13 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
     });
     deploy_address(site, victim);
 
+    let gossip_port = || {
+        let address = crate::address(victim as u8 + 1);
+        let script =
+            format!("LC_ALL=C timeout 2 bash -c ': </dev/tcp/{address}/7946 && echo open' 2>&1");
+        machines[other].within(&["sh", "-c", &script])
+    };
+
     set_failed(machines[victim], true);
     let start = Instant::now();
     watch("the address moved", &site.machines, |now| {
@@ -129,6 +136,8 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
         running(&mirrored, false) == 2
     });
     let moved = start.elapsed();
+    // A stalled host's kernel still accepts connections.
+    let is_refused = gossip_port().contains("refused");
     wait("the plain service moved", machines, || {
         running(&plain, false) == 3
     });
@@ -137,6 +146,7 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
         start.elapsed()
     );
     let evicted = !swarm.tasks(&mirrored, TaskState::REJECTED).is_empty();
+    assert_eq!(is_refused, evicted, "{}", site.daemon_logs());
     let states = site.docker(other, "service ps web --format {{.CurrentState}}");
     assert_eq!(
         states.contains("Rejected"),
@@ -157,6 +167,7 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
                 && containers.is_ok_and(|all| all.is_empty())
         },
     );
+    assert_eq!(gossip_port(), "open\n");
     site.docker(other, &format!("service rm web {mirrored} {plain}"));
     evicted
 }

@@ -1,0 +1,44 @@
+//! Makes Docker's gossip connections to a silent host fail at once.
+//!
+//! A host that starts its first task in an overlay network synchronizes with every member of that network first, and
+//! waits 10 s for a dead one. That would double the time of a failover.
+
+use std::net::IpAddr;
+
+use hive_system::Program;
+use tokio::task::spawn_blocking;
+
+/// Swarm's gossip port.
+const PORT: u16 = 7946;
+/// Docker has dropped a dead member well before this. It also ends a rejection that `hived` could not remove.
+const TIMEOUT: &str = "60s";
+
+/// A transaction that does not depend on the current state.
+fn rules(address: IpAddr, is_silent: bool) -> String {
+    let (family, kind) = match address {
+        IpAddr::V4(_) => ("ip", "ipv4_addr"),
+        IpAddr::V6(_) => ("ip6", "ipv6_addr"),
+    };
+    let element = format!("element inet hive_gossip silent_{family} {{ {address} }}\n");
+    let mut rules = format!(
+        "add table inet hive_gossip
+add set inet hive_gossip silent_{family} {{ type {kind}; timeout {TIMEOUT}; }}
+add chain inet hive_gossip output_{family} {{ type filter hook output priority filter; }}
+flush chain inet hive_gossip output_{family}
+add rule inet hive_gossip output_{family} tcp dport {PORT} tcp flags == syn {family} daddr @silent_{family} reject with tcp reset
+add {element}delete {element}"
+    );
+    if is_silent {
+        rules += &format!("add {element}");
+    }
+    rules
+}
+
+/// Starts or stops rejecting new connections. A failure only slows a failover, so it is logged.
+pub(super) async fn set_silent(address: IpAddr, is_silent: bool) {
+    let nft = Program::new("nft").args(["--file", "-"]);
+    let nft = nft.stdin(rules(address, is_silent));
+    if let Ok(Err(error)) = spawn_blocking(move || nft.output()).await {
+        eprintln!("<4>hived: changing the rule for gossip with {address}: {error}");
+    }
+}
