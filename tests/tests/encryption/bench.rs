@@ -5,8 +5,10 @@ use hive_tests::skipped;
 
 use crate::network::{HOSTS, hosts, switch};
 
-const ROUNDS: usize = 5;
-const MIB: u32 = 32;
+/// Each variant is set up this often, in turn with the others, because the machine's speed drifts.
+const PASSES: usize = 3;
+const ROUNDS: usize = 3;
+const MIB: u32 = 16;
 const SYNCED_WRITES: u32 = 256;
 const NETWORK: &str = "192.168.77";
 
@@ -22,8 +24,16 @@ const POOL: &str = "vgcreate -q -ff -y bench /dev/mapper/hive-pool-bench
 #[derive(Clone, Copy)]
 struct Rates([f64; 2]);
 
+fn median(rounds: &[Rates]) -> Rates {
+    Rates([0, 1].map(|column| {
+        let mut rates = Vec::from_iter(rounds.iter().map(|round| round.0[column]));
+        rates.sort_by(f64::total_cmp);
+        rates[rates.len() / 2]
+    }))
+}
+
 /// `mapping` is a script for the device below the pool; `None` uses hive's pool.
-fn measure(cluster: &Cluster, mapping: Option<&str>, network: &str) -> Rates {
+fn measure(cluster: &Cluster, mapping: Option<&str>, network: &str) -> Vec<Rates> {
     let group = mapping.map_or("drbdvg", |_| "bench");
     if let Some(mapping) = mapping {
         let spare = "spare=/dev/disk/by-partlabel/root-b; wipefs -qa $spare";
@@ -63,20 +73,14 @@ fn measure(cluster: &Cluster, mapping: Option<&str>, network: &str) -> Rates {
             "vgremove -q -y bench; dmsetup remove --retry hive-pool-bench",
         );
     }
-    let median = |column: usize| {
-        let time = |line: &str, n| line.split(' ').nth(n).unwrap().parse::<f64>().unwrap();
-        let mut seconds = Vec::from_iter(
-            times
-                .lines()
-                .map(|line| time(line, column + 1) - time(line, column)),
-        );
-        seconds.sort_by(f64::total_cmp);
-        seconds[ROUNDS / 2]
+    let rates = |line: &str| {
+        let time = |n| line.split(' ').nth(n).unwrap().parse::<f64>().unwrap();
+        Rates([
+            f64::from(MIB) / (time(1) - time(0)),
+            f64::from(SYNCED_WRITES) / (time(2) - time(1)),
+        ])
     };
-    Rates([
-        f64::from(MIB) / median(0),
-        f64::from(SYNCED_WRITES) / median(1),
-    ])
+    times.lines().map(rates).collect()
 }
 
 /// Connects the hosts as 10.99.0.4 and .5.
@@ -106,14 +110,20 @@ fn beside_encryption_by_hand() {
     if std::env::var_os("HIVE_BENCH").is_none() {
         return skipped("a benchmark; `cargo xtask bench volumes` runs it");
     }
-    let cluster = &hosts("{disks: true, network: true}");
-    let wireguard = measure(cluster, Some(PLAIN), NETWORK);
-    switch(cluster, false);
-    let plain = measure(cluster, Some(PLAIN), NETWORK);
-    let luks = measure(cluster, None, NETWORK);
-    let luks_by_hand = measure(cluster, Some(LUKS), NETWORK);
-    tunnel_by_hand(cluster);
-    let wireguard_by_hand = measure(cluster, Some(PLAIN), "10.99.0");
+    let cluster = &Cluster::running().unwrap_or_else(|| hosts("{disks: true, network: true}"));
+    let mut rounds: [Vec<Rates>; 5] = Default::default();
+    for _ in 0..PASSES {
+        switch(cluster, false);
+        rounds[0].extend(measure(cluster, Some(PLAIN), NETWORK));
+        rounds[1].extend(measure(cluster, None, NETWORK));
+        rounds[2].extend(measure(cluster, Some(LUKS), NETWORK));
+        tunnel_by_hand(cluster);
+        rounds[3].extend(measure(cluster, Some(PLAIN), "10.99.0"));
+        cluster.each(&HOSTS, "ip link delete hand");
+        switch(cluster, true);
+        rounds[4].extend(measure(cluster, Some(PLAIN), NETWORK));
+    }
+    let [plain, luks, luks_by_hand, wireguard_by_hand, wireguard] = rounds.map(|all| median(&all));
 
     println!(
         "\n{:<28}{:>16}{:>20}",
@@ -131,5 +141,6 @@ fn beside_encryption_by_hand() {
         row("  ratio to no encryption", ratio(ours, plain));
         row("  ratio to by hand", ratio(ours, by_hand));
     }
-    println!("Two replicas; the median of {ROUNDS} rounds, by the hosts' clocks");
+    let count = PASSES * ROUNDS;
+    println!("Two replicas; the median of {count} rounds, by the hosts' clocks");
 }
