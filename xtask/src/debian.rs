@@ -107,7 +107,7 @@ pub const FOR_PREPARED: &[Need] = &[
     program_of("socat", "socat", "connects to it in its namespace"),
 ];
 
-/// For the suite `repository`.
+/// For the suites `repository` and `tutorial`.
 pub const FOR_REPOSITORY: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to back up"),
     program_of("restic", "restic", "copies backups off site"),

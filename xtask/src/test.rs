@@ -42,7 +42,7 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite == "prepared" {
         debian::install(&[debian::FOR_PREPARED])?;
     }
-    if suite == "repository" {
+    if suite == "repository" || suite == "tutorial" {
         debian::install(&[debian::FOR_REPOSITORY])?;
     }
     if suite == "cloud" {
