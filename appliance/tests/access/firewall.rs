@@ -31,6 +31,7 @@ add element inet hive metrics_clients { 192.0.2.0/24 }
 add rule inet hive input ip saddr 192.0.2.0/24 tcp dport 2376 accept
 add rule inet hive input tcp dport 2373 accept
 add rule inet hive containers tcp dport 2373 drop
+add rule inet hive peers udp dport 2378 accept
 add rule inet hive peers tcp dport 3128 accept";
 
 struct Row {
