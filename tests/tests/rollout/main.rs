@@ -18,7 +18,7 @@ use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 
-const RELEASE: &str = "ee73908";
+const RELEASE: &str = "9cf4251";
 const SERVICES: &str = "plugin: hive_services
 services:
   writer:
@@ -113,6 +113,8 @@ fn released_hosts_upgrade_without_losing_a_record() {
     run(&old, &root, &["bake"]);
     // The new image is baked before the hosts run, since a bake would starve their Raft.
     fs::rename(site.images(), site.path("old-images")).unwrap();
+    run(&new, &root, &["check"]);
+    run(&new, &root, &["lock", "--update"]);
     let version = site.json(&["bake"])["image_version"]
         .as_str()
         .unwrap()
@@ -166,7 +168,7 @@ fn released_hosts_upgrade_without_losing_a_record() {
 
     assert_eq!(nodes(), before);
     cluster.whole();
-    let writer = verify(&cluster, &listener);
+    verify(&cluster, &listener);
     println!(
         "longest time without a record: {:.1?}",
         listener.look(|heard| heard.silence(since))
@@ -180,6 +182,12 @@ fn released_hosts_upgrade_without_losing_a_record() {
         3,
         "{status}"
     );
+
+    println!("== the remaining commands of the changelog");
+    run(&new, &root, &["setup-hosts", "--timeout", &timeout]);
+    run(&new, &root, &["build-volumes"]);
+    run(&new, &root, &["apply", "--yes"]);
+    let writer = verify(&cluster, &listener);
 
     println!("== an ordinary reboot of {writer}");
     let (since, witness) = (Instant::now(), other(&writer));
