@@ -6,6 +6,7 @@
 #[allow(dead_code)] // follow_engines uses the rest.
 mod engines;
 mod promotion;
+mod recovery;
 #[allow(dead_code)] // Tests of the crate use the rest.
 #[path = "../src/peers/sample.rs"]
 mod sample;

@@ -110,6 +110,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
         all("appliance access").only("retire::"),
+        all("appliance three_engines").only("recovery::"),
         all("tests rollout").only("recovery::").cluster(),
     ]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[

@@ -36,8 +36,8 @@ impl Engine {
         self.until(docker, doing, LONG, LocalNodeState::ACTIVE)
             .await?;
         if force_new_cluster {
-            // Nodes that are lost would have to answer before an exchange ends.
-            return Ok(());
+            // A CA rotation is not awaited, since lost nodes would have to answer first.
+            return self.ensure_network_agent().await;
         }
         // The tokens to join with change at its end.
         wait(doing, LONG, async || {

@@ -8,6 +8,7 @@ mod clock;
 mod init;
 mod local_volumes;
 mod member;
+mod network_agent;
 mod networks;
 mod nodes;
 mod observe;
@@ -36,6 +37,8 @@ pub use volumes::{Records, Written};
 
 /// TCP port of swarm managers, Docker's own.
 const MANAGER_PORT: u16 = 2377;
+/// Swarm's gossip port.
+pub(crate) const GOSSIP_PORT: u16 = 7946;
 /// Docker itself gives up after this many seconds when it has no leader to ask, so bollard waits longer.
 const LONGEST_CALL: u64 = 120;
 

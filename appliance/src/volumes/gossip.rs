@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use hive_system::Program;
 use tokio::task::spawn_blocking;
 
-/// Swarm's gossip port.
-const PORT: u16 = 7946;
+use crate::swarm::GOSSIP_PORT;
+
 /// Docker has dropped a dead member well before this. It also ends a rejection that `hived` could not remove.
 const TIMEOUT: &str = "60s";
 
@@ -25,7 +25,7 @@ fn rules(address: IpAddr, is_silent: bool) -> String {
 add set inet hive_gossip silent_{family} {{ type {kind}; timeout {TIMEOUT}; }}
 add chain inet hive_gossip output_{family} {{ type filter hook output priority filter; }}
 flush chain inet hive_gossip output_{family}
-add rule inet hive_gossip output_{family} tcp dport {PORT} tcp flags == syn {family} daddr @silent_{family} reject with tcp reset
+add rule inet hive_gossip output_{family} tcp dport {GOSSIP_PORT} tcp flags == syn {family} daddr @silent_{family} reject with tcp reset
 add {element}delete {element}"
     );
     if is_silent {
