@@ -145,9 +145,10 @@ printf '#!/bin/sh\ncase " $* " in *" create "*) exit 1 ;; esac\nexec %s "$@"\n' 
 chmod 755 "$runc"
 "#;
 
-/// A timeout that a healthy boot of the host meets.
+/// A timeout that a healthy boot of the host meets. A boot that restores a swarm and its services takes longer
+/// than the first one, and the difference grows with the load on the machine.
 fn boot_timeout(site: &Site, host: &str) -> u64 {
-    site.host(host).ready().ready_after_seconds.unwrap() as u64 + 45
+    2 * site.host(host).ready().ready_after_seconds.unwrap() as u64 + 45
 }
 
 pub fn broken_runtime(site: &Site) {
