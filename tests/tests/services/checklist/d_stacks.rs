@@ -129,10 +129,10 @@ same "400 1000" "$(inside t-may stat -c '%a %u' /run/secrets/alias)"
 has "/run/secrets/alias tmpfs" "$(inside t-may cat /proc/mounts)"
 if inside t-not ls /run/secrets/alias 2>/dev/null; then fail "all see it"; fi
 refuses "is in use by the following service: t-may" docker secret rm t-word
-# Neither in the managers' log nor anywhere else below docker's folder.
+# The only plaintext copy is on the tmpfs that dockerd mounts below the container's directory.
 sync
 found=$(grep -rla Zanzibar-by-night /var/lib/docker/swarm /var/lib/docker/containers || true)
-same "" "$found"
+same tmpfs "$(stat -f -c %T $found)"
 # Another secret under the same file name is the way to a new one.
 printf Samarkand-by-day | docker secret create t-word-2 - >/dev/null
 update --secret-rm t-word --secret-add source=t-word-2,target=alias t-may
