@@ -91,7 +91,7 @@ async fn volumes(request: HttpRequest<Incoming>, served: Served) -> Response<Ful
         return response(StatusCode::CONFLICT, "this host has no mirrored volumes");
     };
     // In its own task, so that it finishes even if the client disconnects.
-    match tokio::spawn(host.request(request)).await {
+    match tokio::spawn(crate::volumes::serve_request(host, request)).await {
         Ok(Ok(inspection)) => match serde_json::to_vec(&inspection) {
             Ok(json) => response(StatusCode::OK, json),
             Err(e) => response(StatusCode::INTERNAL_SERVER_ERROR, e.to_string()),

@@ -1,328 +1,183 @@
-//! What all who act on volumes of this host share: the upkeep, docker's volume driver, DRBD's fence handler.
+//! The state that reconciliation, the volume driver and the fence handler share.
 //!
-//! Each of them takes the volume's [lock](Host::lock), reads its [record](Host::record), *then*
-//! [looks](Host::look) at the host, asks `hive_volumes` for the next step, and does it with what is here.
+//! Whoever changes a volume takes its lock, reads its record, and only *then* observes the host. The lease protocol
+//! depends on that order; see [`hive_volumes::lease`].
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::net::IpAddr;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::MirroredDisk;
 use hive_inventory::volumes::VolumesReport;
-use hive_volumes::record::document::CONFIG_PREFIX;
-use hive_volumes::seen::history::History;
-use hive_volumes::{Record, State, VolumeName};
+use hive_volumes::inspection::{Inspection, Replica};
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
 
-use super::access::{Access, short};
-use super::backing::Group;
-use super::bench::Bench;
-use super::kept;
-use super::labels::SeenTo;
-use super::locks::{Held, Locks};
-use super::look::Status;
-use super::raft::{Raft, Reading};
-use super::shared::Shared;
+use super::drbd::Drbd;
+use super::error::Result;
+use super::executor::Executor;
+use super::locks::{Held, Locks, locked};
+use super::records::{Access, Store, short};
+use super::storage::{FileSystems, Lvm, UserLists};
 use crate::calendar;
 use crate::member::View;
 use crate::member::site::Hive;
 use crate::paths::Paths;
 use crate::peers::Questioner;
-use crate::swarm::{Engine, Records, Written};
+use crate::swarm::Engine;
 
-/// One reading or change of Raft, with all who may be asked for it.
-const PATIENCE: Duration = Duration::from_secs(25);
-
-/// What all who act on volumes of this host share. Used as `Arc<Host>`.
+/// The mirrored volumes of this host.
 pub struct Host {
     me: String,
     pub(super) paths: Paths,
     pub(super) engine: Arc<Engine>,
-    access: Access,
-    pub(super) addresses: BTreeMap<String, IpAddr>,
-    pub(super) disk: Option<MirroredDisk>,
-    pub(super) bench: Bench,
-    reading: Shared<Reading>,
-    /// What was read last: in this life, or kept by an earlier one.
-    latest: Mutex<Arc<Reading>>,
-    pub(super) status: Shared<Status>,
-    /// By volume.
-    pub(super) histories: Mutex<BTreeMap<String, History>>,
-    /// No hived has looked at volumes before this one since the machine started.
-    pub(super) first_life: bool,
-    pub(super) groups: Mutex<BTreeMap<String, Arc<Group>>>,
-    pub(super) group_names: Shared<Vec<String>>,
-    /// When LVM was last told to change something of a volume.
-    pub(super) backings_changed: Mutex<BTreeMap<String, Instant>>,
-    pub(super) labels: SeenTo,
-    pub(super) damage: super::damage::Damage,
-    locks: Locks,
-    nudged: Mutex<BTreeSet<String>>,
-    pub(super) nudge: Notify,
+    pub(super) executor: Executor,
+    pub(super) store: Store,
+    pub(super) drbd: Drbd,
+    pub(super) lvm: Lvm,
+    pub(super) file_systems: FileSystems,
+    pub(super) users: UserLists,
     pub(super) report: watch::Sender<Option<VolumesReport>>,
+    /// The hosts that are being evicted, whose labels are not reconciled.
+    pub(super) evicted: Mutex<BTreeSet<String>>,
+    /// Wakes reconciliation, for the volumes in `due` or else for new records.
+    pub(super) wake: Notify,
+    due: Mutex<BTreeSet<String>>,
+    locks: Locks,
 }
 
 impl Host {
-    /// For a hive of the site. `view` is what its membership tells.
-    ///
-    /// # Errors
-    /// Its identity can't be used, in words.
-    pub(crate) fn new(
+    pub(super) fn new(
         paths: Paths,
         hive: &Hive,
         disk: Option<MirroredDisk>,
         view: watch::Receiver<View>,
-    ) -> Result<Self, String> {
-        let me = &hive.config.me;
-        let clock = calendar::now;
-        let questioner = Questioner::new(me, &hive.hives, &hive.identity, HIVED_PORT, clock)?;
-        let options = hive.options.clone();
-        let engine = Engine::new(&paths, options, hive.address, &hive.hives);
-        let engine = Arc::new(engine);
-        let raft = Raft::new(Arc::clone(&engine));
-        let membership = paths.record.clone();
-        let access = Access::new(me, &hive.hives, raft, questioner, view, membership);
-        let before = kept::read(&paths.volumes_kept).unwrap_or_else(|why| {
-            eprintln!("hived: {why}; they will be rewritten when the swarm responds");
-            Reading::default()
-        });
-        let addresses = access.addresses();
-        let first_life = is_first(&paths.volumes_now);
+    ) -> Result<Self> {
+        let name = &hive.config.me;
+        let peers = Questioner::new(name, &hive.hives, &hive.identity, HIVED_PORT, calendar::now);
+        let peers = peers.map_err(super::records::Error::Peer)?;
+        let engine = Engine::new(&paths, hive.options.clone(), hive.address, &hive.hives);
+        let (engine, executor) = (Arc::new(engine), Executor::default());
+        let access = Access::new(name, &hive.hives, &engine, peers, view, &paths);
+        let me = short(name);
         Ok(Self {
-            me: short(me).to_owned(),
-            addresses: addresses.map(|(host, ip)| (host.to_owned(), ip)).collect(),
+            drbd: Drbd::new(me, &paths, executor.clone()),
+            lvm: Lvm::new(me, disk, executor.clone()),
+            file_systems: FileSystems::new(&paths, executor.clone()),
+            users: UserLists::new(&paths),
+            store: Store::new(access, &paths),
+            me: me.to_owned(),
             paths,
             engine,
-            access,
-            disk,
-            bench: Bench::default(),
-            reading: Shared::default(),
-            latest: Mutex::new(Arc::new(before)),
-            status: Shared::default(),
-            histories: Mutex::default(),
-            first_life,
-            groups: Mutex::default(),
-            group_names: Shared::default(),
-            backings_changed: Mutex::default(),
-            labels: SeenTo::default(),
-            damage: Default::default(),
-            locks: Locks::default(),
-            nudged: Mutex::default(),
-            nudge: Notify::new(),
+            executor,
             report: watch::channel(None).0,
+            evicted: Mutex::default(),
+            wake: Notify::new(),
+            due: Mutex::default(),
+            locks: Locks::default(),
         })
     }
 
-    /// Short name of this host.
+    /// This host's short name.
     pub fn me(&self) -> &str {
         &self.me
     }
 
-    /// The way to Raft and to the other hives.
+    /// The connections to Raft and to the other hosts.
     pub fn access(&self) -> &Access {
-        &self.access
+        &self.store.access
     }
 
-    /// The record of a volume, read from Raft just now.
-    ///
-    /// # Errors
-    /// No manager with a majority tells, or the record is one that nobody may act on; in words.
-    pub async fn record(&self, name: &str) -> Result<Option<Record>, String> {
-        self.record_since(name, Instant::now()).await
-    }
-
-    /// The record of a volume, read from Raft at `oldest` or later.
-    ///
-    /// # Errors
-    /// As [`Self::record`].
-    pub(super) async fn record_since(
-        &self,
-        name: &str,
-        oldest: Instant,
-    ) -> Result<Option<Record>, String> {
-        let reading = self.read_since(oldest).await?;
-        let Records {
-            volumes,
-            unreadable,
-        } = &reading.records;
-        let config = format!("{CONFIG_PREFIX}{name}");
-        let of_this = |why: &&String| {
-            let mut words = why.split_whitespace();
-            words.any(|word| word.trim_end_matches(':') == config)
-        };
-        match (volumes.get(name), unreadable.iter().find(of_this)) {
-            (None, Some(why)) => Err(why.clone()),
-            (record, _) => Ok(record.cloned()),
-        }
-    }
-
-    /// All records, read just now.
-    ///
-    /// # Errors
-    /// As [`Self::record`].
-    pub async fn records(&self) -> Result<Records, String> {
-        Ok(self.read_since(Instant::now()).await?.records.clone())
-    }
-
-    /// Records with what belongs to them, read at `oldest` or later.
-    ///
-    /// # Errors
-    /// As [`Self::record`].
-    pub(super) async fn read_since(&self, oldest: Instant) -> Result<Arc<Reading>, String> {
-        let read = self.reading.since(oldest, async || {
-            let reading = timeout(PATIENCE, self.access.read()).await;
-            reading.unwrap_or_else(|_| Err(late("list volumes")))
-        });
-        let reading = read.await?;
-        *locked(&self.latest) = Arc::clone(&reading);
-        Ok(reading)
-    }
-
-    /// What was read last, in this life or an earlier one. For what an old record is good enough.
-    pub(super) fn latest(&self) -> Arc<Reading> {
-        Arc::clone(&locked(&self.latest))
-    }
-
-    /// The record of a volume as it was read last.
-    pub(super) fn known(&self, name: &str) -> Option<Record> {
-        self.latest().records.volumes.get(name).cloned()
-    }
-
-    /// Writes a state at the version of `record`.
-    ///
-    /// # Errors
-    /// As [`Self::record`]. It is not known then whether Raft has it.
-    pub async fn write(&self, record: &Record, state: &State) -> Result<Written, String> {
-        let written = timeout(PATIENCE, self.access.write(record, state)).await;
-        written.unwrap_or_else(|_| Err(late("accept a change")))
-    }
-
-    /// Removes a record.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
-    pub(super) async fn forget(&self, record: &Record) -> Result<(), String> {
-        let forgotten = timeout(PATIENCE, self.access.forget(record)).await;
-        forgotten.unwrap_or_else(|_| Err(late("remove a record")))
-    }
-
-    /// One at a time acts on a volume of this host (upkeep, mount, unmount).
+    /// Waits for a volume's lock.
     pub async fn lock(&self, name: &str) -> Held {
         self.locks.lock(name).await
     }
 
-    /// What whoever has that lock does now, in words.
+    /// What the holder of that lock is doing.
     pub fn doing(&self, name: &str) -> Option<String> {
-        self.locks.doing(name)
+        self.locks.activity(name)
     }
 
-    /// Where a volume's file system is mounted on this host. What is mounted stays when hived starts anew.
-    pub fn mount_point(&self, name: &VolumeName) -> PathBuf {
-        self.paths.volumes_mounted.join(name.as_str())
-    }
-
-    /// Where it stands how large a device was when its file system was made to fill it.
-    pub(super) fn grown_file(&self, name: &str) -> PathBuf {
-        let folder = self.paths.volumes_now.join("grown");
-        folder.join(format!("{name}.txt"))
-    }
-
-    /// Where it stands how large a device was when zeros had been written behind its file system: see `grow.rs`.
-    pub(super) fn cleared_file(&self, name: &str) -> PathBuf {
-        let folder = self.paths.volumes_now.join("cleared");
-        folder.join(format!("{name}.txt"))
-    }
-
-    /// Asks the upkeep to look at a volume soon.
+    /// Requests a reconcile pass for a volume.
     pub fn look_again(&self, name: &str) {
-        locked(&self.nudged).insert(name.to_owned());
-        self.nudge.notify_one();
+        locked(&self.due).insert(name.to_owned());
+        self.wake.notify_one();
     }
 
-    /// What this host tells of volumes; `None` until it has looked.
+    /// The volumes for which a pass was requested since the last call.
+    pub(super) fn take_due(&self) -> BTreeSet<String> {
+        std::mem::take(&mut *locked(&self.due))
+    }
+
+    /// This host's report; `None` until the first pass.
     pub fn reports(&self) -> watch::Receiver<Option<VolumesReport>> {
         self.report.subscribe()
     }
 
-    /// The volumes that are to be looked at soon.
-    pub(super) fn take_nudged(&self) -> BTreeSet<String> {
-        std::mem::take(&mut *locked(&self.nudged))
+    /// Whether `hived volumes down` has run. Volumes are left alone from then on.
+    pub(super) fn is_stopping(&self) -> bool {
+        stop_marker(&self.paths).exists()
+    }
+
+    /// Observes LVM, then DRBD.
+    pub(super) async fn inspect(&self) -> Result<Inspection> {
+        let mut inspection = Inspection {
+            epoch: self.access().epoch()?,
+            groups: self.lvm.all_groups().await?,
+            ..Inspection::default()
+        };
+        for (name, record) in &self.store.cached().records.volumes {
+            if record.state.part(self.me()).is_some()
+                && let Ok(Some(resource)) = self.drbd.resource(record).await
+            {
+                let replica = Replica::from(&resource);
+                inspection.replicas.insert(name.clone(), replica);
+            }
+        }
+        Ok(inspection)
     }
 }
 
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(|e| e.into_inner())
-}
-
-/// Whether nobody has noted in this folder, which is new at each start of the machine, that volumes are looked at.
-fn is_first(folder: &Path) -> bool {
-    let note = folder.join("watched");
-    let noted = fs::create_dir_all(folder).and_then(|()| fs::File::create_new(note));
-    noted.is_ok()
-}
-
-fn late(what: &str) -> String {
-    format!(
-        "the swarm's managers did not {what} within {} s",
-        PATIENCE.as_secs()
-    )
+pub(super) fn stop_marker(paths: &Paths) -> PathBuf {
+    paths.volumes_now.join("down")
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::sample;
-    use super::*;
-    use crate::peers::sample::Authority;
+    use std::path::Path;
+
     use hive_inventory::seed::Seed;
 
-    /// h0 of three hives, below a folder, with this view of its membership.
-    pub fn host(root: &Path, view: watch::Receiver<View>) -> Host {
+    use super::*;
+    use crate::member::site::{Place, place};
+    use crate::peers::sample::Authority;
+
+    /// The first of three hosts, with its files below `root`. It is not in a swarm.
+    pub fn host(root: &Path) -> Arc<Host> {
         let seed = r#"{"version":2,"site":"s","stage":"private","host":"h0.s","peers":[
             {"host":"h0.s","address":"127.0.0.1","member":"manager"},
             {"host":"h1.s","address":"127.0.0.2","member":"manager"},
             {"host":"h2.s","address":"127.0.0.3","member":"worker"}]}"#;
         let mut seed = Seed::from_json(seed).unwrap();
         seed.identity = Some(Authority::new("s").identity("h0.s").identity);
-        let crate::member::site::Place::Hive(hive) = crate::member::site::place(Some(&seed)) else {
-            panic!("h0 is a hive");
+        let Place::Hive(hive) = place(Some(&seed)) else {
+            panic!("h0 is a swarm node");
         };
-        Host::new(Paths::below(root), &hive, None, view).unwrap()
-    }
-
-    #[test]
-    fn the_first_life_since_the_machine_started_is_noted() {
-        let dir = tempfile::tempdir().unwrap();
-        let run = dir.path().join("run");
-        assert!(is_first(&run));
-        assert!(!is_first(&run));
-        let nowhere = dir.path().join("run/watched/file");
-        assert!(
-            !is_first(&nowhere),
-            "what can't be noted is not relied upon"
-        );
+        let view = watch::channel(View::default()).1;
+        Arc::new(Host::new(Paths::below(root), &hive, None, view).unwrap())
     }
 
     #[tokio::test]
-    async fn outside_the_swarm_nothing_is_known_but_what_was_kept() {
+    async fn outside_the_swarm_only_the_cached_records_are_known() {
         let dir = tempfile::tempdir().unwrap();
-        let reading = Reading {
-            records: Records {
-                volumes: BTreeMap::from([("web".to_owned(), sample::mesh("web", 1))]),
-                unreadable: Vec::new(),
-            },
-            ..Reading::default()
-        };
-        let text = kept::text(&reading).unwrap();
-        kept::write(&Paths::below(dir.path()).volumes_kept, &text).unwrap();
-        let host = host(dir.path(), watch::channel(View::default()).1);
-        let error = host.record("web").await.unwrap_err();
+        let path = Paths::below(dir.path()).volumes_kept;
+        let cache = include_bytes!("records/cache-1.json");
+        crate::durable::store_secret(&path, cache).unwrap();
+        let host = host(dir.path());
+        let error = host.store.get("web").await.unwrap_err().to_string();
         assert!(error.contains("not in the site's swarm"), "{error}");
-        assert_eq!(host.known("web"), Some(sample::mesh("web", 1)));
+        let expected = super::super::sample::mesh("web", 1);
+        assert_eq!(host.store.cached_record("web"), Some(expected));
         assert_eq!(host.me(), "h0");
     }
 }

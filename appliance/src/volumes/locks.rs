@@ -1,94 +1,74 @@
-//! One at a time acts on a volume of this host, and tells those who wait what it is doing.
+//! One lock per volume, with a description of what its holder is doing.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-/// The locks of all volumes.
+/// Locks a mutex whose data stays valid if a holder panics.
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 #[derive(Debug, Default)]
-pub struct Locks(Mutex<BTreeMap<String, Lock>>);
+pub(super) struct Locks(Mutex<BTreeMap<String, Lock>>);
+
+/// The current operation and when it started.
+type Activity = Arc<Mutex<Option<(String, Instant)>>>;
 
 #[derive(Debug, Clone)]
 struct Lock {
-    /// When somebody had it last.
-    turn: Arc<tokio::sync::Mutex<Instant>>,
-    doing: Arc<Mutex<Option<Doing>>>,
+    released: Arc<tokio::sync::Mutex<Instant>>,
+    activity: Activity,
 }
 
-#[derive(Debug)]
-struct Doing {
-    what: String,
-    since: Instant,
-}
-
-/// The right to act on a volume.
+/// A volume's lock, while it is held.
 #[derive(Debug)]
 pub struct Held {
-    doing: Arc<Mutex<Option<Doing>>>,
-    before: Instant,
-    turn: OwnedMutexGuard<Instant>,
-}
-
-impl Default for Lock {
-    fn default() -> Self {
-        Self {
-            turn: Arc::new(tokio::sync::Mutex::new(Instant::now())),
-            doing: Arc::default(),
-        }
-    }
+    released: OwnedMutexGuard<Instant>,
+    activity: Activity,
 }
 
 impl Locks {
-    /// Waits for that right.
     pub async fn lock(&self, name: &str) -> Held {
-        let Lock { turn, doing } = self.of(name);
-        let turn = turn.lock_owned().await;
-        Held {
-            doing,
-            before: *turn,
-            turn,
-        }
+        let Lock { released, activity } = self.of(name);
+        let released = released.lock_owned().await;
+        Held { released, activity }
     }
 
-    /// What is being done to a volume just now, and for how long; in words.
-    pub fn doing(&self, name: &str) -> Option<String> {
-        let lock = self.of(name);
-        let doing = locked(&lock.doing);
-        let doing = doing.as_ref()?;
-        let seconds = doing.since.elapsed().as_secs();
-        Some(format!("{} for {seconds} s", doing.what))
+    /// What the lock's holder is doing, and for how long.
+    pub fn activity(&self, name: &str) -> Option<String> {
+        let (operation, start) = locked(&self.of(name).activity).clone()?;
+        Some(format!("{operation} for {} s", start.elapsed().as_secs()))
     }
 
     fn of(&self, name: &str) -> Lock {
-        let mut locks = locked(&self.0);
-        locks.entry(name.to_owned()).or_default().clone()
+        let new = || Lock {
+            released: Arc::new(tokio::sync::Mutex::new(Instant::now())),
+            activity: Arc::default(),
+        };
+        (locked(&self.0).entry(name.to_owned()).or_insert_with(new)).clone()
     }
 }
 
 impl Held {
-    /// Since when nobody else had it: what was learnt of the volume later is not changed by anybody here.
+    /// When the lock was last released. Nothing on this host has changed the volume since.
     pub fn unchanged_since(&self) -> Instant {
-        self.before
+        *self.released
     }
 
-    /// Tells what is done next.
+    /// Describes the operation that starts now, for those who wait for the lock.
     pub fn says(&self, what: String) {
-        let since = Instant::now();
-        *locked(&self.doing) = Some(Doing { what, since });
+        *locked(&self.activity) = Some((what, Instant::now()));
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        *locked(&self.doing) = None;
-        *self.turn = Instant::now();
+        *locked(&self.activity) = None;
+        *self.released = Instant::now();
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(|e| e.into_inner())
 }
 
 #[cfg(test)]
@@ -100,20 +80,20 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(20);
 
     #[tokio::test]
-    async fn who_waits_can_tell_for_what() {
+    async fn a_waiter_sees_the_activity_of_the_holder() {
         let locks = Locks::default();
         let held = locks.lock("web").await;
-        assert_eq!(locks.doing("web"), None);
+        assert_eq!(locks.activity("web"), None);
         held.says("checking its file system".into());
         assert!(timeout(SHORT, locks.lock("web")).await.is_err());
-        let doing = locks.doing("web");
-        assert_eq!(doing.as_deref(), Some("checking its file system for 0 s"));
+        let activity = locks.activity("web").unwrap();
+        assert_eq!(activity, "checking its file system for 0 s");
         assert!(timeout(SHORT, locks.lock("db")).await.is_ok());
-        let dropped = Instant::now();
-        assert!(held.unchanged_since() < dropped);
+        let released = Instant::now();
+        assert!(held.unchanged_since() < released);
         drop(held);
         let next = locks.lock("web").await;
-        assert_eq!(locks.doing("web"), None);
-        assert!(next.unchanged_since() >= dropped);
+        assert_eq!(locks.activity("web"), None);
+        assert!(next.unchanged_since() >= released);
     }
 }

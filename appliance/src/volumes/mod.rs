@@ -1,73 +1,58 @@
-//! Mirrored volumes on this host: carries out what `hive_volumes` decides.
+//! Mirrored volumes on this host. `hive_volumes` makes the decisions; this module observes and executes.
 //!
-//! Start at [`host`]: what the upkeep, docker's volume driver and DRBD's fence handler share. [`access`] leads to
-//! the records in Raft, through a manager's hived ([`question`], [`answer`]) where this host is a
-//! worker; [`others`] has what peers are asked before a copy changes. [`upkeep`] is the loop, [`care`] a volume's
-//! turn in it; what it does is in [`steps`], [`act`] and [`format`]. [`power`] is the way of the resources up and
-//! down with the machine, [`restart`] the end of a machine that was overtaken. [`plugin`] is docker's volume driver,
-//! [`fence`] what DRBD 8.4 asks when it loses sight of a peer. [`replacement`] moves the replicas of a lost host,
-//! [`repair`] sets former ones aside, and [`requests`] serves the operator.
+//! Each part uses only those above it.
+//!
+//! | Part | Job |
+//! |---|---|
+//! | `executor`, `coalesce`, `locks` | Programs with timeouts, shared observations, one lock per volume |
+//! | `records` | Volume records in Swarm's Raft store, locally or through a manager; requests to peers |
+//! | `storage` | LVM, file systems and mounts |
+//! | `drbd` | DRBD's state, commands, resource files and handlers |
+//! | `host` | The parts above, for one host |
+//! | `failover` | Probes, eviction, fencing, node labels and replacement |
+//! | `reconcile` | One pass per volume: observe, get the next step, execute it, back off |
+//! | `requests`, [`plugin`] | Requests of peers, the operator and Docker |
+//! | `api` | The public methods of [`Host`] |
 
-mod access;
-mod act;
-mod answer;
-mod backing;
-mod bench;
-mod care;
-mod carried;
-mod damage;
-mod effort;
-mod events;
-mod eviction;
-pub mod fence;
-mod format;
-mod gossip;
-mod grow;
+mod api;
+mod coalesce;
+mod drbd;
+mod error;
+mod executor;
+mod failover;
 mod host;
-mod kept;
-mod labels;
 mod locks;
-mod look;
-mod mounts;
-mod others;
 pub mod plugin;
-pub mod power;
-mod question;
-mod raft;
-mod repair;
-mod replacement;
-pub mod report;
+mod reconcile;
+mod records;
 mod requests;
-mod restart;
-pub mod resync;
 #[cfg(test)]
 mod sample;
-mod schedule;
-mod shared;
-mod steps;
-mod upkeep;
-mod users;
+mod storage;
 
 use std::sync::Arc;
 
 use hive_inventory::seed::Seed;
 use tokio::sync::watch;
 
-pub use answer::answers;
-pub(crate) use eviction::{PATH as SILENCE_PATH, start as start_eviction};
+pub use drbd::resync;
+pub(crate) use failover::eviction::{PATH as SILENCE_PATH, start as start_eviction};
+pub use failover::fence;
 pub use host::Host;
 pub use locks::Held;
-pub use look::HereOwned;
-pub use upkeep::run;
+pub use reconcile::observe::HereOwned;
+pub use reconcile::{power, report};
+pub(crate) use requests::operator::serve as serve_request;
+pub use requests::peer::answers;
 
 use crate::member::View;
 use crate::member::site::{Place, place};
 use crate::paths::Paths;
 
-/// What acts on volumes of this host; `None` for a host outside the swarm.
+/// This host's volume state, or `None` for a host outside the swarm.
 ///
 /// # Errors
-/// The host's identity can't be used, in words.
+/// The host's TLS identity is invalid.
 pub fn host(
     seed: Option<&Seed>,
     paths: &Paths,
@@ -77,6 +62,11 @@ pub fn host(
         return Ok(None);
     };
     let disk = seed.and_then(|seed| seed.disks.mirrored.clone());
-    let host = Host::new(paths.clone(), &hive, disk, view)?;
-    Ok(Some(Arc::new(host)))
+    Ok(Some(Arc::new(Host::new(paths.clone(), &hive, disk, view)?)))
+}
+
+/// Reconciles this host's volumes until the process exits.
+pub async fn run(host: Arc<Host>) {
+    tokio::spawn(failover::replacement::run(Arc::clone(&host)));
+    reconcile::run(host).await;
 }

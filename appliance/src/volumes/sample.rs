@@ -20,7 +20,7 @@ pub fn pair(name: &str, id: u8) -> Record {
     record(name, id, Module::Drbd84, &[PartKind::Copy; 2], lease)
 }
 
-/// DRBD 9 on h0, h1 and, without a copy, h2.
+/// DRBD 9 on h0, h1 and, without a replica, h2.
 pub fn mesh(name: &str, id: u8) -> Record {
     let parts = [PartKind::Copy, PartKind::Copy, PartKind::Diskless];
     record(name, id, Module::Drbd9, &parts, Lease::default())

@@ -1,5 +1,4 @@
-//! Whether containers have a volume, by what the kernel knows: docker's daemon may have died, and its containers live
-//! on. Each has a mount namespace of its own, where the volume's folder is mounted.
+//! Finds the containers that use a volume through their mount namespaces, which works without dockerd.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,11 +6,11 @@ use std::io;
 
 use rustix::io::Errno;
 
-/// Whether a folder of the file system on `device` (`MAJOR:MINOR`) is mounted anywhere. A mount of the whole is
-/// hived's own, or a copy of it in the namespace of a service, which comes and goes with it.
+/// Whether a directory of the file system on `device` (`MAJOR:MINOR`) is mounted anywhere. Mounts of the whole file
+/// system are `hived`'s own, or propagated from it.
 ///
 /// # Errors
-/// The kernel does not tell.
+/// `/proc` cannot be read.
 pub fn have(device: &str) -> io::Result<bool> {
     let mut seen = BTreeSet::new();
     for entry in fs::read_dir("/proc")? {
@@ -21,14 +20,14 @@ pub fn have(device: &str) -> io::Result<bool> {
             continue;
         }
         let process = entry.path();
-        // Most see the same mounts. Where they look from may not be told of a process with more rights than hived's.
+        // Most processes share a namespace and root. These links may be unreadable for a more privileged process.
         let from = |what| fs::read_link(process.join(what)).ok();
         let view = from("ns/mnt").zip(from("root"));
         if view.as_ref().is_some_and(|same| seen.contains(same)) {
             continue;
         }
         match fs::read_to_string(process.join("mountinfo")) {
-            Ok(mounts) if has_folder(&mounts, device) => return Ok(true),
+            Ok(mounts) if has_directory(&mounts, device) => return Ok(true),
             Ok(_) => seen.extend(view),
             Err(e) if has_ended(&e) => {}
             Err(e) => return Err(e),
@@ -38,14 +37,14 @@ pub fn have(device: &str) -> io::Result<bool> {
 }
 
 /// In the text of a `mountinfo` (proc_pid_mountinfo(5)).
-fn has_folder(mountinfo: &str, device: &str) -> bool {
+fn has_directory(mountinfo: &str, device: &str) -> bool {
     mountinfo.lines().any(|line| {
         let mut words = line.split(' ').skip(2);
         words.next() == Some(device) && words.next().is_some_and(|root| root != "/")
     })
 }
 
-/// A process that ended has no namespaces, and may still be listed.
+/// A zombie is still listed, but has no namespaces.
 fn has_ended(error: &io::Error) -> bool {
     let gone = Errno::from_io_error(error);
     gone.is_some_and(|gone| [Errno::NOENT, Errno::SRCH, Errno::INVAL].contains(&gone))
@@ -61,15 +60,15 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_folder_is_a_container_s_and_the_whole_is_not() {
+    fn only_a_bind_mount_of_a_directory_counts() {
         let whole = "90 30 147:1 / /var/lib/hive/volumes/web rw shared:9 - xfs /dev/drbd1 rw\n";
         let folder = "91 30 147:11 /data /srv rw - xfs /dev/drbd11 rw\n";
         let both = format!("{whole}{folder}nonsense\n");
-        assert!(has_folder(&both, "147:11"));
-        assert!(!has_folder(&both, "147:1"));
+        assert!(has_directory(&both, "147:11"));
+        assert!(!has_directory(&both, "147:1"));
     }
 
-    /// As a container would have it, until the process ends.
+    /// Mounts a directory in a new namespace, as a container would.
     fn container(at: &Path) -> Child {
         let mount = "mount -t tmpfs none \"$1\" && mkdir \"$1\"/data && mount --bind \"$1\"/data /mnt && echo && exec sleep 1000";
         Command::new("setpriv")
@@ -81,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_container_has_is_found_until_it_ends() {
+    fn a_mount_is_found_until_its_container_exits() {
         if !rustix::process::geteuid().is_root() {
             hive_testkit::skip("not root");
             return;

@@ -1,6 +1,6 @@
-//! What the volume driver does to a host; tests have a host of their own.
+//! The driver's interface to the host, which tests replace. Errors are the messages that Docker shows.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hive_volumes::Record;
@@ -8,25 +8,28 @@ use hive_volumes::driver::users::Users;
 use hive_volumes::driver::{self, Next, Step};
 
 use super::containers;
-use crate::volumes::{Held, Host, mounts};
+use crate::volumes::host::Host;
+use crate::volumes::locks::Held;
+use crate::volumes::reconcile::{observe, role};
+use crate::volumes::storage::{self, mounts};
 
-/// Looking through the mounts of all processes.
-const LOOK: Duration = Duration::from_secs(10);
+/// For reading the mounts of all processes.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A host with mirrored volumes.
 pub trait Hands: Send + Sync + 'static {
-    /// Keeps others from acting on a volume.
+    /// A volume's lock, while it is held.
     type Held: Send + Sync;
 
     /// Short name of the host.
     fn me(&self) -> &str;
-    /// The record, read from Raft just now.
+    /// Reads a record from Raft.
     fn record(&self, name: &str) -> impl Future<Output = Result<Option<Record>, String>> + Send;
     /// The records as they were read last.
     fn known(&self) -> Vec<Record>;
-    /// Waits for the right to act on a volume.
+    /// Waits for a volume's lock.
     fn lock(&self, name: &str) -> impl Future<Output = Self::Held> + Send;
-    /// What whoever has that right does now and since when, in words.
+    /// What the lock's holder is doing, and for how long.
     fn doing(&self, name: &str) -> Option<String>;
     /// The next step until containers can use the volume.
     fn to_mount(
@@ -34,9 +37,9 @@ pub trait Hands: Send + Sync + 'static {
         record: &Record,
         checked: bool,
     ) -> impl Future<Output = Result<Next, String>> + Send;
-    /// The next step until the host has let go of it.
+    /// The next step towards unmounting and demoting it.
     fn to_unmount(&self, record: &Record) -> impl Future<Output = Result<Next, String>> + Send;
-    /// Does a step.
+    /// Executes a step.
     fn carry_out(
         &self,
         held: &Self::Held,
@@ -47,11 +50,11 @@ pub trait Hands: Send + Sync + 'static {
     fn users(&self, name: &str) -> Result<Users, String>;
     /// Replaces that list.
     fn set_users(&self, name: &str, users: &Users) -> Result<(), String>;
-    /// Whether containers have the volume mounted, whatever docker knows of them.
+    /// Whether the kernel shows the volume in a container, regardless of what Docker knows.
     fn in_containers(&self, record: &Record) -> impl Future<Output = Result<bool, String>> + Send;
-    /// The folder that containers get.
+    /// The directory that containers mount.
     fn folder(&self, record: &Record) -> PathBuf;
-    /// The upkeep shall look at the volume soon.
+    /// Requests a reconcile pass.
     fn look_again(&self, name: &str);
 }
 
@@ -63,11 +66,17 @@ impl Hands for Host {
     }
 
     async fn record(&self, name: &str) -> Result<Option<Record>, String> {
-        self.record(name).await
+        Ok(self.store.get(name).await?)
     }
 
     fn known(&self) -> Vec<Record> {
-        self.latest().records.volumes.values().cloned().collect()
+        self.store
+            .cached()
+            .records
+            .volumes
+            .values()
+            .cloned()
+            .collect()
     }
 
     async fn lock(&self, name: &str) -> Held {
@@ -79,49 +88,56 @@ impl Hands for Host {
     }
 
     async fn to_mount(&self, record: &Record, checked: bool) -> Result<Next, String> {
-        if self.goes_down() {
+        if self.is_stopping() {
             return Ok(Next::Refuse("this host's volumes go down".into()));
         }
-        let seen = self.glance(record).await?;
-        let here = self.here(record, &seen).await?;
+        let seen = observe::quick(self, record).await?;
+        let here = observe::context(self, record, &seen).await?;
         Ok(driver::to_mount(record, &here.borrow(), &seen, checked))
     }
 
     async fn to_unmount(&self, record: &Record) -> Result<Next, String> {
-        Ok(driver::to_unmount(&self.glance(record).await?))
+        Ok(driver::to_unmount(&observe::quick(self, record).await?))
     }
 
     async fn carry_out(&self, held: &Held, record: &Record, step: Step) -> Result<(), String> {
         held.says(step.to_string());
         match step {
             Step::Promote => {
-                let seen = self.glance(record).await?;
-                self.promote(record, &seen).await
+                role::promote(self, record, &observe::quick(self, record).await?).await?
             }
-            Step::Check => self.check(record).await,
-            Step::Mount => self.mount(record).await,
-            Step::Unmount => self.unmount(record).await,
-            Step::Demote => self.demote(record).await,
+            Step::Check => self.file_systems.check(&record.identity).await?,
+            Step::Mount => role::mount(self, record).await?,
+            Step::Unmount => self.file_systems.unmount(&record.identity.name).await?,
+            Step::Demote => role::demote(self, record).await?,
         }
+        Ok(())
     }
 
     fn users(&self, name: &str) -> Result<Users, String> {
-        self.users(name)
+        Ok(self.users.read(name)?)
     }
 
     fn set_users(&self, name: &str, users: &Users) -> Result<(), String> {
-        self.set_users(name, users)
+        Ok(self.users.write(name, users)?)
     }
 
     async fn in_containers(&self, record: &Record) -> Result<bool, String> {
         let device = format!("{}:{}", mounts::MAJOR, record.identity.id);
-        let work = format!("looking which containers have {}", record.identity.device());
-        let look = move || containers::have(&device).map_err(|e| e.to_string());
-        self.bench.work(work, LOOK, look).await
+        let operation = format!(
+            "searching for containers that mount {}",
+            record.identity.device()
+        );
+        let unreadable = |error| storage::Error::io("reading", Path::new("/proc"), error);
+        let search = move || containers::have(&device).map_err(unreadable);
+        Ok(self
+            .executor
+            .blocking(operation, SEARCH_TIMEOUT, search)
+            .await?)
     }
 
     fn folder(&self, record: &Record) -> PathBuf {
-        let at = self.mount_point(&record.identity.name);
+        let at = self.file_systems.mount_point(&record.identity.name);
         at.join(driver::FOLDER)
     }
 

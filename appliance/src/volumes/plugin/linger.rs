@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Driver;
 use super::hands::Hands;
-use crate::volumes::host::locked;
+use crate::volumes::locks::locked;
 
 /// The user that holds the volume meanwhile. It counts as an unfinished mount, so a restart of hived drops it.
 const USER: &str = "linger";
@@ -45,7 +45,7 @@ impl<H: Hands> Driver<H> {
         tokio::spawn(async move {
             sleep(driver.times.linger).await;
             driver.stop_lingering(&name);
-            driver.let_go_behind(&name);
+            driver.release_in_background(&name);
         });
         Ok(())
     }

@@ -1,12 +1,11 @@
-//! Docker's volume driver `drbd`: what docker asks when a container with a mirrored volume starts or ends.
+//! Docker's volume driver `drbd`.
 //!
-//! [`protocol`] is docker's side, [`using`] how a volume gets to a container and back, [`sweep`] lets go of what
-//! nobody unmounts, [`hands`] is what they do to the host. A volume's lock is taken for steps only: the upkeep, which
-//! has it, asks docker for its volumes, and docker asks here.
+//! [`protocol`] serves Docker, [`using`] mounts and unmounts, [`sweep`] releases volumes that Docker never unmounts,
+//! and [`hands`] is the interface to the host. A volume's lock is held only during a step, because reconciliation holds
+//! it while it queries Docker, which in turn queries this driver.
 //!
-//! Docker's daemon may die, or be told to leave its containers alone when it starts anew. So the containers of a run
-//! of it count until [that run](process) has ended *and* the kernel says that [no container](containers) has the
-//! volume any more.
+//! Containers can outlive dockerd, after a crash or with `live-restore`. They count as users until that
+//! [process](process) has exited *and* [no mount namespace](containers) has the volume.
 
 mod containers;
 mod hands;
@@ -29,33 +28,31 @@ pub use containers::have as containers_have;
 pub use hands::Hands;
 pub use protocol::serve;
 
-/// How long things may take.
+/// The driver's timeouts and intervals.
 #[derive(Debug, Clone, Copy)]
 struct Times {
-    /// How long a container waits for its volume. A step that was begun comes on top.
-    comes: Duration,
-    /// When docker gets its answer at the latest: it gives up on a mount after two minutes, and the swarm
-    /// then sees no reason.
+    /// How long a mount waits for the volume. A step that has started may take longer.
+    acquire: Duration,
+    /// The deadline for the response to a mount. Docker gives up after two minutes, and the task then shows no cause.
     mount: Duration,
-    /// How long a volume without users is tried to be let go before docker is told that it is not.
-    goes: Duration,
-    /// When docker gets its answer at the latest: it gives up on an unmount after one minute.
+    /// How long a release is retried before Docker gets an error.
+    release: Duration,
+    /// The deadline for the response to an unmount. Docker gives up after one minute.
     unmount: Duration,
-    /// How long a volume that came too late for docker is kept for the next try. The swarm's is 5 s later
-    /// unless the service says otherwise.
+    /// How long a mount that finished too late is kept for the next attempt, which Swarm makes after 5 s by default.
     keep: Duration,
     /// How long a volume waits for a created container to start. Swarm's default restart delay is 5 s.
     linger: Duration,
-    /// Pause between tries when nobody waits, and between looks for what nobody uses.
+    /// Between background attempts, and between sweeps.
     later: Duration,
-    /// Pause between looks for containers whose end docker did not tell.
+    /// Between checks for containers whose exit Docker did not report.
     missed: Duration,
 }
 
 const TIMES: Times = Times {
-    comes: Duration::from_secs(60),
+    acquire: Duration::from_secs(60),
     mount: Duration::from_secs(110),
-    goes: Duration::from_secs(40),
+    release: Duration::from_secs(40),
     unmount: Duration::from_secs(50),
     keep: Duration::from_secs(20),
     linger: Duration::from_secs(15),
@@ -65,37 +62,37 @@ const TIMES: Times = Times {
 
 /// The driver.
 struct Driver<H> {
-    hands: Arc<H>,
+    host: Arc<H>,
     times: Times,
-    /// Volumes whose file system was checked and is not mounted yet. Only while somebody wants them: then this host
-    /// has promoted them, and nobody else writes.
+    /// The volumes that are checked but not yet mounted. An entry lasts only while the volume has users, and so stays
+    /// primary here.
     checked: Mutex<BTreeSet<String>>,
     first_mounts: linger::FirstMounts,
 }
 
 impl<H: Hands> Driver<H> {
-    fn new(hands: Arc<H>, times: Times) -> Arc<Self> {
+    fn new(host: Arc<H>, times: Times) -> Arc<Self> {
         Arc::new(Self {
-            hands,
+            host,
             times,
             checked: Mutex::default(),
             first_mounts: Mutex::default(),
         })
     }
 
-    /// Changes the list of users of a volume; one at a time does.
+    /// Edits a volume's list of users, under a mutex.
     fn count<T>(&self, name: &str, change: impl FnOnce(&mut Users) -> T) -> Result<T, String> {
         let mut checked = self.checked.lock().unwrap_or_else(|e| e.into_inner());
-        let mut users = self.hands.users(name)?;
+        let mut users = self.host.users(name)?;
         let before = users.clone();
-        let told = change(&mut users);
+        let result = change(&mut users);
         if users != before {
-            self.hands.set_users(name, &users)?;
+            self.host.set_users(name, &users)?;
         }
         if users.count() == 0 {
             checked.remove(name);
         }
-        Ok(told)
+        Ok(result)
     }
 
     fn is_checked(&self, name: &str) -> bool {
@@ -105,7 +102,7 @@ impl<H: Hands> Driver<H> {
 
     fn set_checked(&self, name: &str, is: bool) -> Result<(), String> {
         let mut checked = self.checked.lock().unwrap_or_else(|e| e.into_inner());
-        match is && self.hands.users(name)?.count() > 0 {
+        match is && self.host.users(name)?.count() > 0 {
             true => checked.insert(name.to_owned()),
             false => checked.remove(name),
         };

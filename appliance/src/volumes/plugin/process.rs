@@ -1,41 +1,40 @@
-//! Which run of a program is at the other end of a socket: its process id, and when that process began
-//! (proc_pid_stat(5), field 22). A later process may get the id, and never both.
+//! Identifies one run of a program by its PID and start time (proc_pid_stat(5), field 22), since PIDs are reused.
 
 use std::fs;
 use std::io;
 
-/// A run of which nothing is known.
+/// The ID of a process that cannot be identified.
 const UNKNOWN: &str = "unknown";
 
 /// The run of a process.
 pub fn run_of(process: Option<i32>) -> String {
-    let began = process.and_then(|process| Some((process, began(process).ok()?)));
-    match began {
-        Some((process, began)) => format!("{process}@{began}"),
+    let start = process.and_then(|process| Some((process, start_time(process).ok()?)));
+    match start {
+        Some((process, start)) => format!("{process}@{start}"),
         None => UNKNOWN.into(),
     }
 }
 
-/// Whether that run is over. Of what is not known nothing is said.
+/// Whether the process has exited. An unknown one has not.
 pub fn has_ended(run: &str) -> bool {
     let parts = run.split_once('@');
     let Some((Ok(process), at)) = parts.map(|(process, at)| (process.parse(), at)) else {
         return false;
     };
-    match began(process) {
-        Ok(began) => began.to_string() != at,
+    match start_time(process) {
+        Ok(start) => start.to_string() != at,
         Err(e) => e.kind() == io::ErrorKind::NotFound,
     }
 }
 
-fn began(process: i32) -> io::Result<u64> {
+fn start_time(process: i32) -> io::Result<u64> {
     let path = format!("/proc/{process}/stat");
     let stat = fs::read_to_string(&path)?;
     field(&stat).ok_or_else(|| io::Error::other(format!("cannot parse {path}: {stat:?}")))
 }
 
 fn field(stat: &str) -> Option<u64> {
-    // The program's name, in parentheses, may have blanks and parentheses.
+    // The command name, in parentheses, may itself contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
     fields.split(' ').nth(19)?.parse().ok()
 }
@@ -56,8 +55,8 @@ mod tests {
     fn a_run_lasts_until_its_process_ends() {
         let own = run_of(i32::try_from(std::process::id()).ok());
         assert!(!has_ended(&own), "{own}");
-        let (process, began) = own.split_once('@').unwrap();
-        let before = began.parse::<u64>().unwrap() - 1;
+        let (process, start) = own.split_once('@').unwrap();
+        let before = start.parse::<u64>().unwrap() - 1;
         assert!(has_ended(&format!("{process}@{before}")));
         let mut child = Command::new("sleep").arg("1000").spawn().unwrap();
         let run = run_of(i32::try_from(child.id()).ok());
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_is_not_known_nothing_is_said() {
+    fn an_unknown_process_has_not_exited() {
         assert_eq!(run_of(None), UNKNOWN);
         assert!(!has_ended(UNKNOWN) && !has_ended("") && !has_ended("x@1"));
     }

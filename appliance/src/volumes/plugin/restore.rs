@@ -60,7 +60,7 @@ impl<H: Hands> Driver<H> {
         let path = marker.clone();
         let failed = |error| format!("marking volume {name} for a restore: {error}");
         blocking(move || File::create(path)).await.map_err(failed)?;
-        if self.hands.users(name)?.count() <= 1 {
+        if self.host.users(name)?.count() <= 1 {
             return Ok(());
         }
         if !was_held {

@@ -1,5 +1,5 @@
-//! Lets go of what nobody unmounts: of containers that ended with docker's daemon, also when none starts after it, of
-//! those whose end docker could not tell, and of what an earlier hived was about.
+//! Releases volumes that Docker never unmounts: after dockerd has died, after a missed request, or after a restart of
+//! `hived` in the middle of a release.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use super::Driver;
 use super::hands::Hands;
 use super::process;
 
-/// So many looks in a row that find a volume in no container, and nobody uses it: docker mounts a moment before it starts a
-/// container, and while it copies files out of one that is stopped.
-const IN_VAIN: u32 = 5;
+/// Consecutive checks without a container after which a volume is unused. Docker mounts shortly before it starts a
+/// container, and while it copies files from a stopped one.
+const IDLE_CHECKS: u32 = 5;
 
 /// A volume that counts as used, and that no container has.
 struct Missed {
     users: Users,
-    looks: u32,
+    checks: u32,
     next: Instant,
 }
 
 impl<H: Hands> Driver<H> {
-    /// hived runs anew, and docker can't ask yet: nobody waits any more for mounts that its former self was about.
+    /// Drops the mounts that were in progress when `hived` last exited. It must run before Docker can connect.
     pub fn forget_unfinished(&self) {
-        for record in self.hands.known() {
+        for record in self.host.known() {
             let name = record.identity.name.as_str();
             if let Err(why) = self.count(name, |users| users.forget_unfinished()) {
                 eprintln!("hived: volume {name}: {why}");
@@ -34,16 +34,16 @@ impl<H: Hands> Driver<H> {
         }
     }
 
-    /// Goes round for ever.
+    /// Runs until the process exits.
     pub async fn sweep(self: Arc<Self>) {
-        for record in self.hands.known() {
-            // What the former self was letting go.
-            self.let_go_behind(record.identity.name.as_str());
+        for record in self.host.known() {
+            // Finishes an interrupted release.
+            self.release_in_background(record.identity.name.as_str());
         }
-        let (mut told, mut missed) = (BTreeMap::new(), BTreeMap::new());
+        let (mut logged, mut missed) = (BTreeMap::new(), BTreeMap::new());
         loop {
             let mut faults = BTreeMap::new();
-            for record in self.hands.known() {
+            for record in self.host.known() {
                 let name = record.identity.name.as_str();
                 let forgotten = match self.forget_ended(&record).await {
                     Ok(false) => self.forget_missed(&record, &mut missed).await,
@@ -51,46 +51,46 @@ impl<H: Hands> Driver<H> {
                 };
                 match forgotten {
                     Ok(false) => {}
-                    Ok(true) => self.let_go_behind(name),
+                    Ok(true) => self.release_in_background(name),
                     Err(why) => {
-                        // Once is enough.
-                        if told.get(name) != Some(&why) {
+                        if logged.get(name) != Some(&why) {
                             eprintln!("hived: volume {name}: {why}");
                         }
                         faults.insert(name.to_owned(), why);
                     }
                 }
             }
-            told = faults;
+            logged = faults;
             sleep(self.times.later).await;
         }
     }
 
-    /// Forgets containers that have been gone for long though docker's daemon lives: it tells their end a few times within
-    /// seconds, and not again if hived did not hear it. Whether there was something to forget.
-    ///
-    /// # Errors
-    /// It can't be known, in words, and all stay.
+    /// Drops users whose containers are long gone although dockerd is running. Docker repeats an unmount only for a few
+    /// seconds. Returns whether it dropped any.
     async fn forget_missed(
         &self,
         record: &Record,
         missed: &mut BTreeMap<String, Missed>,
     ) -> Result<bool, String> {
         let name = record.identity.name.as_str();
-        let (users, now) = (self.hands.users(name)?, Instant::now());
+        let (users, now) = (self.host.users(name)?, Instant::now());
         let before = missed.remove(name).filter(|before| before.users == users);
-        let (looks, due) = before.map_or((0, now), |before| (before.looks, before.next));
+        let (checks, due) = before.map_or((0, now), |before| (before.checks, before.next));
         if !users.are_at_rest() {
             return Ok(false);
         }
-        let (looks, next) = if now < due {
-            (looks, due)
+        let (checks, next) = if now < due {
+            (checks, due)
         } else {
-            let has = self.hands.in_containers(record).await?;
-            (if has { 0 } else { looks + 1 }, now + self.times.missed)
+            let has = self.host.in_containers(record).await?;
+            (if has { 0 } else { checks + 1 }, now + self.times.missed)
         };
-        if looks < IN_VAIN {
-            let found = Missed { users, looks, next };
+        if checks < IDLE_CHECKS {
+            let found = Missed {
+                users,
+                checks,
+                next,
+            };
             missed.insert(name.to_owned(), found);
             return Ok(false);
         }
@@ -103,17 +103,14 @@ impl<H: Hands> Driver<H> {
         })
     }
 
-    /// Forgets containers of runs of docker's daemon that have ended, unless containers still have the volume; whether
-    /// there was something to forget. Which of them it is can't be told, so then all of them stay.
-    ///
-    /// # Errors
-    /// It can't be known, in words, and all stay.
+    /// Drops the users of dockerd processes that have exited, and returns whether there were any. While a container
+    /// still has the volume all are kept, since the kernel does not show which one it is.
     pub async fn forget_ended(&self, record: &Record) -> Result<bool, String> {
         let name = record.identity.name.as_str();
-        let users = self.hands.users(name)?;
-        // Asked before the containers are: a daemon that lives may be about to start one.
+        let users = self.host.users(name)?;
+        // Checked before the containers, since a running dockerd may be about to start one.
         let ended: Vec<&str> = users.runs().filter(|run| process::has_ended(run)).collect();
-        if ended.is_empty() || self.hands.in_containers(record).await? {
+        if ended.is_empty() || self.host.in_containers(record).await? {
             return Ok(false);
         }
         self.count(name, |users| ended.iter().for_each(|run| users.forget(run)))?;

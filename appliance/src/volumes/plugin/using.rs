@@ -1,4 +1,4 @@
-//! How a volume gets to the first container that uses it, and back from the last.
+//! Mounts a volume for its first container, and releases it after its last.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,58 +11,56 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::Driver;
 use super::hands::Hands;
 
-/// Pause while others have to do something first.
+/// Between attempts that wait for another host.
 const PAUSE: Duration = Duration::from_millis(500);
 
 impl<H: Hands> Driver<H> {
-    /// Brings a volume to the container that docker calls `id`; `daemon` is the run of docker's daemon.
-    ///
-    /// # Errors
-    /// What it was waited for, or why it never works, in words that a person reads in `docker service ps`.
+    /// Mounts a volume for Docker's mount `id`. `daemon` identifies the dockerd process. The error appears in
+    /// `docker service ps`.
     pub async fn mount(
         self: &Arc<Self>,
         name: &str,
         id: &str,
         daemon: &str,
     ) -> Result<PathBuf, String> {
-        let was_idle = self.hands.users(name)?.count() == 0;
-        // Counted first, so that the upkeep does not take it for idle on the way.
+        let was_idle = self.host.users(name)?.count() == 0;
+        // Counted first, so that reconciliation does not demote the volume meanwhile.
         self.count(name, |users| users.mounts(id, daemon))?;
-        let mut brought = self.bring(name, id).await;
-        self.count(name, |users| match &brought {
+        let mut result = self.acquire(name, id).await;
+        self.count(name, |users| match &result {
             Ok(_) if users.is_mounted(id) => {}
-            Ok(_) => brought = Err(not_awaited(name)),
-            // Docker does not ask to unmount what it did not get.
+            Ok(_) => result = Err(not_awaited(name)),
+            // Docker sends no unmount after a failed mount.
             Err(_) => users.gives_up(id),
         })?;
-        if brought.is_err() {
-            self.let_go_behind(name);
+        if result.is_err() {
+            self.release_in_background(name);
         } else {
             self.note_mount(name, daemon, was_idle);
         }
-        self.hands.look_again(name);
-        brought
+        self.host.look_again(name);
+        result
     }
 
-    async fn bring(&self, name: &str, id: &str) -> Result<PathBuf, String> {
-        let hands = &self.hands;
-        let patience = self.times.comes;
-        let until = Instant::now() + patience;
+    async fn acquire(&self, name: &str, id: &str) -> Result<PathBuf, String> {
+        let host = &self.host;
+        let limit = self.times.acquire;
+        let until = Instant::now() + limit;
         loop {
             let why = {
-                let held = self.lock(name, patience, until).await?;
-                if !hands.users(name)?.is_mounting(id) {
+                let held = self.lock(name, limit, until).await?;
+                if !host.users(name)?.is_mounting(id) {
                     return Err(not_awaited(name));
                 }
-                match hands.record(name).await {
+                match host.record(name).await {
                     Ok(Some(record)) => {
-                        match hands.to_mount(&record, self.is_checked(name)).await {
-                            Ok(Next::Done) => return Ok(hands.folder(&record)),
+                        match host.to_mount(&record, self.is_checked(name)).await {
+                            Ok(Next::Done) => return Ok(host.folder(&record)),
                             Ok(Next::Refuse(why)) => return Err(why),
                             Ok(Next::Wait(why)) => why,
                             Ok(Next::Do(step)) => match self.step(&held, &record, step).await {
                                 Ok(()) => continue,
-                                // Time does not mend it.
+                                // Retrying does not repair a file system.
                                 Err(why) if step == Step::Check => return Err(why),
                                 Err(why) => why,
                             },
@@ -74,56 +72,48 @@ impl<H: Hands> Driver<H> {
                 }
             };
             if Instant::now() >= until {
-                return Err(format!("{why} (waited {} s for it)", patience.as_secs()));
+                return Err(format!("{why} (waited {} s for it)", limit.as_secs()));
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// A step on the way up. A check counts for whoever wants the volume next, too: it may take longer than docker
-    /// waits.
+    /// Executes a step of a mount. A check may outlast Docker's timeout, so its result is kept for the next attempt.
     async fn step(&self, held: &H::Held, record: &Record, step: Step) -> Result<(), String> {
         let name = record.identity.name.as_str();
         if step == Step::Promote {
-            // Others may have written since.
+            // Another host may have written since.
             self.set_checked(name, false)?;
         }
-        self.hands.carry_out(held, record, step).await?;
+        self.host.carry_out(held, record, step).await?;
         self.set_checked(name, step == Step::Check)
     }
 
-    /// The right to act on a volume, within `patience`, which ends at `until`.
-    async fn lock(
-        &self,
-        name: &str,
-        patience: Duration,
-        until: Instant,
-    ) -> Result<H::Held, String> {
-        let held = timeout_at(until, self.hands.lock(name)).await;
+    /// Waits for the volume's lock until `until`, which is `limit` after the start of the request.
+    async fn lock(&self, name: &str, limit: Duration, until: Instant) -> Result<H::Held, String> {
+        let held = timeout_at(until, self.host.lock(name)).await;
         held.map_err(|_| {
             let doing = self.doing(name);
             format!(
                 "volume {name}: {doing} (waited {} s for it); this continues in the background, \
                  so try again later or see `journalctl -u hived` on {}",
-                patience.as_secs(),
-                self.hands.me()
+                limit.as_secs(),
+                self.host.me()
             )
         })
     }
 
-    /// What is being done to a volume, in words.
+    /// What the lock's holder is doing.
     pub fn doing(&self, name: &str) -> String {
-        let me = self.hands.me();
-        match self.hands.doing(name) {
+        let me = self.host.me();
+        match self.host.doing(name) {
             Some(doing) => format!("{me} has been {doing}"),
             None => format!("{me} is checking it"),
         }
     }
 
-    /// The container that docker calls `id` has ended. Works without Raft, by the record that was read last.
-    ///
-    /// # Errors
-    /// The volume can't be let go yet, in words; that is tried on in the background.
+    /// Ends Docker's mount `id`. This uses the cached record, so it works without Raft. After an error the release
+    /// continues in the background.
     pub async fn unmount(self: &Arc<Self>, name: &str, id: &str) -> Result<(), String> {
         self.linger(name)?;
         self.count(name, |users| users.unmounts(id))?;
@@ -132,54 +122,54 @@ impl<H: Hands> Driver<H> {
         {
             eprintln!("hived: volume {name}: {why}");
         }
-        self.gone(name).await
+        self.release(name).await
     }
 
-    /// Lets go of a volume without users, while nobody waits for that.
-    pub fn let_go_behind(self: &Arc<Self>, name: &str) {
+    /// Releases an unused volume in the background.
+    pub fn release_in_background(self: &Arc<Self>, name: &str) {
         let (driver, name) = (Arc::clone(self), name.to_owned());
         tokio::spawn(async move {
-            if let Err(why) = driver.gone(&name).await {
+            if let Err(why) = driver.release(&name).await {
                 eprintln!("hived: volume {name}: {why}");
             }
         });
     }
 
-    /// Lets go of a volume without users, if need be with more patience than docker has.
-    async fn gone(self: &Arc<Self>, name: &str) -> Result<(), String> {
-        let gone = self.let_go(name, self.times.goes).await;
-        if gone.is_err() {
+    /// Releases an unused volume, and keeps retrying in the background if that fails.
+    async fn release(self: &Arc<Self>, name: &str) -> Result<(), String> {
+        let result = self.try_release(name, self.times.release).await;
+        if result.is_err() {
             let (driver, name) = (Arc::clone(self), name.to_owned());
             tokio::spawn(async move {
                 loop {
                     sleep(driver.times.later).await;
-                    // Ends when it is gone, and when there are users again.
-                    if driver.let_go(&name, Duration::ZERO).await.is_ok() {
+                    // This also succeeds if the volume has users again.
+                    if driver.try_release(&name, Duration::ZERO).await.is_ok() {
                         return;
                     }
                 }
             });
         }
-        gone
+        result
     }
 
     /// Unmounts and demotes unless there are users.
-    async fn let_go(&self, name: &str, patience: Duration) -> Result<(), String> {
-        let hands = &self.hands;
-        let until = Instant::now() + patience;
+    async fn try_release(&self, name: &str, limit: Duration) -> Result<(), String> {
+        let host = &self.host;
+        let until = Instant::now() + limit;
         loop {
-            // Whoever brings it to one may have the lock for long.
-            if hands.users(name)?.count() > 0 {
+            // A mount in progress may hold the lock for long.
+            if host.users(name)?.count() > 0 {
                 return Ok(());
             }
             let why = {
-                let held = self.lock(name, patience, until).await?;
-                // A volume that is not known any more has nothing here that could be let go.
+                let held = self.lock(name, limit, until).await?;
+                // A volume without a record has nothing left to release.
                 let Some(record) = self.named(name) else {
                     return Ok(());
                 };
-                match hands.to_unmount(&record).await {
-                    Ok(Next::Do(step)) => match hands.carry_out(&held, &record, step).await {
+                match host.to_unmount(&record).await {
+                    Ok(Next::Do(step)) => match host.carry_out(&held, &record, step).await {
                         Ok(()) => continue,
                         Err(why) => why,
                     },
@@ -192,13 +182,13 @@ impl<H: Hands> Driver<H> {
             }
             sleep(PAUSE).await;
         }
-        hands.look_again(name);
+        host.look_again(name);
         Ok(())
     }
 
     /// The record of a volume as it was read last.
     pub fn named(&self, name: &str) -> Option<Record> {
-        let mut known = self.hands.known().into_iter();
+        let mut known = self.host.known().into_iter();
         known.find(|record| record.identity.name.as_str() == name)
     }
 }
@@ -207,7 +197,7 @@ fn not_awaited(name: &str) -> String {
     format!("docker did not wait for volume {name}")
 }
 
-/// What is said of a volume that nobody made.
+/// The error for a volume without a record.
 pub fn unknown(name: &str) -> String {
     format!("the swarm has no mirrored volume {name}; `hive build-volumes -l {name}` creates it")
 }

@@ -4,12 +4,16 @@
 //! volume, [`lease`] how Raft keeps two copies from going their own ways. [`replicas`], [`relocation`]
 //! and [`repair`] change which hosts hold a volume.
 
+pub mod backoff;
 mod bytes;
 pub mod driver;
+pub mod eviction;
 pub mod file_system;
+pub mod growth;
 pub mod inspection;
 pub mod lease;
 pub mod name;
+pub mod peers;
 pub mod plan;
 pub mod record;
 pub mod relocation;

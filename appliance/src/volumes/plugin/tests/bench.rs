@@ -130,7 +130,7 @@ impl Hands for Bench {
     }
 
     fn doing(&self, name: &str) -> Option<String> {
-        self.locks.doing(name)
+        self.locks.activity(name)
     }
 
     async fn to_mount(&self, _: &Record, checked: bool) -> Result<Next, String> {

@@ -27,9 +27,9 @@ use bench::Bench;
 const LONG: Duration = Duration::from_secs(60);
 /// Nothing runs out of time; what nobody waits for is done at once.
 const WELL: Times = Times {
-    comes: LONG,
+    acquire: LONG,
     mount: LONG,
-    goes: LONG,
+    release: LONG,
     unmount: LONG,
     keep: Duration::ZERO,
     linger: Duration::ZERO,

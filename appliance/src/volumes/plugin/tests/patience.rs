@@ -17,7 +17,7 @@ async fn what_was_waited_for_is_the_error_and_no_user_is_left() {
     let bench = Bench::with(&[sample::pair("db", 2)]);
     *bench.elsewhere.lock().unwrap() = true;
     let short = Times {
-        comes: Duration::from_secs(1),
+        acquire: Duration::from_secs(1),
         ..WELL
     };
     let hasty = Docker::with(&bench, short);
@@ -59,7 +59,7 @@ async fn a_check_longer_than_docker_waits_is_the_next_try_s() {
     let bench = Bench::with(&[sample::pair("db", 2)]);
     *bench.checking.lock().unwrap() = 10 * SHORT;
     let times = Times {
-        comes: SHORT,
+        acquire: SHORT,
         mount: 3 * SHORT,
         keep: LONG,
         ..WELL
@@ -123,8 +123,8 @@ async fn a_check_is_worth_nothing_once_nobody_wants_the_volume() {
 async fn who_waits_for_another_says_for_whom_and_in_time() {
     let bench = Bench::with(&[sample::pair("db", 2)]);
     let short = Times {
-        comes: SHORT,
-        goes: SHORT,
+        acquire: SHORT,
+        release: SHORT,
         ..WELL
     };
     let docker = Docker::with(&bench, short);

@@ -185,6 +185,11 @@ impl State {
             .filter(|part| part.kind != PartKind::Gone)
     }
 
+    /// Whether `mkfs` may run. That is never so again once it has completed.
+    pub fn may_format(&self) -> bool {
+        matches!(self.birth, Birth::Minted | Birth::Formatting(_)) && self.removal.is_none()
+    }
+
     /// The lowest number that no host ever had.
     pub fn free_node_id(&self) -> Option<u8> {
         let taken: BTreeSet<u8> = self.hosts.values().map(|part| part.node_id).collect();
@@ -232,5 +237,26 @@ impl Identity {
     /// LVM's tag on it.
     pub fn tag(&self) -> String {
         format!("hive.volume.{}", self.birthmark)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_formatted_volume_is_never_formatted_again() {
+        let mut state = crate::sample::pair("db", 2).state;
+        for (birth, expected) in [
+            (Birth::Unborn, false),
+            (Birth::Formatted, false),
+            (Birth::Formatting("h1".into()), true),
+            (Birth::Minted, true),
+        ] {
+            state.birth = birth;
+            assert_eq!(state.may_format(), expected);
+        }
+        state.removal = Some(BTreeSet::new());
+        assert!(!state.may_format());
     }
 }

@@ -8,7 +8,26 @@
 
 use std::collections::BTreeMap;
 
-use super::{Peer, Resource, SeenError, connection, disk_state, primary};
+use super::{Connection, Peer, Resource, SeenError, connection, disk_state, primary};
+use crate::{Record, replicas};
+
+/// The name of a peer that the record does not have.
+const UNKNOWN_PEER: &str = "another host";
+
+/// The resource of a volume on host `me`. `/proc/drbd` has no names, so the peer's is taken from the record.
+///
+/// # Errors
+/// As [`read`].
+pub fn resource(text: &str, record: &Record, me: &str) -> Result<Option<Resource>, SeenError> {
+    let peer = replicas::peer(&record.state, me);
+    let mut resources = read(text, |_| peer.unwrap_or(UNKNOWN_PEER).to_owned())?;
+    let mut resource = resources.remove(&record.identity.id);
+    // DRBD 8.4 always shows a peer, even if none is configured.
+    if let Some(resource) = resource.as_mut().filter(|_| peer.is_none()) {
+        (resource.peers).retain(|_, peer| peer.connection != Connection::StandAlone);
+    }
+    Ok(resource)
+}
 
 /// The resources that are up, by minor number; `peer` tells the short name of the other host of each.
 ///
@@ -97,6 +116,22 @@ mod tests {
 
     fn all() -> BTreeMap<u8, Resource> {
         read(MANY, |minor| format!("peer{minor}")).unwrap()
+    }
+
+    #[test]
+    fn the_peer_is_named_after_the_record_and_a_lone_replica_has_none() {
+        let text = " 2: cs:StandAlone ro:Secondary/Unknown ds:UpToDate/DUnknown   r-----\n";
+        let mut record = crate::sample::pair("db", 2);
+        let peers = |text: &str, record: &Record| {
+            let found = resource(text, record, "p-hive0").unwrap();
+            found.map(|found| Vec::from_iter(found.peers.into_keys()).join(","))
+        };
+        assert_eq!(peers(text, &record).unwrap(), "p-hive1");
+        record.state.hosts.get_mut("p-hive1").unwrap().kind = crate::PartKind::Gone;
+        assert_eq!(peers(text, &record).unwrap(), "");
+        let connecting = text.replace("StandAlone", "WFConnection");
+        assert_eq!(peers(&connecting, &record).unwrap(), UNKNOWN_PEER);
+        assert_eq!(peers(text, &crate::sample::pair("db", 3)), None);
     }
 
     #[test]

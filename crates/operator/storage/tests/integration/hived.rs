@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use hive_inventory::volumes::Cause;
 use hive_volumes::inspection::{Inspection, Inspections, Replica, Request};
+use hive_volumes::peers::{self, LeaseQuery, Replication};
 use hive_volumes::relocation::{self, Outage};
 use hive_volumes::repair::{self, Action};
-use hive_volumes::seen::{Connection, DiskState};
+use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{self, Group, Kind, LogicalVolume, SnapshotName};
 use hive_volumes::upkeep::{self, BLANK, Backing, DockerVolume, Here, Mount, Next, Seen, Step};
-use hive_volumes::{Part, Record, lease, replicas, resource};
+use hive_volumes::{Part, Record, lease, resource};
 
 use crate::drbd::Link;
 use crate::world::{Fault, NAMES, VOLUME, Volume, World, index};
@@ -69,33 +70,44 @@ impl World {
             && backing.is_some_and(|backing| upkeep::is_made(record, NAMES[host], &backing))
     }
 
-    fn here<'a>(&self, host: usize, record: &Record, file: &'a str) -> Here<'a> {
-        let peer = replicas::peer(&record.state, NAMES[host])
-            .map(index)
-            .unwrap();
-        let theirs = self.resource(peer, record).filter(|resource| {
-            self.has_swarm(peer)
-                && resource.disk == DiskState::UpToDate
-                && resource
-                    .peers
-                    .values()
-                    .all(|p| p.connection == Connection::Connected)
-        });
+    /// `is_promoting` adds the query that precedes a promotion.
+    fn here<'a>(
+        &self,
+        host: usize,
+        record: &Record,
+        file: &'a str,
+        is_promoting: bool,
+    ) -> Here<'a> {
+        let (me, seen) = (NAMES[host], self.seen(host, record));
+        let theirs = |peer: &str| {
+            self.resource(index(peer), record)
+                .filter(|_| self.has_swarm(index(peer)))
+        };
         let is_forgotten = |host| {
             self.fault != Some(Fault::ForgottenChange)
                 && repair::is_forgotten(record, self.epoch, &self.group(host))
         };
-        let holder = record.state.lease.holder.as_deref().map(index);
+        let confirms = |peer| {
+            theirs(peer).is_some_and(|resource| peers::confirms(record, peer, me, &resource))
+                && !is_forgotten(host)
+                && !is_forgotten(index(peer))
+        };
+        let is_idle = |peer| {
+            theirs(peer)
+                .is_some_and(|resource| peers::replication(&resource, me) == Replication::Idle)
+        };
+        let query = peers::lease_query(record, me, self.epoch, &seen);
+        let live = self.all().filter(|host| self.has_swarm(*host));
+        let live = live.map(|host| NAMES[host].to_owned()).collect();
         Here {
-            me: NAMES[host],
+            me,
             epoch: self.epoch,
             file,
             stranger: None,
-            peer_agrees: theirs.as_ref().is_some_and(|resource| !resource.primary)
-                && !is_forgotten(host)
-                && !is_forgotten(peer),
-            peer_is_met: theirs.is_some(),
-            holder_down: holder.is_some_and(|holder| !self.has_swarm(holder)),
+            peer_agrees: matches!(query, Some(LeaseQuery::Confirmation(peer)) if confirms(peer)),
+            peer_is_met: matches!(query, Some(LeaseQuery::Replication(peer)) if is_idle(peer))
+                || is_promoting && peers::up_to_date_peer(record, me, &seen).is_some_and(is_idle),
+            holder_down: peers::is_holder_down(record, me, Some(&live)),
         }
     }
 
@@ -109,7 +121,7 @@ impl World {
             return false;
         };
         let (seen, file) = (self.seen(host, &record), file(&record));
-        let here = self.here(host, &record, &file);
+        let here = self.here(host, &record, &file, false);
         if upkeep::must_restart(&record, &here, &seen) {
             self.power_off(host);
             self.power_on(host);
@@ -260,7 +272,7 @@ impl World {
             return false;
         };
         let (seen, file) = (self.seen(host, &record), file(&record));
-        let view = upkeep::view(&record, &self.here(host, &record, &file), &seen);
+        let view = upkeep::view(&record, &self.here(host, &record, &file, true), &seen);
         let Some(Ok(state)) = view.map(|view| lease::acquire(&record.state, &view)) else {
             return false;
         };

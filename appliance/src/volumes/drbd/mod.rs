@@ -1,0 +1,140 @@
+//! Observes and changes DRBD.
+
+mod error;
+pub(super) mod events;
+mod resource_file;
+pub mod resync;
+mod status;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use hive_system::Program;
+use hive_system::drbd::{self, MetaData};
+use hive_volumes::seen::Resource;
+use hive_volumes::seen::history::History;
+use hive_volumes::{Identity, Module, PartKind, Record};
+use tokio::time::Instant;
+
+pub(super) use error::Error;
+use error::Result;
+pub(super) use resource_file::{ResourceFiles, render};
+use status::Status;
+pub(super) use status::require_module;
+
+use super::coalesce::Coalesced;
+use super::executor::Executor;
+use super::locks::locked;
+use crate::paths::Paths;
+
+/// For a state change. A promotion without a connection includes the fence handler's write to Raft.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+/// `create-md` writes the whole bitmap.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+pub(super) struct Drbd {
+    me: String,
+    executor: Executor,
+    pub files: ResourceFiles,
+    status: Coalesced<Status, Error>,
+    histories: Mutex<BTreeMap<String, History>>,
+    /// Whether this process is the first to observe DRBD since the boot.
+    is_first_since_boot: bool,
+}
+
+impl Drbd {
+    pub fn new(me: &str, paths: &Paths, executor: Executor) -> Self {
+        Self {
+            me: me.to_owned(),
+            executor,
+            files: ResourceFiles(paths.resources.clone()),
+            status: Coalesced::default(),
+            histories: Mutex::default(),
+            is_first_since_boot: claim_first_start(&paths.volumes_now),
+        }
+    }
+
+    /// The volume's resource now, or `None` if it is down.
+    pub async fn resource(&self, record: &Record) -> Result<Option<Resource>> {
+        let read = || Status::read(&self.executor);
+        let status = self.status.since(Instant::now(), read).await?;
+        status.resource(record, &self.me)
+    }
+
+    /// Uses the earlier observations of a volume.
+    pub fn history<T>(&self, name: &str, function: impl FnOnce(&mut History) -> T) -> T {
+        let new = || History::new(self.is_first_since_boot);
+        let mut histories = locked(&self.histories);
+        function(histories.entry(name.to_owned()).or_insert_with(new))
+    }
+
+    /// Runs `drbdadm`, `drbdsetup` or `drbdmeta`, and returns its output.
+    pub async fn query(&self, command: Program) -> Result<String> {
+        Ok(self.executor.run(command, TIMEOUT).await?)
+    }
+
+    pub async fn run(&self, command: Program) -> Result<()> {
+        self.query(command).await.map(drop)
+    }
+
+    pub async fn create_metadata(&self, identity: &Identity) -> Result<()> {
+        let peers = identity.peers;
+        let format = match identity.module {
+            Module::Drbd84 => MetaData::V84,
+            Module::Drbd9 => MetaData::V9 { peers },
+        };
+        let create = drbd::create_meta_data(identity.name.as_str(), format);
+        self.executor.run(create, METADATA_TIMEOUT).await?;
+        Ok(())
+    }
+
+    /// Applies the resource file.
+    pub async fn adjust(&self, record: &Record) -> Result<()> {
+        let name = record.identity.name.as_str();
+        self.run(drbd::adjust(name)).await?;
+        self.forget_removed_peers(record).await
+    }
+
+    /// DRBD 9 counts a removed host for quorum until it is forgotten. A peer that still knows it brings it back when it
+    /// connects.
+    pub async fn forget_removed_peers(&self, record: &Record) -> Result<()> {
+        let parts = record.state.hosts.values();
+        let removed = parts.filter(|part| part.kind == PartKind::Gone);
+        for part in removed.filter(|_| record.identity.module == Module::Drbd9) {
+            let name = record.identity.name.as_str();
+            self.run(drbd::forget_peer(name, part.node_id)).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn node_id(record: &Record, host: &str) -> Result<u8> {
+    let part = record.state.part(host).ok_or_else(|| Error::NotMember {
+        volume: record.identity.name.clone(),
+        host: host.to_owned(),
+    });
+    Ok(part?.node_id)
+}
+
+/// Creates a marker in `directory`, which is empty after a boot. Returns whether it is new.
+fn claim_first_start(directory: &Path) -> bool {
+    let create = |()| fs::File::create_new(directory.join("watched"));
+    fs::create_dir_all(directory).and_then(create).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_start_after_a_boot_is_claimed() {
+        let dir = tempfile::tempdir().unwrap();
+        let run = dir.path().join("run");
+        assert!(claim_first_start(&run));
+        assert!(!claim_first_start(&run));
+        assert!(!claim_first_start(&run.join("watched/not-a-directory")));
+    }
+}

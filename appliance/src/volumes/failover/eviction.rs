@@ -1,0 +1,295 @@
+//! Moves services with a DRBD 8.4 volume or a virtual IP off a dead host before Swarm marks it down.
+//!
+//! Every manager probes the kernel of every peer. Once a majority agrees that one is silent, the leader changes node
+//! labels that those services are constrained by. Swarm then replaces their tasks, and the other replica may take the
+//! volume. Neither the volume's lease nor the address's depends on this decision being right.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bollard::models::NodeState;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use hive_inventory::disk::HIVED_PORT;
+use hive_inventory::follow::{EVICTED, EVICTION_LABEL};
+use hive_membership::Action;
+use hive_volumes::Module;
+use hive_volumes::eviction::{PROBE, Silences, Witness};
+use hive_volumes::record::document::CONFIG_PREFIX;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::gossip;
+use crate::failover::Timers;
+use crate::follow::view::{Stage, SwarmView};
+use crate::follow::{engine::Engine, voter, wish};
+use crate::member::site::Hive;
+use crate::peers::{Answers, Questioner};
+use crate::swarm::NodeEntry;
+use crate::volumes::host::Host;
+use crate::volumes::locks::locked;
+use crate::volumes::records::{self, is_evicted, short};
+
+/// Where the leader asks a manager how long a host has been silent.
+pub(crate) const PATH: &str = "/v1/silence";
+/// Open in the firewall and unused, so the kernel refuses a probe without waking a process or filling its backlog.
+const CLOSED_PORT: u16 = 7999;
+/// How long [`CLOSED_PORT`] may take before `hived`'s port is tried too.
+const SECOND_PROBE: Duration = Duration::from_millis(100);
+/// Shorter silences are not logged.
+const NOTABLE: Duration = Duration::from_secs(2);
+const RETRY: Duration = Duration::from_millis(250);
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Why a node is not evicted now.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum Deferred {
+    #[error("this host is not the leader")]
+    NotLeader,
+    #[error("it may hold a virtual IP, and an older release relies on Swarm's timing for those")]
+    OlderRelease,
+    #[error("it has no mirrored volume or virtual IP")]
+    NothingToMove,
+    #[error("no majority of the managers has lost it")]
+    NoMajority,
+    #[error("it has responded")]
+    Responded,
+    #[error("{0}")]
+    Docker(String),
+}
+
+struct Evictor {
+    host: Arc<Host>,
+    peers: Questioner,
+    timers: Timers,
+    silences: Mutex<Silences>,
+}
+
+/// Starts watching every peer, and returns the handler of [`PATH`].
+pub(crate) fn start(host: &Arc<Host>, hive: &Hive) -> Result<Answers, records::Error> {
+    let (me, clock) = (&hive.config.me, crate::calendar::now);
+    let peers = Questioner::new(me, &hive.hives, &hive.identity, HIVED_PORT, clock);
+    let peers = peers.map_err(records::Error::Peer)?;
+    let evictor = Arc::new(Evictor {
+        host: Arc::clone(host),
+        peers,
+        timers: Timers::read(&host.paths),
+        silences: Mutex::default(),
+    });
+    for (peer, address) in host
+        .access()
+        .addresses()
+        .filter(|(peer, _)| *peer != host.me())
+    {
+        tokio::spawn(Arc::clone(&evictor).probe(peer.to_owned(), address));
+        tokio::spawn(Arc::clone(&evictor).watch(peer.to_owned(), address));
+    }
+    Ok(Arc::new(move |_, body| {
+        let peer = serde_json::from_slice::<String>(&body).ok();
+        let response = peer.and_then(|peer| serde_json::to_vec(&evictor.silence(&peer)).ok());
+        Box::pin(std::future::ready(response))
+    }))
+}
+
+fn log(peer: &str, step: &str, message: &str) {
+    eprintln!("<5>hived: {peer} {message} EVENT=eviction STEP={step} NODE={peer}");
+}
+
+impl Evictor {
+    fn silence(&self, peer: &str) -> Duration {
+        locked(&self.silences).of(peer)
+    }
+
+    async fn probe(self: Arc<Self>, peer: String, address: IpAddr) {
+        loop {
+            let next = Instant::now() + PROBE;
+            if self.host.access().is_raft_member() {
+                let has_responded = kernel_responds(address).await;
+                locked(&self.silences).record(
+                    &peer,
+                    has_responded,
+                    self.host.access().addresses().count(),
+                );
+            } else {
+                locked(&self.silences).forget(&peer);
+            }
+            sleep_until(next).await;
+        }
+    }
+
+    async fn watch(self: Arc<Self>, peer: String, address: IpAddr) {
+        loop {
+            while self.silence(&peer) < NOTABLE {
+                sleep(PROBE).await;
+            }
+            log(
+                &peer,
+                "silent",
+                &format!("has not responded for {NOTABLE:?}"),
+            );
+            tokio::join!(gossip::set_silent(address, true), self.handle_outage(&peer));
+            locked(&self.host.evicted).remove(&peer);
+            self.host.wake.notify_one();
+            while !self.silence(&peer).is_zero() {
+                sleep(PROBE).await;
+            }
+            gossip::set_silent(address, false).await;
+            log(&peer, "returned", "responds again");
+        }
+    }
+
+    /// Returns when the peer responds or Swarm has marked it down.
+    async fn handle_outage(&self, peer: &str) {
+        let mut logged = None;
+        while !self.silence(peer).is_zero() {
+            if self.silence(peer) >= self.timers.eviction {
+                // Requests fail until the election is over.
+                let result = match self.host.engine.node_state(peer).await {
+                    Ok(None | Some((_, NodeState::DOWN))) => {
+                        return log(peer, "down", "is down in the swarm");
+                    }
+                    Ok(Some((node, _))) if is_evicted(&node) => {
+                        // This host may become the leader.
+                        locked(&self.host.evicted).insert(peer.to_owned());
+                        Ok(())
+                    }
+                    Ok(Some((node, _))) => self.evict(node).await,
+                    Err(error) => Err(Deferred::Docker(error)),
+                };
+                match result {
+                    Ok(()) => sleep(PROBE).await,
+                    Err(reason) if Some(&reason) == logged.as_ref() => {}
+                    Err(reason) => {
+                        log(peer, "waiting", &format!("is not evicted: {reason}"));
+                        logged = Some(reason);
+                    }
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn evict(&self, node: NodeEntry) -> Result<(), Deferred> {
+        let (host, peer) = (&self.host, node.host.as_str());
+        let nodes = host.engine.nodes().await.map_err(Deferred::Docker)?;
+        if !nodes
+            .iter()
+            .any(|node| node.leader && node.host == host.me())
+        {
+            return Err(Deferred::NotLeader);
+        }
+        let view = Engine::new(&host.paths)
+            .view()
+            .await
+            .map_err(Deferred::Docker)?;
+        let mut labels = volume_labels(host, peer);
+        if has_virtual_ip(&view, &node.id) {
+            if voter::sees_older_release(&host.paths) {
+                return Err(Deferred::OlderRelease);
+            }
+            labels.insert(EVICTION_LABEL.into(), Some(EVICTED.into()));
+        }
+        if labels.is_empty() {
+            return Err(Deferred::NothingToMove);
+        }
+        if !self.majority_agrees(&view, peer).await {
+            return Err(Deferred::NoMajority);
+        }
+        let silence = self.silence(peer);
+        if silence < self.timers.eviction {
+            return Err(Deferred::Responded);
+        }
+        locked(&host.evicted).insert(peer.to_owned());
+        let node = node.id.clone();
+        host.engine
+            .act(&Action::Label { node, labels })
+            .await
+            .map_err(Deferred::Docker)?;
+        let message = format!(
+            "has been unreachable for {silence:?}; moving its services with mirrored volumes or virtual IPs"
+        );
+        log(peer, "evicted", &message);
+        Ok(())
+    }
+
+    async fn majority_agrees(&self, view: &SwarmView, peer: &str) -> bool {
+        let managers = view.managers();
+        let witnesses = self.peers.hives();
+        let mut witnesses: FuturesUnordered<_> = witnesses
+            .filter(|name| managers.contains(short(name)) && short(name) != peer)
+            .map(|name| self.ask(name, peer))
+            .collect();
+        let mut agreeing = 1;
+        while 2 * agreeing <= managers.len() {
+            let Some(witness) = witnesses.next().await else {
+                return false;
+            };
+            let agrees = |witness: Witness| {
+                witness.agrees(
+                    self.silence(peer),
+                    self.timers.eviction,
+                    Timers::SLOW.eviction,
+                )
+            };
+            agreeing += usize::from(witness.is_some_and(agrees));
+        }
+        true
+    }
+
+    async fn ask(&self, manager: &str, peer: &str) -> Option<Witness> {
+        let body = serde_json::to_vec(peer).ok()?;
+        let response = self.peers.ask_if_supported(manager, PATH, body.into());
+        match timeout(WITNESS_TIMEOUT, response).await.ok()?.ok()? {
+            Some(body) => serde_json::from_slice(&body).ok().map(Witness::Silence),
+            None => Some(Witness::OlderRelease),
+        }
+    }
+}
+
+/// A kernel accepts or refuses connections however busy its processes are. Local errors prove nothing.
+async fn kernel_responds(address: IpAddr) -> bool {
+    let probe = async |port: u16, delay: Duration| {
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        match TcpStream::connect((address, port)).await {
+            Err(error) if error.kind() == ErrorKind::HostUnreachable => {
+                std::future::pending().await
+            }
+            _ => true,
+        }
+    };
+    tokio::select! {
+        biased;
+        responds = probe(CLOSED_PORT, Duration::ZERO) => responds,
+        responds = probe(HIVED_PORT, SECOND_PROBE) => responds,
+        () = sleep(PROBE) => false,
+    }
+}
+
+fn has_virtual_ip(view: &SwarmView, node: &str) -> bool {
+    view.services
+        .iter()
+        .filter(|service| !wish::wishes(&service.labels).addresses.is_empty())
+        .flat_map(|service| &service.tasks)
+        .any(|task| task.node.as_deref() == Some(node) && task.stage != Stage::Ended)
+}
+
+fn volume_labels(host: &Host, peer: &str) -> BTreeMap<String, Option<String>> {
+    let cached = host.store.cached();
+    let records = cached.records.volumes.values();
+    records
+        .filter(|record| {
+            record.identity.module == Module::Drbd84 && record.state.part(peer).is_some()
+        })
+        .map(|record| {
+            (
+                format!("{CONFIG_PREFIX}{}", record.identity.name),
+                Some(EVICTED.into()),
+            )
+        })
+        .collect()
+}

@@ -1,0 +1,52 @@
+//! Reboots a suspended primary after another host has taken its volume over.
+//!
+//! Processes that wait for suspended I/O cannot be killed, so an orderly shutdown or a global sync would hang. No
+//! acknowledged write is lost.
+
+use std::fs::{self, File};
+use std::time::Duration;
+
+use hive_system::Program;
+use hive_volumes::Record;
+use rustix::system::RebootCommand;
+
+use crate::volumes::host::Host;
+use crate::volumes::storage::Error;
+
+/// For each attempt to save the journal.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// `b` reboots at once, without syncing or unmounting (Documentation/admin-guide/sysrq.rst).
+const SYSRQ: &str = "/proc/sysrq-trigger";
+
+/// Returns only if the reboot fails.
+pub async fn after_takeover(host: &Host, record: &Record) {
+    let name = &record.identity.name;
+    let holder = record.state.lease.holder.as_deref();
+    eprintln!(
+        "<0>hived: volume {name} was in use here during a network partition, and {} has taken \
+         over: unacknowledged writes are discarded. Rebooting, because processes blocked on its \
+         suspended I/O cannot be killed. EVENT=overtaken VOLUME={name}",
+        holder.unwrap_or("another host")
+    );
+    let journal = Program::new("journalctl").arg("--sync");
+    if let Err(error) = host.executor.run(journal, SYNC_TIMEOUT).await {
+        eprintln!("hived: {error}");
+    }
+    // Only the file system with the journal, since others may be suspended.
+    let cache = &host.paths.volumes_kept;
+    let state = cache.parent().unwrap_or(cache).to_owned();
+    let sync = move || {
+        let synced = File::open(&state).and_then(|directory| Ok(rustix::fs::syncfs(directory)?));
+        synced.map_err(|error| Error::io("syncing", &state, error))
+    };
+    let operation = "syncing /var".into();
+    if let Err(error) = host.executor.blocking(operation, SYNC_TIMEOUT, sync).await {
+        eprintln!("hived: {error}");
+    }
+    if let Err(error) = fs::write(SYSRQ, "b") {
+        eprintln!("hived: {SYSRQ}: {error}");
+    }
+    if let Err(error) = rustix::system::reboot(RebootCommand::Restart) {
+        eprintln!("<0>hived: reboot failed ({error}); reboot this machine manually");
+    }
+}

@@ -1,0 +1,76 @@
+//! Executes the actions of [`hive_volumes::repair`].
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use hive_system::{drbd, lvm};
+use hive_volumes::repair::{self, Action};
+use hive_volumes::storage::{self, Kind, SnapshotName};
+use hive_volumes::upkeep::{BLANK, Here, Seen};
+use hive_volumes::{Module, Record};
+
+use super::{observe, steps};
+use crate::calendar;
+use crate::volumes::error::{Error, Result};
+use crate::volumes::host::Host;
+
+/// What takes precedence over reconciliation. LVM's listing is the one that `seen` was made from, or newer.
+pub(super) async fn next(
+    host: &Host,
+    record: &Record,
+    here: &Here<'_>,
+    seen: &Seen,
+) -> Option<repair::Next> {
+    if record.identity.module != Module::Drbd84 {
+        return None;
+    }
+    // The rules that protect data need only `seen`.
+    let group = host.lvm.group(record).await.unwrap_or_default();
+    let mut seen = seen.clone();
+    let snapshots = group.snapshots(&record.identity);
+    if snapshots.iter().any(|s| s.name.kind() == Kind::Resync) && seen.resource.is_some() {
+        // A resync may have begun since DRBD was queried.
+        seen.resource = host.drbd.resource(record).await.ok()?;
+    }
+    repair::next(record, here.me, here.epoch, &seen, &group)
+}
+
+/// The caller holds the volume's lock.
+pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()> {
+    let identity = &record.identity;
+    let (name, group) = (identity.name.as_str(), identity.group.as_str());
+    let change = |command| host.lvm.change(name, command);
+    match action {
+        Action::Step(step) => {
+            let file = observe::resource_file(host, record)?;
+            steps::execute(host, record, &Seen::default(), &file, step).await?;
+        }
+        Action::SetAside => {
+            change(lvm::activate(group, name)).await?;
+            let query = drbd::generation_identifiers(identity.id, &identity.backing());
+            if !drbd::is_consistent(&host.drbd.query(query).await?) {
+                change(lvm::tag(group, name, storage::INCONSISTENT_TAG)).await?;
+            }
+            let now = calendar::now();
+            change(lvm::tag(group, name, &storage::created_tag(now))).await?;
+            let former = SnapshotName::generated(Kind::Former, now);
+            change(lvm::rename(group, name, &former.logical_volume(name))).await?;
+        }
+        Action::Tag(tag) => change(lvm::tag(group, name, tag)).await?,
+        Action::Delete(snapshot) => {
+            change(lvm::remove(group, &snapshot.logical_volume(name))).await?;
+        }
+        Action::Clone(snapshot) => {
+            let (origin, tag) = (snapshot.logical_volume(name), identity.tag());
+            change(lvm::snapshot(group, &origin, name, &[&tag, BLANK], true)).await?;
+            change(lvm::activate(group, name)).await?;
+        }
+        Action::Declare => {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH);
+            let uuid = now.unwrap_or_default().as_nanos() as u64;
+            let declare = drbd::declare_up_to_date(identity.id, &identity.backing(), uuid);
+            host.drbd.run(declare).await?;
+        }
+        other => return Err(Error::Unsupported(other.to_string())),
+    }
+    Ok(())
+}

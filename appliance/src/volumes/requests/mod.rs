@@ -1,0 +1,4 @@
+//! Serves requests about volumes.
+
+pub(super) mod operator;
+pub(super) mod peer;

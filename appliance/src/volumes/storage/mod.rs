@@ -1,0 +1,14 @@
+//! What lies below and above a DRBD device: its logical volume, its file system, and the containers that use it.
+
+mod damage;
+mod error;
+mod file_system;
+mod growth;
+pub(super) mod lvm;
+pub(super) mod mounts;
+mod users;
+
+pub(super) use error::{Error, removed};
+pub(super) use file_system::FileSystems;
+pub(super) use lvm::Lvm;
+pub(super) use users::UserLists;

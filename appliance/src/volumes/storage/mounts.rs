@@ -1,0 +1,110 @@
+//! The system calls for mounts of DRBD devices. They block while DRBD suspends I/O.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::Path;
+
+use hive_inventory::volumes::FileSystemReport;
+use hive_volumes::FileSystem;
+use hive_volumes::driver::FOLDER;
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, UnmountFlags};
+
+use super::damage;
+use super::error::{Error, Result};
+
+/// The major number of DRBD's devices (Documentation/admin-guide/devices.txt).
+pub const MAJOR: u32 = 147;
+const MOUNT_POINT_MODE: u32 = 0o711;
+const MOUNTINFO: &str = "/proc/self/mountinfo";
+
+/// The minor number of the DRBD device that is mounted at `at`.
+pub(super) fn minor_at(at: &Path) -> Result<Option<u32>> {
+    let table = fs::read_to_string(MOUNTINFO);
+    let table = table.map_err(|e| Error::io("reading", Path::new(MOUNTINFO), e))?;
+    Ok(find(&table, at))
+}
+
+/// Finds the topmost mount of a whole file system. Bind mounts of its directories do not count.
+fn find(mountinfo: &str, at: &Path) -> Option<u32> {
+    mountinfo.lines().rev().find_map(|line| {
+        let mut fields = line.split(' ').skip(2);
+        let (major, minor) = fields.next()?.split_once(':')?;
+        let (root, mount_point) = (fields.next()?, fields.next()?);
+        let is_match = major.parse() == Ok(MAJOR) && root == "/" && Path::new(mount_point) == at;
+        minor.parse().ok().filter(|_| is_match)
+    })
+}
+
+/// Mounts a device and creates [`FOLDER`] in it.
+pub(super) fn mount(device: &str, file_system: FileSystem, at: &Path) -> Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    let created = builder.recursive(true).mode(MOUNT_POINT_MODE).create(at);
+    created.map_err(|e| Error::io("creating", at, e))?;
+    rustix::mount::mount(device, at, file_system.name(), MountFlags::empty(), None)
+        .map_err(|e| damage::of_mount(e, Error::io(&format!("mounting {device} at"), at, e)))?;
+    let data = at.join(FOLDER);
+    match fs::create_dir(&data) {
+        Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(Error::io("creating", &data, e)),
+        _ => Ok(()),
+    }
+}
+
+/// Succeeds if nothing is mounted.
+pub fn unmount(at: &Path) -> Result<()> {
+    match rustix::mount::unmount(at, UnmountFlags::NOFOLLOW) {
+        Ok(()) | Err(Errno::INVAL | Errno::NOENT) => Ok(()),
+        Err(Errno::BUSY) => Err(Error::Busy(at.to_owned())),
+        Err(e) => Err(Error::io("unmounting", at, e)),
+    }
+}
+
+/// The size in bytes of a device that is up. This does not open it.
+pub fn device_size(minor: u8) -> Option<u64> {
+    let path = format!("/sys/block/drbd{minor}/size");
+    let sectors: u64 = fs::read_to_string(path).ok()?.trim().parse().ok()?;
+    Some(sectors * 512).filter(|bytes| *bytes > 0)
+}
+
+/// The usage of the file system that is mounted at `at`, if one is.
+pub(super) fn usage(at: &Path) -> Option<FileSystemReport> {
+    let stats = rustix::fs::statvfs(at).ok()?;
+    let parent = fs::metadata(at.parent()?).ok()?;
+    (fs::metadata(at).ok()?.dev() != parent.dev()).then(|| FileSystemReport {
+        bytes: stats.f_blocks * stats.f_frsize,
+        used: stats.f_blocks.saturating_sub(stats.f_bfree) * stats.f_frsize,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_drbd_devices_are_found() {
+        let table = "\
+30 28 259:4 / /var rw,relatime shared:3 - ext4 /dev/nvme0n1p5 rw
+90 30 147:1 / /var/lib/hive/volumes/web rw,relatime shared:9 - xfs /dev/drbd1 rw
+91 30 147:1 /data /srv/part rw,relatime shared:9 - xfs /dev/drbd1 rw
+92 30 147:11 / /mnt rw - ext4 /dev/drbd11 rw
+93 92 147:12 / /mnt rw - ext4 /dev/drbd12 rw
+nonsense
+";
+        let paths = ["/var", "/var/lib/hive/volumes/web", "/srv/part", "/mnt"];
+        let minors = paths.map(|at| find(table, Path::new(at)));
+        assert_eq!(minors, [None, Some(1), None, Some(12)]);
+    }
+
+    #[test]
+    fn a_plain_directory_is_unmounted_and_has_no_usage() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = dir.path().join("web");
+        assert_eq!(unmount(&at), Ok(()));
+        fs::create_dir(&at).unwrap();
+        assert_eq!(usage(&at), None);
+        if rustix::process::geteuid().is_root() {
+            assert_eq!(unmount(&at), Ok(()));
+        }
+    }
+}
