@@ -1,8 +1,8 @@
 //! The words of the command line. Help, completion and the reference come from here.
 
 use clap::{Parser, Subcommand};
+use hive_operations::args::Global;
 
-use crate::args::Global;
 use crate::commands;
 
 const AFTER_HELP: &str = "\

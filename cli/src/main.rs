@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use hive_builder::namespace;
 use hive_context::{calendar, context_folder, error, output};
-use hive_operations::*;
+use hive_operations::names;
 use hive_seeds::{admin_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 

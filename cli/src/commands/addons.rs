@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use hive_layers::Name;
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{confirmation, roles};
 use hive_roles::hosts::Remote;
 
 use super::phase_options::HostLimit;
-use crate::args::Global;
 use crate::error::Result;
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, roles, ssh_files};
+use crate::{output, ssh_files};
 
 /// Subcommands.
 #[derive(Debug, clap::Subcommand)]

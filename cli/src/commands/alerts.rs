@@ -3,14 +3,14 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::repository::{Remote, RequestError, alerts};
+use hive_operations::site_folder::SiteFolder;
 use hive_repository::request::Request;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::phases::Context;
-use crate::repository::{Remote, RequestError, alerts};
-use crate::site_folder::SiteFolder;
 
 /// Subcommands.
 #[derive(Debug, clap::Subcommand)]

@@ -3,14 +3,15 @@
 use std::process::ExitCode;
 
 use clap::builder::PossibleValuesParser;
+use hive_operations::args::Global;
+use hive_operations::deployment::waiting::PATIENCE;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::variables::Source;
+use hive_operations::variables::definition::PHASES;
+use hive_operations::{sequence, zones};
 
-use crate::args::Global;
-use crate::deployment::waiting::PATIENCE;
 use crate::error::Result;
-use crate::site_folder::SiteFolder;
-use crate::variables::Source;
-use crate::variables::definition::PHASES;
-use crate::{output, sequence, zones};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

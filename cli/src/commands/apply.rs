@@ -2,14 +2,16 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
-use crate::cluster::session;
-use crate::deployment::reveal::Reveal;
-use crate::deployment::waiting::PATIENCE;
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::deployment::reveal::Reveal;
+use hive_operations::deployment::waiting::PATIENCE;
+use hive_operations::plan::{self, Plan};
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{apply, confirmation, zones};
+
 use crate::error::Result;
-use crate::plan::{self, Plan};
-use crate::site_folder::SiteFolder;
-use crate::{apply, confirmation, output, zones};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

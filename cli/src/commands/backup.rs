@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::repository::kit::{self, secret::Secret};
+use hive_operations::repository::{self, Remote, RequestError};
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{confirmation, names};
 use hive_repository::backup::{self, Listing, RestoreOptions, RestoreStep, Selection};
 use hive_repository::request::Request;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
-use crate::repository::kit::{self, secret::Secret};
-use crate::repository::{self, Remote, RequestError};
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, names, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

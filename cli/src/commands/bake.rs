@@ -9,15 +9,15 @@ use hive_builder::cache::Cache;
 use hive_builder::media::{self, Media, MediaFormat};
 use hive_builder::verify;
 use hive_builder::vm_image::VmFormat;
+use hive_operations::args::Global;
+use hive_operations::baking;
+use hive_operations::exports::{self, Export, ExportFormat};
+use hive_operations::install_media;
+use hive_operations::progress::Reporter;
+use hive_operations::site_folder::SiteFolder;
 
-use crate::args::Global;
-use crate::baking;
 use crate::error::Result;
-use crate::exports::{self, Export, ExportFormat};
-use crate::install_media;
 use crate::output;
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

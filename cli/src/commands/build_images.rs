@@ -2,11 +2,13 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::phases::{self, Options};
+use hive_operations::roles;
+
 use super::phase_options::{Check, ServiceLimit};
-use crate::args::Global;
 use crate::error::Result;
-use crate::phases::{self, Options};
-use crate::roles;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -34,7 +36,7 @@ impl BuildImages {
             limit: self.limit.names,
             ..Options::default()
         };
-        phases::run(global, "build-images", options, |context| {
+        phases::run(global, Phase::BuildImages, options, |context| {
             roles::build::run(context, self.force)
         })
     }

@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::phases::{self, Context, Options};
+use hive_operations::{cloud, infrastructure, zones};
 use hive_providers::Selection;
 
 use super::phase_options::{Check, HostLimit};
-use crate::args::Global;
 use crate::error::{Result, Usage};
-use crate::phases::{self, Context, Options};
-use crate::{cloud, infrastructure, zones};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -63,7 +64,7 @@ impl BuildInfra {
             true => global.clone(),
             false => zones::spread(global)?,
         };
-        phases::run(global, "build-infra", options, |context| {
+        phases::run(global, Phase::BuildInfra, options, |context| {
             self.guard_cloud(context)?;
             match self.takeover {
                 true => infrastructure::takeover::run(context),

@@ -2,11 +2,13 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::deployment::networks;
+use hive_operations::phases::{self, Options};
+
 use super::phase_options::NetworkLimit;
-use crate::args::Global;
-use crate::deployment::networks;
 use crate::error::Result;
-use crate::phases::{self, Options};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -34,7 +36,7 @@ impl BuildNetworks {
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let options = Options::new(self.plan, false, self.limit.names);
         let json = self.json;
-        phases::run(global, "build-networks", options, |context| {
+        phases::run(global, Phase::BuildNetworks, options, |context| {
             networks::build(context, json)
         })
     }

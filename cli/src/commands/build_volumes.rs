@@ -2,12 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::mirrored::waiting::Waiting;
+use hive_operations::phases::{self, Options};
+use hive_operations::volumes::{How, build};
+
 use super::phase_options::VolumeLimit;
-use crate::args::Global;
 use crate::error::Result;
-use crate::mirrored::waiting::Waiting;
-use crate::phases::{self, Options};
-use crate::volumes::{How, build};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -55,7 +57,7 @@ impl BuildVolumes {
             json: self.json,
             yes: self.yes,
         };
-        phases::run(global, "build-volumes", options, |context| {
+        phases::run(global, Phase::BuildVolumes, options, |context| {
             build(context, &how)
         })
     }

@@ -11,14 +11,15 @@ use hive_builder::cache::Cache;
 use hive_builder::lock::Lock;
 use hive_builder::oci::{self, Digest};
 use hive_builder::{fetch, namespace};
+use hive_operations::args::Global;
+use hive_operations::baking;
+use hive_operations::images;
+use hive_operations::images::sources::Sources;
+use hive_operations::progress::Reporter;
+use hive_operations::site_folder::SiteFolder;
 
-use crate::args::Global;
-use crate::baking;
 use crate::error::{CommandError, Result};
-use crate::images::sources::Sources;
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
-use crate::{images, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

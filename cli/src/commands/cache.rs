@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use hive_builder::cache::{Cache as BuildCache, Entry};
+use hive_operations::args::Global;
 use serde::Serialize;
 
-use crate::args::Global;
 use crate::error::Result;
 use crate::output;
 

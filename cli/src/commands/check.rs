@@ -2,9 +2,11 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::check;
+
 use crate::error::Result;
-use crate::{check, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -11,12 +11,12 @@ use bollard::query_parameters::{
     ContainerArchiveInfoOptionsBuilder, DownloadFromContainerOptionsBuilder,
     UploadToContainerOptionsBuilder,
 };
+use hive_operations::args::Global;
+use hive_operations::cluster::{self, Link, session};
 use hive_ssh::copy::place::{Destination, Place, destination, is_folder, is_link};
 use hive_ssh::copy::{Copied, pack, stream, unpack};
 
 use super::exec::find;
-use crate::args::Global;
-use crate::cluster::{self, Link, session};
 use crate::error::{Result, Usage};
 use crate::output;
 

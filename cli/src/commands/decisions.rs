@@ -3,14 +3,15 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{confirmation, site_status};
 use hive_site::{Host, Stage};
 
-use crate::args::Global;
-use crate::cluster::session;
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result, Usage};
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, remote, site_status, ssh_files};
+use crate::{output, remote, ssh_files};
 
 /// Arguments of `hive found`.
 #[derive(Debug, clap::Args)]

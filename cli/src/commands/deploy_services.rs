@@ -2,13 +2,15 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::deployment::reveal::Reveal;
+use hive_operations::deployment::services::{How, deploy};
+use hive_operations::deployment::waiting::Waiting;
+use hive_operations::phases::{self, Options};
+
 use super::phase_options::ServiceLimit;
-use crate::args::Global;
-use crate::deployment::reveal::Reveal;
-use crate::deployment::services::{How, deploy};
-use crate::deployment::waiting::Waiting;
 use crate::error::Result;
-use crate::phases::{self, Options};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -52,7 +54,7 @@ impl DeployServices {
             yes: self.yes,
             ..How::default()
         };
-        phases::run(global, "deploy-services", options, |context| {
+        phases::run(global, Phase::DeployServices, options, |context| {
             deploy(context, &how)
         })
     }

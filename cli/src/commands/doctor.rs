@@ -4,18 +4,19 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::confirmation;
+use hive_operations::mirrored::admin::Admin;
+use hive_operations::mirrored::reports::Asker;
+use hive_operations::site_folder::SiteFolder;
 use hive_site::Stage;
 use hive_storage::doctor::diagnose;
 use hive_storage::doctor::findings::{Finding, Step, text};
 
-use crate::args::Global;
-use crate::cluster::session;
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result};
-use crate::mirrored::admin::Admin;
-use crate::mirrored::reports::Asker;
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, remote};
+use crate::{output, remote};
 
 /// Seconds until a host that does not even take the connection counts as silent.
 const CONNECT: u64 = 10;

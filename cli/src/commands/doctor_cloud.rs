@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{cloud, zones};
 use hive_providers::cloud::{Check, Status};
 
-use crate::args::Global;
 use crate::error::{Result, Usage};
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::{cloud, output, zones};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use hive_deploy::connectivity::{self, Report};
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::site_folder::SiteFolder;
 use hive_site::Host;
 
-use crate::args::Global;
-use crate::cluster::session;
 use crate::error::Result;
-use crate::site_folder::SiteFolder;
 use crate::{output, remote, ssh_files};
 
 const CONNECT_SECONDS: u64 = 10;

@@ -3,14 +3,15 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use hive_operations::args::Global;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{machines, names};
 use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_runner::fault;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::site_folder::SiteFolder;
-use crate::{machines, names, output};
+use crate::output;
 
 /// The faults.
 #[derive(Debug, clap::Subcommand)]

@@ -5,13 +5,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
 use hive_builder::media::drives::{self, Drive};
+use hive_operations::args::Global;
+use hive_operations::install_media;
+use hive_operations::machines::chosen;
+use hive_operations::progress::Reporter;
+use hive_operations::site_folder::SiteFolder;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::machines::chosen;
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
-use crate::{install_media, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

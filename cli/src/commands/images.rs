@@ -7,15 +7,15 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use hive_builder::cache::{Cache, Scratch};
 use hive_builder::oci::archive::{Contents, Entry};
+use hive_operations::args::Global;
+use hive_operations::cluster::{Cluster, json, session};
+use hive_operations::images::sources::Sources;
+use hive_operations::images::{self, registry};
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
 use hive_registry::{Name, archives, preload};
 
-use crate::args::Global;
-use crate::cluster::{Cluster, json, session};
 use crate::error::{Result, Usage};
-use crate::images::sources::Sources;
-use crate::images::{self, registry};
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
 use crate::{context_folder, output};
 
 /// Arguments.

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
+use hive_operations::args::Global;
 use hive_site::sample;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
 use crate::output;
 

@@ -2,11 +2,13 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::phases::{self, Options};
+use hive_operations::roles;
+
 use super::phase_options::{Check, ServiceLimit};
-use crate::args::Global;
 use crate::error::Result;
-use crate::phases::{self, Options};
-use crate::roles;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -33,7 +35,7 @@ impl InitializeServices {
         };
         phases::run(
             global,
-            "initialize-services",
+            Phase::InitializeServices,
             options,
             roles::initialize::phase,
         )

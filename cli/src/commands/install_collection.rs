@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::roles;
+use hive_operations::site_folder::SiteFolder;
+
 use crate::error::Result;
-use crate::roles;
-use crate::site_folder::SiteFolder;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

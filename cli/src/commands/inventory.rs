@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::outside;
+use hive_operations::site_folder::SiteFolder;
 use hive_site::expanded;
 use serde_json::Value;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
-use crate::outside;
-use crate::site_folder::SiteFolder;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -42,7 +42,7 @@ impl Inventory {
         let evaluation = outside::numbered(&folder.site, &mut folder.variables)?;
         if self.ansible {
             folder.context().made()?;
-            let ansible = crate::roles::ansible(&folder, &folder.variables);
+            let ansible = hive_operations::roles::ansible(&folder, &folder.variables);
             ansible.write(&evaluation)?;
             output::data(&format!("{}\n", ansible.config_file().display()))?;
             return Ok(ExitCode::SUCCESS);

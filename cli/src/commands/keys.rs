@@ -2,13 +2,13 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::keys::{self, Request};
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
 use hive_seeds::rotation::Key;
 
-use crate::args::Global;
 use crate::error::{Result, Usage};
-use crate::keys::{self, Request};
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
 use crate::{calendar, output};
 
 /// The subcommands.

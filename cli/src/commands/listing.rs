@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::service_names;
+use hive_operations::site_folder::SiteFolder;
 use hive_site::Host;
 use serde::Serialize;
 
-use crate::args::Global;
 use crate::error::Result;
 use crate::output;
-use crate::service_names;
-use crate::site_folder::SiteFolder;
 
 /// Arguments of each.
 #[derive(Debug, clap::Args)]

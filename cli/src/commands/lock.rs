@@ -10,15 +10,16 @@ use hive_builder::lock::archive::SECURITY;
 use hive_builder::lock::{Change, Lock as LockFile};
 use hive_builder::progress::Progress;
 use hive_inventory::options::SecureBoot;
+use hive_operations::args::Global;
+use hive_operations::baking;
+use hive_operations::images;
+use hive_operations::progress::Reporter;
+use hive_operations::site_folder::SiteFolder;
 use hive_site::Stage;
 use serde::Serialize;
 
-use crate::args::Global;
-use crate::baking;
 use crate::error::{CommandError, Result};
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
-use crate::{images, output};
+use crate::output;
 
 /// The exit status of `--outdated` when there are updates, as with `dnf check-update`.
 const UPDATES_PENDING: u8 = 100;

@@ -12,12 +12,13 @@ use futures_util::StreamExt;
 use hive_repository::logs::Query;
 use hive_repository::request::Request;
 
-use crate::args::Global;
-use crate::cluster::tasks::{Running, Target, service_name};
-use crate::cluster::{self, Cluster, session};
 use crate::error::{CommandError, Result, Usage};
-use crate::repository::Remote;
-use crate::{moment, output};
+use crate::output;
+use hive_operations::args::Global;
+use hive_operations::cluster::tasks::{Running, Target, service_name};
+use hive_operations::cluster::{self, Cluster, session};
+use hive_operations::moment;
+use hive_operations::repository::Remote;
 use line::{Line, Parts, Printer};
 
 /// Arguments.

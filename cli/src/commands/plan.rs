@@ -2,10 +2,12 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
-use crate::deployment::reveal::Reveal;
+use hive_operations::args::Global;
+use hive_operations::deployment::reveal::Reveal;
+use hive_operations::{plan, zones};
+
 use crate::error::Result;
-use crate::{output, plan, zones};
+use crate::output;
 
 /// The exit status if the stage differs, as for `hive lock --outdated`.
 const DIFFERS: u8 = 100;

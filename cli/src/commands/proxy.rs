@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::proxy;
+use hive_operations::site_folder::SiteFolder;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::{output, proxy};
+use crate::output;
 
 /// Forwards until interrupted.
 ///

@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::args::Global;
-use crate::cluster::tasks::{Running, service_name};
-use crate::cluster::{self, rows, session};
+use hive_operations::args::Global;
+use hive_operations::cluster::tasks::{Running, service_name};
+use hive_operations::cluster::{self, rows, session};
+
 use crate::error::Result;
 use crate::output;
 

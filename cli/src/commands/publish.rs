@@ -3,13 +3,14 @@
 use std::process::ExitCode;
 
 use clap::builder::RangedU64ValueParser;
+use hive_operations::args::Global;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{baking, cloud};
 use hive_providers::cloud::DEFAULT_JOBS;
 
 use super::phase_options::Check;
-use crate::args::Global;
 use crate::error::Result;
-use crate::site_folder::SiteFolder;
-use crate::{baking, cloud, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -6,15 +6,16 @@ use std::time::Duration;
 use bollard::models::ServiceUpdateStatusStateEnum as State;
 use bollard::query_parameters::InspectServiceOptions;
 use hive_builder::progress::Progress;
+use hive_operations::args::Global;
+use hive_operations::cluster::tasks::{Running, service_name};
+use hive_operations::cluster::{self, Link, session};
+use hive_operations::confirmation;
+use hive_operations::progress::Reporter;
+use hive_operations::rebalance::force_update::force_update;
+use hive_operations::rebalance::spread::{self, Finding, Verdict, findings};
 
-use crate::args::Global;
-use crate::cluster::tasks::{Running, service_name};
-use crate::cluster::{self, Link, session};
 use crate::error::{CommandError, Result};
-use crate::progress::Reporter;
-use crate::rebalance::force_update::force_update;
-use crate::rebalance::spread::{self, Finding, Verdict, findings};
-use crate::{confirmation, output};
+use crate::output;
 
 /// How often the swarm is asked how far it is.
 const LOOK: Duration = Duration::from_millis(500);

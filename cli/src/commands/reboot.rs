@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::upgrade::rollout::{Options, Rollout};
+
 use crate::context_folder::write;
 use crate::error::Result;
-use crate::site_folder::SiteFolder;
-use crate::upgrade::rollout::{Options, Rollout};
 
 /// In the stage's directory during a run: the boot that each host is to end.
 const PROGRESS: &str = "reboot.json";

@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::{names, retire};
+
 use crate::error::Result;
-use crate::{names, retire};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

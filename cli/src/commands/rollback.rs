@@ -4,15 +4,16 @@ use std::process::ExitCode;
 
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
+use hive_operations::args::Global;
+use hive_operations::cluster::{self, json, session};
+use hive_operations::deployment::account::{Account, State};
+use hive_operations::deployment::connected::{Connected, told};
+use hive_operations::deployment::waiting::{self, Waiting};
+use hive_operations::names;
 use serde_json::Value;
 
-use crate::args::Global;
-use crate::cluster::{self, json, session};
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::{Connected, told};
-use crate::deployment::waiting::{self, Waiting};
 use crate::error::{CommandError, Result, Usage};
-use crate::{names, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -2,20 +2,20 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::infrastructure::published_ports;
+use hive_operations::machines::machine::How;
+use hive_operations::machines::{accelerator, chosen, wait_until_ready};
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
 use hive_providers::qemu::{Qemu, stopping};
 use hive_qemu::Accelerator;
 use hive_site::Provider;
 
 use crate::admin_key::AdminKey;
-use crate::args::Global;
 use crate::error::Result;
-use crate::infrastructure::published_ports;
-use crate::machines::machine::How;
-use crate::machines::{accelerator, chosen, wait_until_ready};
 use crate::output;
-use crate::phases::Context;
 use crate::seeds::logins;
-use crate::site_folder::SiteFolder;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

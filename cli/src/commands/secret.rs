@@ -3,14 +3,15 @@
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::secrets::{self, Source};
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{confirmation, repository};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
-use crate::args::Global;
 use crate::error::Result;
-use crate::phases::Context;
-use crate::secrets::{self, Source};
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, repository};
+use crate::output;
 
 /// Subcommands.
 #[derive(Debug, clap::Subcommand)]

@@ -5,16 +5,16 @@ use std::process::ExitCode;
 
 use hive_builder::format::seed_volume::Document;
 use hive_inventory::seed::MachineMatch;
+use hive_operations::args::Global;
+use hive_operations::machines::chosen;
+use hive_operations::site_folder::SiteFolder;
 use hive_seeds::machines::wiring::{self, Cable};
 use hive_site::{Host, Provider, Stage};
 use serde::Serialize;
 
-use crate::args::Global;
 use crate::context_folder::write;
 use crate::error::{Result, Usage};
-use crate::machines::chosen;
 use crate::seeds::{Machines, Seeder, document, logins};
-use crate::site_folder::SiteFolder;
 use crate::{output, seed_target};
 
 /// Arguments.

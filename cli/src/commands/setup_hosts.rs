@@ -3,14 +3,15 @@
 
 use std::process::ExitCode;
 
+use hive_operations::Phase;
+use hive_operations::args::Global;
+use hive_operations::phases::{self, Options};
+use hive_operations::setup::{PATIENCE, wait};
 use hive_roles::hosts::addons;
 
 use super::phase_options::{Check, HostLimit};
-use crate::args::Global;
 use crate::error::Result;
 use crate::output;
-use crate::phases::{self, Options};
-use crate::setup::{PATIENCE, wait};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]
@@ -60,7 +61,7 @@ impl SetupHosts {
             ..Options::default()
         };
         let (timeout, json) = (self.timeout, self.json);
-        phases::run(global, "setup-hosts", options, |context| {
+        phases::run(global, Phase::SetupHosts, options, |context| {
             wait(context, timeout, json)
         })
     }

@@ -3,14 +3,15 @@
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::machines::machine::Machine;
+use hive_operations::names;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::variables::Variables;
 use hive_site::{Host, Provider};
 
-use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
-use crate::machines::machine::Machine;
-use crate::site_folder::SiteFolder;
-use crate::variables::Variables;
-use crate::{names, output, remote, ssh_files};
+use crate::{output, remote, ssh_files};
 
 /// The port of Zabbix's web page on every host.
 const ZABBIX: i64 = 10052;
@@ -98,7 +99,7 @@ impl Ssh {
         for forward in self.forwards(variables, &name) {
             if forward.ends_with(&format!(":{ZABBIX}"))
                 && forward.starts_with("localhost:")
-                && let Some(hint) = crate::zabbix::login_hint(&context, &forward)
+                && let Some(hint) = hive_operations::zabbix::login_hint(&context, &forward)
             {
                 output::say(&hint);
             }
@@ -140,8 +141,8 @@ fn never_started(what: &str) -> CommandError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::variables::Given;
     use clap::{Args as _, FromArgMatches as _};
+    use hive_operations::variables::Given;
     use hive_site::StageName;
 
     fn forwards(words: &[&str], kept: &Given) -> Vec<String> {

@@ -3,17 +3,18 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use hive_operations::args::Global;
+use hive_operations::mirrored::reports;
+use hive_operations::phases::Context;
+use hive_operations::roles;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::site_status::{self, HostStatus, services};
+use hive_operations::upgrade::outdated::Notices;
 use hive_site::Stage;
 use hive_storage::status as volumes;
 
-use crate::args::Global;
 use crate::error::Result;
-use crate::mirrored::reports;
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::site_status::{self, HostStatus, services};
-use crate::upgrade::outdated::Notices;
-use crate::{output, roles};
+use crate::output;
 
 /// How long `--watch` listens before it judges again though no host said anything.
 const PAUSE: Duration = Duration::from_secs(2);

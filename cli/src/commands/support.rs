@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::site_folder::SiteFolder;
 use hive_ssh::support;
 use hive_upgrade::client::in_parallel;
 
 use super::phase_options::HostLimit;
-use crate::args::Global;
 use crate::context_folder::write;
 use crate::error::{Result, Usage};
-use crate::site_folder::SiteFolder;
 use crate::{output, remote, ssh_files};
 
 const CONNECT_TIMEOUT: u64 = 20;

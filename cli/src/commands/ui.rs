@@ -11,16 +11,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use anyhow::Context;
+use hive_operations::args::Global;
+use hive_operations::cluster::{Cluster, Link, session};
+use hive_operations::site_folder::SiteFolder;
 use hive_system::{Failure, Program};
 use hive_ui::server::Title;
 use hive_ui::watch::{Board, Connecting};
 use hive_ui::{Connector, Server};
 
-use crate::args::Global;
-use crate::cluster::{Cluster, Link, session};
 use crate::error::Result;
 use crate::output;
-use crate::site_folder::SiteFolder;
 
 /// Options of `hive ui`.
 #[derive(Debug, clap::Args)]

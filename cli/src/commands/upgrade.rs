@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::upgrade::image::{self, BOOT_TIMEOUT};
+use hive_operations::upgrade::rollout::Options;
+
 use crate::error::Result;
-use crate::upgrade::image::{self, BOOT_TIMEOUT};
-use crate::upgrade::rollout::Options;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

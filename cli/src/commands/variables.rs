@@ -5,18 +5,19 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use hive_operations::args::Global;
+use hive_operations::names;
+use hive_operations::site_folder;
+use hive_operations::variables::definition::{self, Definition, Scope, TABLE};
+use hive_operations::variables::store::Store;
+use hive_operations::variables::value::{Kind, without_password, words};
+use hive_operations::variables::{GLOBAL, Resolved, Source};
 use hive_site::StageName;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
-use crate::site_folder;
-use crate::variables::definition::{self, Definition, Scope, TABLE};
-use crate::variables::store::Store;
-use crate::variables::value::{Kind, without_password, words};
-use crate::variables::{GLOBAL, Resolved, Source};
-use crate::{names, output};
+use crate::output;
 
 /// Stands for a credential that is not shown.
 const HIDDEN: &str = "(hidden)";

@@ -4,16 +4,17 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
+use hive_operations::args::Global;
+use hive_operations::cluster::{Cluster, session};
+use hive_operations::deployment::connected::Connected;
+use hive_operations::mirrored::comparing::{self, Comparison};
+use hive_operations::mirrored::reports::Asker;
+use hive_operations::mirrored::there;
+use hive_operations::names;
+use hive_operations::site_folder::SiteFolder;
 
-use crate::args::Global;
-use crate::cluster::{Cluster, session};
-use crate::deployment::connected::Connected;
 use crate::error::{CommandError, Result, Usage};
-use crate::mirrored::comparing::{self, Comparison};
-use crate::mirrored::reports::Asker;
-use crate::mirrored::there;
-use crate::site_folder::SiteFolder;
-use crate::{names, output};
+use crate::output;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -2,11 +2,12 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::site_status;
+
 use crate::error::Result;
 use crate::output;
-use crate::site_folder::SiteFolder;
-use crate::site_status;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

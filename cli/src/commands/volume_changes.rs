@@ -5,19 +5,20 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::desired::{self, Purpose};
+use hive_operations::mirrored::admin::{Admin, refusal};
+use hive_operations::mirrored::wanted;
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::{machines, names};
 use hive_storage::{Observation, Plan, accept, adopt, relocate, snapshots};
 use hive_volumes::VolumeName;
 use hive_volumes::storage::{Kind, SnapshotName};
 
-use crate::args::Global;
-use crate::cluster::session;
-use crate::desired::{self, Purpose};
 use crate::error::{Result, Usage};
-use crate::mirrored::admin::{Admin, refusal};
-use crate::mirrored::wanted;
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::{machines, names, output};
+use crate::output;
 
 /// How long to wait for a volume to become usable, in seconds.
 const TIMEOUT: u32 = 600;

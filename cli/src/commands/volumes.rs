@@ -7,14 +7,14 @@ use hive_storage::status as volumes;
 
 use super::verify::Verify;
 use super::volume_changes::{Accept, Adopt, Move, Snapshot, open};
-use crate::args::Global;
-use crate::cluster::{Cluster, session};
 use crate::context_folder::ContextFolder;
-use crate::deployment::connected::Connected;
 use crate::error::{Result, Usage};
-use crate::mirrored::reports::Asker;
-use crate::mirrored::there;
 use crate::output;
+use hive_operations::args::Global;
+use hive_operations::cluster::{Cluster, session};
+use hive_operations::deployment::connected::Connected;
+use hive_operations::mirrored::reports::Asker;
+use hive_operations::mirrored::there;
 use hive_site::Stage;
 
 /// Arguments.

@@ -11,10 +11,10 @@ use hive_ssh::cluster::frames::{Frames, Output};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::Global;
-use crate::cluster::tasks::{Running, container};
-use crate::cluster::{self, Cluster, Hijacked, Link, session};
 use crate::error::{Result, Usage};
+use hive_operations::args::Global;
+use hive_operations::cluster::tasks::{Running, container};
+use hive_operations::cluster::{self, Cluster, Hijacked, Link, session};
 use terminal::Raw;
 
 /// Arguments.

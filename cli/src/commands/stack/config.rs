@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use hive_compose::Surroundings;
+use hive_operations::args::Global;
+use hive_operations::stack::sources::Sources;
 
 use super::files::Files;
-use crate::args::Global;
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::stack::sources::Sources;
 
 /// The real name is not known, and the shortest one rejects no service name as too long.
 const STACK_NAME: &str = "s";

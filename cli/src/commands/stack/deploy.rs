@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
+use hive_operations::args::Global;
+use hive_operations::deployment::reveal::Reveal;
+use hive_operations::deployment::waiting::Waiting;
+use hive_operations::stack::deploy::{Deployment, ResolveImage};
+use hive_operations::stack::sources::Sources;
+
 use super::files::Files;
-use crate::args::Global;
-use crate::deployment::reveal::Reveal;
-use crate::deployment::waiting::Waiting;
 use crate::error::Result;
-use crate::stack::deploy::{Deployment, ResolveImage};
-use crate::stack::sources::Sources;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

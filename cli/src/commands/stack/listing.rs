@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
-use crate::cluster::{self, session};
+use hive_operations::args::Global;
+use hive_operations::cluster::{self, session};
+use hive_operations::stack::listing::{check, read, services, stacks, tasks};
+
 use crate::commands::ps;
 use crate::error::Result;
 use crate::output;
-use crate::stack::listing::{check, read, services, stacks, tasks};
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

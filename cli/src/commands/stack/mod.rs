@@ -8,7 +8,8 @@ mod removal;
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+
 use crate::error::Result;
 
 /// Arguments.

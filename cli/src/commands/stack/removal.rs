@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::args::Global;
+use hive_operations::args::Global;
+use hive_operations::stack::removal::Removal;
+
 use crate::error::Result;
-use crate::stack::removal::Removal;
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -9,18 +9,19 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::value_parser;
+use hive_operations::args::Global;
+use hive_operations::cluster::session;
+use hive_operations::site_folder;
+use hive_operations::variables::Variables;
+use hive_operations::variables::definition::PHASES;
 use hive_runner::copy::{Settings, TestCopy};
 use hive_runner::failover::Cut;
 use hive_runner::report::{Case, Outcome, Report};
 use hive_runner::run::Run;
 use hive_runner::scripts;
 
-use crate::args::Global;
-use crate::cluster::session;
 use crate::error::{Result, Usage};
-use crate::variables::Variables;
-use crate::variables::definition::PHASES;
-use crate::{output, site_folder};
+use crate::output;
 
 const WEEK: u64 = 7 * 24 * 3600;
 

@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
+use hive_operations::args::Global;
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
+use hive_operations::variables::definition::{Definition, PHASES, Scope, TABLE};
+use hive_operations::variables::store::Store;
+use hive_operations::variables::{GLOBAL, Source, Variables};
+use hive_operations::vault::Vault;
+use hive_operations::{check, secrets};
 use hive_runner::copy::{Settings, TestCopy};
 use hive_site::StageName;
 
-use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
-use crate::phases::Context;
-use crate::site_folder::SiteFolder;
-use crate::variables::definition::{Definition, PHASES, Scope, TABLE};
-use crate::variables::store::Store;
-use crate::variables::{GLOBAL, Source, Variables};
-use crate::vault::Vault;
-use crate::{check, secrets};
 
 /// Variables that describe the real hosts or the operator's connections to them.
 const STATE: [&str; 7] = [

@@ -4,6 +4,9 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use hive_operations::mirrored::reports;
+use hive_operations::repository::Remote;
+use hive_operations::site_status::{self, HostStatus};
 use hive_repository::backup::Listing;
 use hive_repository::request::Request;
 use hive_site::Stage;
@@ -12,9 +15,6 @@ use hive_ui::stage::{self as page, Backup, HostImage, VirtualIp, Volume};
 use hive_ui::watch::Board;
 
 use crate::context_folder::ContextFolder;
-use crate::mirrored::reports;
-use crate::repository::Remote;
-use crate::site_status::{self, HostStatus};
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 const BACKUP_INTERVAL: Duration = Duration::from_secs(30);

@@ -1,71 +1,44 @@
 //! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phase_context::Context`] to:
 //!
-//! | module | operation |
+//! | module | subject |
 //! |---|---|
-//! | [`check`], [`plan`], [`apply`] | validates the site, compares it with the stage, and applies the differences |
-//! | [`sequence`], [`phases`] | runs phases |
-//! | [`baking`], [`exports`], [`install_media`] | builds the host image and its formats |
-//! | [`zones`], [`infrastructure`] | creates machines |
-//! | [`setup`] | waits for hosts, and delivers seeds and settings |
-//! | [`images`], [`roles`] | builds container images and runs Ansible roles |
-//! | [`desired`], [`deployment`] | plans and deploys networks and services |
-//! | [`stack`] | deploys, lists and removes stacks |
-//! | [`volumes`], [`mirrored`], [`retire`] | manages volumes, and removes hosts |
-//! | [`site_status`] | queries hosts and services |
-//! | [`upgrade`], [`keys`] | replaces host images and keys |
-//! | [`repository`], [`zabbix`] | configures backups, logs and monitoring |
+//! | [`invocation`] | options, variables, prompts and progress |
+//! | [`site`] | reads and validates the inventory and its secrets |
+//! | [`workflow`] | plans changes and runs each [`Phase`] |
+//! | [`provisioning`] | builds the host image and creates machines |
+//! | [`hosts`] | sets up, queries, upgrades and retires hosts |
+//! | [`access`] | keys and logins |
+//! | [`workloads`] | container images, services and stacks |
+//! | [`storage`] | volumes |
+//! | [`repository`] | backups, logs and monitoring |
 
-pub mod apply;
-pub mod args;
-pub mod baking;
-pub mod check;
-pub mod cloud;
-pub mod cluster;
-pub mod confirmation;
-pub mod credentials;
-pub mod deployment;
-pub mod desired;
-pub mod dry_run;
-pub mod exports;
-pub mod hive_variables;
-pub mod hive_wide;
-pub mod images;
-pub mod infrastructure;
-pub mod install_media;
-pub mod keys;
-pub mod machines;
-pub mod mirrored;
-pub mod moment;
-pub mod names;
-pub mod outside;
-pub mod pending;
-pub mod phase_context;
-pub mod phase_inputs;
-pub mod phase_options;
-pub mod phases;
-pub mod plan;
-pub mod progress;
-pub mod proxy;
-pub mod random;
-pub mod rebalance;
+pub mod access;
+pub mod hosts;
+pub mod invocation;
+pub mod provisioning;
 pub mod repository;
-pub mod retire;
-pub mod roles;
-pub mod secrets;
-pub mod sequence;
-pub mod service_names;
-pub mod setup;
-pub mod site_folder;
-pub mod site_status;
-pub mod stack;
+pub mod site;
+pub mod storage;
 #[cfg(test)]
 mod test_stages;
-pub mod upgrade;
-pub mod variables;
-pub mod vault;
-pub mod volumes;
-pub mod zabbix;
-pub mod zones;
+pub mod workflow;
+pub mod workloads;
+
+pub use workflow::phase::Phase;
+
+// The paths of release 0.2.0. New modules are not added here.
+pub use access::{credentials, keys};
+pub use hosts::{retire, setup, site_status, upgrade};
+pub use invocation::{args, confirmation, moment, names, phase_options, progress, variables};
+pub use provisioning::{baking, cloud, exports, infrastructure, install_media, machines, zones};
+pub use repository::zabbix;
+pub use site::{
+    check, dry_run, hive_variables, hive_wide, outside, proxy, random, secrets, service_names,
+    site_folder, vault,
+};
+pub use storage::{mirrored, volumes};
+pub use workflow::{apply, pending, phase_context, phase_inputs, phases, plan, sequence};
+pub use workloads::{cluster, deployment, desired, images, rebalance, roles, stack};
 
 use hive_context::{calendar, context_folder, error, output};
 use hive_seeds::{admin_key, known_swarm, seeds, site_keys};

@@ -4,6 +4,7 @@ pub mod alerts;
 pub mod config;
 pub mod kit;
 mod unheeded;
+pub mod zabbix;
 
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::PathBuf;

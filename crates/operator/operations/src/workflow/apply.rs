@@ -5,8 +5,9 @@ use std::fs::File;
 
 use anyhow::{Context as _, anyhow};
 
+use crate::Phase;
 use crate::args::Global;
-use crate::deployment::waiting::{NotStarted, Waiting};
+use crate::deployment::waiting::Waiting;
 use crate::deployment::{networks, services};
 use crate::desired::{self, Purpose};
 use crate::error::{CommandError, Interrupted, Result};
@@ -14,8 +15,8 @@ use crate::pending::Pending;
 use crate::phase_context::{Context, Options};
 use crate::phase_inputs::Inputs;
 use crate::plan::{Action, Kind, Plan};
+use crate::sequence::initialize_started;
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::PHASES;
 use crate::{baking, infrastructure, output, phases, repository, roles, setup, upgrade, volumes};
 
 /// One run of `hive apply`.
@@ -96,14 +97,14 @@ impl Apply<'_> {
         // A reinstalled repository host has an empty registry.
         let builds =
             plan.has(&[Kind::ContainerImage]) || (sets_up && facts.usable_hosts.is_empty());
-        self.phase("build-images", builds, roles::build::phase)?;
+        self.phase(Phase::BuildImages, builds, roles::build::phase)?;
         let needs = |kinds: &[Kind]| !facts.swarm_compared || plan.has(kinds);
         self.phase(
-            "build-volumes",
+            Phase::BuildVolumes,
             needs(&[Kind::Volume, Kind::Machine]),
             volumes::phase,
         )?;
-        self.phase("build-networks", needs(&[Kind::Network]), |context| {
+        self.phase(Phase::BuildNetworks, needs(&[Kind::Network]), |context| {
             networks::build(context, false)
         })?;
         let how = services::How {
@@ -124,21 +125,14 @@ impl Apply<'_> {
             Kind::Config,
             Kind::Service,
         ]) || (builds && !Pending::load(&self.folder.context())?.deploy.is_empty());
-        if let Err(error) = self.phase("deploy-services", deploys, |context| {
+        if let Err(error) = self.phase(Phase::DeployServices, deploys, |context| {
             services::deploy(context, &how)
         }) {
-            if let Some(NotStarted { failed, .. }) = error.downcast_ref()
-                && let Err(also) = self.initialize(failed)
-            {
-                if also.downcast_ref::<Interrupted>().is_some() {
-                    return Err(also);
-                }
-                output::say(also.text().trim_end());
-            }
+            initialize_started(&error, |failed| self.initialize(failed))?;
             return Err(error);
         }
         self.initialize(&[])?;
-        let last = PHASES[PHASES.len() - 1];
+        let last = Phase::InitializeServices.name();
         if sets_up
             || deploys
             || self.folder.variables.text("start_phase") != Some(last)
@@ -163,17 +157,19 @@ impl Apply<'_> {
         let has_machines = plan.has(&[Kind::Machine]);
         if has_machines {
             // The next run then waits for hosts that are still booting.
-            self.folder.variables.save_start_phase(PHASES[0])?;
+            self.folder
+                .variables
+                .save_start_phase(Phase::BuildInfra.name())?;
         }
         if plan.facts.machines_compared {
-            self.phase("build-infra", has_machines, infrastructure::build)?;
+            self.phase(Phase::BuildInfra, has_machines, infrastructure::build)?;
         }
         let set_up = || {
             let options = Options::new(false, false, plan.facts.usable_hosts.clone());
             phases::run_in(
                 self.folder,
                 self.global,
-                "setup-hosts",
+                Phase::SetupHosts,
                 options,
                 setup::phase,
             )
@@ -194,7 +190,7 @@ impl Apply<'_> {
     /// Runs a phase if it is needed. Otherwise the stage matches its inputs, which is recorded.
     fn phase(
         &self,
-        name: &'static str,
+        name: Phase,
         is_needed: bool,
         work: impl FnOnce(&Context<'_>) -> Result<()>,
     ) -> Result<()> {
@@ -207,7 +203,7 @@ impl Apply<'_> {
 
     /// Initializes the services that this run or an earlier one created, except those that `failed` to start.
     fn initialize(&self, failed: &[String]) -> Result<()> {
-        const PHASE: &str = "initialize-services";
+        const PHASE: Phase = Phase::InitializeServices;
         let pending = Pending::load(&self.folder.context())?.initialize;
         if pending.is_empty() {
             return Ok(());
@@ -239,7 +235,7 @@ impl Apply<'_> {
         let context = Context::for_phase(
             self.global,
             self.folder,
-            "deploy-services",
+            Phase::DeployServices,
             Options::default(),
         )?;
         let (reading, ..) = desired::reading(&context, Purpose::Look)?;

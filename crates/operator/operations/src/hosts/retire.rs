@@ -14,6 +14,7 @@ use hive_storage::{Plan, relocate, retire};
 use hive_system::atomic::{self, Durability};
 use hive_upgrade::swarm::{self, Availability, Change, Swarm};
 
+use crate::Phase;
 use crate::args::Global;
 use crate::cluster::{Cluster, session};
 use crate::error::{CommandError, Result, Usage};
@@ -69,7 +70,7 @@ pub fn run(global: &Global, request: Request<'_>) -> Result<()> {
     }
     let folder = SiteFolder::open(global)?;
     let phase = |name| Context::for_phase(global, &folder, name, Options::default());
-    let context = phase("build-volumes")?;
+    let context = phase(Phase::BuildVolumes)?;
     if context.stage.drbd.module != DrbdModule::Kernel {
         // Takes the host out of DRBD 9 volumes.
         volumes::phase(&context)?;
@@ -79,7 +80,7 @@ pub fn run(global: &Global, request: Request<'_>) -> Result<()> {
         remove(&admin, &host).await
     };
     session::run_part(removal, || INTERRUPTED.into())?;
-    setup::phase(&phase("setup-hosts")?)?;
+    setup::phase(&phase(Phase::SetupHosts)?)?;
     output::say(&format!(
         "{} is retired. Its disks still hold data and keys; see docs/security.md before they leave your control.",
         host.short_name()

@@ -2,11 +2,11 @@
 
 use hive_providers::cloud::{can_spread, is_new};
 
+use crate::Phase;
 use crate::args::Global;
 use crate::dry_run::Network;
 use crate::error::Result;
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::PHASES;
 use crate::{check, cloud, machines, output, ssh_files};
 
 /// Returns the options with which the site shows the chosen subnets. Creating the stage records them.
@@ -29,13 +29,13 @@ pub fn for_plan(global: &Global) -> Result<Global> {
 
 fn is_at_start(folder: &SiteFolder, first: Option<&str>) -> bool {
     let first = first.or(folder.variables.text("start_phase"));
-    first.is_none_or(|phase| phase == PHASES[0])
+    first.is_none_or(|phase| phase == Phase::BuildInfra.name())
 }
 
 /// Reports the site's errors before credentials are needed.
 fn checked(global: &Global, creates: bool) -> Result<bool> {
     if creates {
-        check::require(global, PHASES[0])?;
+        check::require(global, Phase::BuildInfra)?;
     }
     Ok(creates)
 }

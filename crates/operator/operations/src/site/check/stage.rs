@@ -13,6 +13,7 @@ use hive_site::service::{ImageBase, Reading};
 use hive_site::{Diagnostics, SourceFile};
 
 use super::Finding;
+use crate::Phase;
 use crate::args::Global;
 use crate::desired::{self, Purpose};
 use crate::dry_run::Network;
@@ -21,8 +22,8 @@ use crate::phase_context::{Context, Options};
 use crate::site_folder::{self, SiteFolder};
 use crate::{baking, outside, repository, roles, service_names, zabbix};
 
-const DEPLOY: &str = "deploy-services";
-const INITIALIZE: &str = "initialize-services";
+const DEPLOY: Phase = Phase::DeployServices;
+const INITIALIZE: Phase = Phase::InitializeServices;
 
 /// How much to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +63,7 @@ struct Checker {
 
 impl Checker {
     /// Records the error of a step that the phase `stops` also takes.
-    fn run<T>(&mut self, stops: Option<&'static str>, result: Result<T>) -> Option<T> {
+    fn run<T>(&mut self, stops: Option<Phase>, result: Result<T>) -> Option<T> {
         let error = match result {
             Ok(value) => return Some(value),
             Err(error) => error,
@@ -104,12 +105,12 @@ impl Checker {
 
     fn stage(&mut self, global: &Global, folder: &SiteFolder, scope: Scope) -> Result<()> {
         let context = |phase| Context::for_phase(global, folder, phase, Options::default());
-        let (setup, deploy) = (context("setup-hosts")?, context(DEPLOY)?);
+        let (setup, deploy) = (context(Phase::SetupHosts)?, context(DEPLOY)?);
         let first = self.findings.len();
         if setup.stage.provider.is_cloud() {
-            self.run(Some("build-infra"), cloud(&context("build-infra")?));
+            self.run(Some(Phase::BuildInfra), cloud(&context(Phase::BuildInfra)?));
         }
-        self.run(Some("setup-hosts"), host_settings(&setup));
+        self.run(Some(Phase::SetupHosts), host_settings(&setup));
         let for_roles = self.run(Some(INITIALIZE), roles::selected(&context(INITIALIZE)?));
         let generated = Generated::of(&deploy)?;
         self.services(&deploy, &generated);

@@ -12,6 +12,7 @@ use hive_upgrade::changes;
 use hive_upgrade::client::in_parallel;
 
 use super::{Action, Change, Kind, Plan};
+use crate::Phase;
 use crate::error::Result;
 use crate::phase_context::Context;
 use crate::phase_inputs::Inputs;
@@ -25,10 +26,8 @@ const MAX_REASONS: usize = 8;
 
 /// Whether `setup-hosts` has not completed since the machines were last created or started.
 pub fn is_new(context: &Context<'_>) -> bool {
-    matches!(
-        context.variables.text("start_phase"),
-        None | Some("build-infra" | "setup-hosts")
-    )
+    let start = context.variables.text("start_phase");
+    start.is_none_or(|name| Phase::named(name).is_ok_and(|phase| phase <= Phase::SetupHosts))
 }
 
 /// The names of the hosts that are not among those `known` to ssh.
@@ -58,10 +57,10 @@ pub fn machines(
     }
     let absent = absent(context, known);
     let all_respond = statuses.iter().all(|host| host.status.is_some());
-    let recorded = Inputs::recorded(&context.private, "build-infra");
-    let current = Inputs::current(context.global, context.folder, "build-infra")?;
+    let recorded = Inputs::recorded(&context.private, Phase::BuildInfra);
+    let current = Inputs::current(context.global, context.folder, Phase::BuildInfra)?;
     let is_unchanged = recorded.as_ref() == Some(&current);
-    let was_interrupted = context.variables.text("start_phase") == Some("build-infra");
+    let was_interrupted = context.variables.text("start_phase") == Some(Phase::BuildInfra.name());
     let mut action = if absent.is_empty() {
         Action::Update
     } else {
@@ -222,9 +221,9 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
             "wait until all hosts are ready and form one swarm, then apply their settings"
                 .to_owned(),
         );
-    } else if let Some(old) = Inputs::recorded(&context.private, "setup-hosts") {
+    } else if let Some(old) = Inputs::recorded(&context.private, Phase::SetupHosts) {
         let changed =
-            Inputs::current(context.global, context.folder, "setup-hosts")?.changed_since(&old);
+            Inputs::current(context.global, context.folder, Phase::SetupHosts)?.changed_since(&old);
         details.extend(
             changed
                 .into_iter()

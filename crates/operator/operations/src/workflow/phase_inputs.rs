@@ -15,6 +15,7 @@ use hive_site::service::ImageBase;
 use hive_site::service::model::{Material, Services};
 use ring::digest::{SHA256, digest};
 
+use crate::Phase;
 use crate::args::Global;
 use crate::context_folder::{self, ContextFolder};
 use crate::desired::{self, Purpose};
@@ -38,7 +39,8 @@ pub struct Inputs(BTreeMap<String, String>);
 
 impl Inputs {
     /// The phase's inputs in the site as it is now.
-    pub fn current(global: &Global, folder: &SiteFolder, phase: &'static str) -> Result<Self> {
+    pub fn current(global: &Global, folder: &SiteFolder, phase: impl AsRef<str>) -> Result<Self> {
+        let phase = Phase::named(phase)?;
         let mut context = Context::for_phase(global, folder, phase, Options::default())?;
         context.variables = context.variables.into_dry_run(Network::Offline);
         let mut inputs = Self::default();
@@ -48,32 +50,33 @@ impl Inputs {
             )
         };
         match phase {
-            "build-infra" => inputs.add_machines(&context)?,
-            "setup-hosts" => inputs.add_host_settings(&context)?,
-            "build-images" => inputs.add_images(&context)?,
-            "build-volumes" => {
+            Phase::BuildInfra => inputs.add_machines(&context)?,
+            Phase::SetupHosts => inputs.add_host_settings(&context)?,
+            Phase::BuildImages => inputs.add_images(&context)?,
+            Phase::BuildVolumes => {
                 for (name, volume) in services()?.volumes {
                     inputs.add(format!("volume {name}"), volume.kind);
                 }
             }
-            "build-networks" => {
+            Phase::BuildNetworks => {
                 for (name, network) in services()?.networks {
                     inputs.add(format!("network {name}"), network);
                 }
             }
-            "deploy-services" => inputs.add_services(&context, services()?)?,
-            _ => {}
+            Phase::DeployServices => inputs.add_services(&context, services()?)?,
+            Phase::InitializeServices => {}
         }
         Ok(inputs)
     }
 
     /// The inputs of the phase's last complete run, if they were recorded.
-    pub fn recorded(private: &ContextFolder, phase: &str) -> Option<Self> {
-        load(private).remove(phase).map(Self)
+    pub fn recorded(private: &ContextFolder, phase: impl AsRef<str>) -> Option<Self> {
+        load(private).remove(phase.as_ref()).map(Self)
     }
 
     /// Records them as those of a complete run.
-    pub fn record(self, private: &ContextFolder, phase: &str) -> Result<()> {
+    pub fn record(self, private: &ContextFolder, phase: impl AsRef<str>) -> Result<()> {
+        let phase = phase.as_ref();
         let _guard = private.clone().made()?.lock()?;
         let mut all = load(private);
         if all.get(phase) == Some(&self.0) {

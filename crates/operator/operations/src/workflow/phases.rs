@@ -3,19 +3,18 @@
 
 use std::process::ExitCode;
 
+use crate::Phase;
 use crate::args::Global;
-use crate::error::{Bug, Result};
+use crate::error::Result;
 pub use crate::phase_context::{Context, Options, not_here};
 use crate::phase_inputs::Inputs;
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::PHASES;
 use crate::variables::value::without_password;
 use crate::{calendar, output};
 
-/// The position of a phase in [`PHASES`].
+/// The position of a phase in [`Phase::ALL`].
 pub fn index(name: &str) -> Result<usize> {
-    let found = PHASES.iter().position(|phase| *phase == name);
-    found.ok_or_else(|| Bug(format!("there is no phase `{name}`")).into())
+    Ok(Phase::named(name)? as usize)
 }
 
 /// Runs one phase as its command: opens the site, does the work, and remembers how far the stage has come.
@@ -24,7 +23,7 @@ pub fn index(name: &str) -> Result<usize> {
 /// The site can't be read, or the phase fails; nothing is remembered then.
 pub fn run(
     global: &Global,
-    name: &'static str,
+    name: impl AsRef<str>,
     options: Options,
     work: impl FnOnce(&Context<'_>) -> Result<()>,
 ) -> Result<ExitCode> {
@@ -40,11 +39,11 @@ pub fn run(
 pub fn run_in(
     folder: &SiteFolder,
     global: &Global,
-    name: &'static str,
+    name: impl AsRef<str>,
     options: Options,
     work: impl FnOnce(&Context<'_>) -> Result<()>,
 ) -> Result<()> {
-    let position = index(name)?;
+    let name = Phase::named(name)?;
     let context = Context::for_phase(global, folder, name, options)?;
     output::say(&format!(
         "=== PHASE {name} START at {} ===",
@@ -57,7 +56,7 @@ pub fn run_in(
     }
     // Addon roles may be edited while they run. The inputs of other phases include files that they generate.
     let current = || Inputs::current(global, folder, name);
-    let before = (name == "setup-hosts").then(current);
+    let before = (name == Phase::SetupHosts).then(current);
     if let Err(error) = work(&context) {
         output::say(&format!(
             "=== PHASE {name} FAILED at {} ===",
@@ -68,7 +67,7 @@ pub fn run_in(
     if context.options.is_whole() {
         context
             .variables
-            .save_start_phase(next(position, context.options.destroy))?;
+            .save_start_phase(next(name, context.options.destroy).name())?;
         let inputs = match context.options.destroy {
             true => Ok(Inputs::default()),
             false => before.unwrap_or_else(current),
@@ -83,9 +82,8 @@ pub fn run_in(
 }
 
 /// The phase to go on with after this one.
-fn next(position: usize, destroyed: bool) -> &'static str {
-    let next = if destroyed { position } else { position + 1 };
-    PHASES[next.min(PHASES.len() - 1)]
+fn next(phase: Phase, destroyed: bool) -> Phase {
+    if destroyed { phase } else { phase.next() }
 }
 
 /// How to go on from a phase.
@@ -102,8 +100,11 @@ mod tests {
 
     #[test]
     fn the_next_phase_follows_the_last_stays() {
-        assert_eq!(next(0, false), "setup-hosts");
-        assert_eq!(next(5, true), "deploy-services");
-        assert_eq!(next(6, false), "initialize-services");
+        assert_eq!(next(Phase::BuildInfra, false), Phase::SetupHosts);
+        assert_eq!(next(Phase::DeployServices, true), Phase::DeployServices);
+        assert_eq!(
+            next(Phase::InitializeServices, false),
+            Phase::InitializeServices
+        );
     }
 }

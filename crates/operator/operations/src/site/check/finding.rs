@@ -5,6 +5,8 @@ use std::fmt;
 use hive_site::{Diagnostic, Excerpt, Severity, StageName};
 use serde::{Serialize, Serializer};
 
+use crate::Phase;
+
 /// An error or warning.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
@@ -13,7 +15,7 @@ pub struct Finding {
     /// The stages that it was found in; empty for a file that all share.
     pub stages: Vec<StageName>,
     /// The last phase that would fail because of it.
-    pub(super) stops: Option<&'static str>,
+    pub(super) stops: Option<Phase>,
     /// Whether it may disappear once a phase has generated a file.
     pub(super) is_deferred: bool,
 }
@@ -63,7 +65,7 @@ impl Finding {
         self
     }
 
-    pub(super) fn stops(self, phase: &'static str) -> Self {
+    pub(super) fn stops(self, phase: Phase) -> Self {
         Self {
             stops: Some(phase),
             ..self

@@ -1,52 +1,61 @@
 //! Runs the phases in order, for `hive all`.
 
+use crate::Phase;
 use crate::args::Global;
 use crate::deployment::waiting::NotStarted;
 use crate::deployment::{networks, services};
-use crate::error::{Bug, Interrupted, Result};
+use crate::error::{CommandError, Interrupted, Result};
 use crate::phase_inputs::Inputs;
 use crate::phases::{Context, Options, go_on, index, run_in};
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::PHASES;
 use crate::{check, infrastructure, output, roles, setup, volumes};
 
 /// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
 pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64) -> Result<()> {
-    let (skipped, remaining) = PHASES.split_at(index(first)?);
+    let (skipped, remaining) = Phase::ALL.split_at(index(first)?);
     check::require(global, first)?;
     warn_of_changes(global, folder, skipped);
     for &phase in remaining {
         let work = |context: &Context<'_>| match phase {
-            "build-infra" => infrastructure::build(context),
-            "setup-hosts" => setup::phase(context),
-            "build-images" => roles::build::phase(context),
-            "build-volumes" => volumes::phase(context),
-            "build-networks" => networks::build(context, false),
-            "deploy-services" => {
+            Phase::BuildInfra => infrastructure::build(context),
+            Phase::SetupHosts => setup::phase(context),
+            Phase::BuildImages => roles::build::phase(context),
+            Phase::BuildVolumes => volumes::phase(context),
+            Phase::BuildNetworks => networks::build(context, false),
+            Phase::DeployServices => {
                 let mut how = services::How::default();
                 how.waiting.timeout = timeout;
                 services::deploy(context, &how)
             }
-            "initialize-services" => roles::initialize::phase(context),
-            other => Err(Bug(format!("there is no phase `{other}`")).into()),
+            Phase::InitializeServices => roles::initialize::phase(context),
         };
         if let Err(error) = run_in(folder, global, phase, Options::default(), work) {
-            if let Some(NotStarted { failed, .. }) = error.downcast_ref()
-                && let Err(also) = initialize_except(global, folder, failed)
-            {
-                if also.downcast_ref::<Interrupted>().is_some() {
-                    return Err(also);
-                }
-                output::say(also.text().trim_end());
-            }
-            return Err(error.hint(go_on(folder, phase)));
+            initialize_started(&error, |failed| initialize_except(global, folder, failed))?;
+            return Err(error.hint(go_on(folder, phase.name())));
         }
     }
     Ok(())
 }
 
+/// If `error` is that some services did not start, calls `initialize` with their names, so that it initializes the
+/// others. Its own failure is only printed, unless it was interrupted.
+pub(super) fn initialize_started(
+    error: &CommandError,
+    initialize: impl FnOnce(&[String]) -> Result<()>,
+) -> Result<()> {
+    if let Some(NotStarted { failed, .. }) = error.downcast_ref()
+        && let Err(also) = initialize(failed)
+    {
+        if also.downcast_ref::<Interrupted>().is_some() {
+            return Err(also);
+        }
+        output::say(also.text().trim_end());
+    }
+    Ok(())
+}
+
 /// Warns of each skipped phase whose inputs changed since it last ran.
-fn warn_of_changes(global: &Global, folder: &SiteFolder, skipped: &[&'static str]) {
+fn warn_of_changes(global: &Global, folder: &SiteFolder, skipped: &[Phase]) {
     for &phase in skipped {
         let Some(old) = Inputs::recorded(&folder.context(), phase) else {
             continue;
@@ -80,7 +89,7 @@ fn initialize_except(global: &Global, folder: &SiteFolder, failed: &[String]) ->
     run_in(
         folder,
         global,
-        "initialize-services",
+        Phase::InitializeServices,
         options,
         roles::initialize::phase,
     )

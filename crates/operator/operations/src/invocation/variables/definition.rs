@@ -86,16 +86,9 @@ impl Definition {
 /// The stages, in the order in which options are listed.
 pub const STAGES: &[&str] = &["production", "staging", "private"];
 /// The phases, in their order.
-pub const PHASES: &[&str] = &[
-    "build-infra",
-    "setup-hosts",
-    "build-images",
-    "build-volumes",
-    "build-networks",
-    "deploy-services",
-    "initialize-services",
-];
+pub const PHASES: &[&str] = &Phase::NAMES;
 
+use crate::Phase;
 use Kind::{Boolean, Dict, Directory, Enum, Integer, Text};
 use Scope::{Global, Stage, Unkept};
 
@@ -135,7 +128,7 @@ pub static TABLE: &[Definition] = &[
         Stage,
         "phase at which `hive all` resumes",
     )
-    .default("build-infra"),
+    .default(Phase::BuildInfra.name()),
     Definition::new("phase", Enum(PHASES), Unkept, "current phase").injected("hive_phase"),
     Definition::new("limit_target", Text, Unkept, "value of -l").injected("hive_limit"),
     Definition::new("destroy", Boolean, Unkept, "given by -D").injected("hive_destroy"),

@@ -30,11 +30,11 @@ impl<'a> Context<'a> {
     pub fn for_phase(
         global: &'a Global,
         folder: &'a SiteFolder,
-        phase: &'static str,
+        phase: impl AsRef<str>,
         options: Options,
     ) -> Result<Self> {
         Ok(Self {
-            variables: folder.variables.with(&options.given(phase))?,
+            variables: folder.variables.with(&options.given(phase.as_ref()))?,
             options,
             ..Self::outside_phase(global, folder)?
         })
@@ -89,7 +89,7 @@ impl Options {
         !self.check && !self.halt && self.limit.is_empty() && self.tags.is_empty()
     }
 
-    fn given(&self, phase: &'static str) -> Given {
+    fn given(&self, phase: &str) -> Given {
         let mut given = Given::new().with("phase", phase);
         for (name, words) in [("limit_target", &self.limit), ("tags", &self.tags)] {
             if !words.is_empty() {

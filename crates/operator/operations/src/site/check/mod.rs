@@ -10,9 +10,10 @@ use hive_site::{Diagnostics, Severity, StageName};
 
 pub use finding::Finding;
 
+use crate::Phase;
 use crate::args::Global;
 use crate::error::{CommandError, Result};
-use crate::{phases, site_folder};
+use crate::site_folder;
 
 /// Checks the stage that `-s` selects, or else all stages, and the files that they share.
 ///
@@ -52,16 +53,14 @@ pub fn site(global: &Global) -> Result<Vec<Finding>> {
 
 /// Fails if the selected stage has an error that would stop the phase `first` or a later one.
 /// Returns whether all services could be read, which they cannot while a file that a phase generates is missing.
-pub fn require(global: &Global, first: &str) -> Result<bool> {
-    let first = phases::index(first)?;
+pub fn require(global: &Global, first: impl AsRef<str>) -> Result<bool> {
+    let first = Phase::named(first)?;
     let findings = stage::check(global, stage::Scope::Phases, true);
     let is_complete = !findings.iter().any(|finding| finding.is_deferred);
     let mut errors = Vec::new();
     for mut finding in findings {
         finding.diagnostic.severity = Severity::Error;
-        if finding.stops.map(phases::index).transpose()? >= Some(first)
-            && !errors.contains(&finding.diagnostic)
-        {
+        if finding.stops >= Some(first) && !errors.contains(&finding.diagnostic) {
             errors.push(finding.diagnostic);
         }
     }

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 pub use change::{Action, Change, Kind};
 
+use crate::Phase;
 use crate::args::Global;
 use crate::deployment::reveal::Reveal;
 use crate::dry_run::Network;
@@ -18,7 +19,6 @@ use crate::error::Result;
 use crate::phase_context::{Context, Options as PhaseOptions};
 use crate::phase_inputs::{BUNDLE, Inputs};
 use crate::site_folder::SiteFolder;
-use crate::variables::definition::PHASES;
 use crate::{check, roles, site_status, ssh_files};
 
 /// What to compare and show.
@@ -66,10 +66,10 @@ pub(crate) struct Facts {
 impl Plan {
     /// Checks the site and compares it with the selected stage.
     pub fn create(global: &Global, options: Options) -> Result<Self> {
-        let is_readable = check::require(global, PHASES[0])?;
+        let is_readable = check::require(global, Phase::BuildInfra)?;
         let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
         let context = |phase| Context::for_phase(global, &folder, phase, PhaseOptions::default());
-        let mut setup = context("setup-hosts")?;
+        let mut setup = context(Phase::SetupHosts)?;
         setup.private = setup.private.for_preview();
         let mut plan = Self {
             stage: setup.stage.name.to_string(),
@@ -77,12 +77,12 @@ impl Plan {
         };
         let statuses = site_status::ask(&setup.private, setup.stage)?;
         let known = ssh_files::hosts(&setup.private)?;
-        hosts::machines(&mut plan, &context("build-infra")?, &statuses, &known)?;
+        hosts::machines(&mut plan, &context(Phase::BuildInfra)?, &statuses, &known)?;
         hosts::image(&mut plan, &setup, &statuses, &known, options.upgrade)?;
         let is_forming = hosts::setup(&mut plan, &setup, &statuses)?;
-        plan.container_images(&context("build-images")?, &statuses)?;
+        plan.container_images(&context(Phase::BuildImages)?, &statuses)?;
 
-        let deploy = context("deploy-services")?;
+        let deploy = context(Phase::DeployServices)?;
         let has_quorum = statuses.iter().any(site_status::has_quorum);
         if has_quorum && is_readable {
             swarm::compare(&mut plan, &deploy, options)?;
@@ -110,7 +110,7 @@ impl Plan {
         context: &Context<'_>,
         statuses: &[site_status::HostStatus],
     ) -> Result<()> {
-        const PHASE: &str = "build-images";
+        const PHASE: Phase = Phase::BuildImages;
         let current = Inputs::current(context.global, context.folder, PHASE)?;
         let mut outdated: BTreeSet<String> = current
             .changed_since(&Inputs::recorded(&context.private, PHASE).unwrap_or_default())

@@ -1,0 +1,4 @@
+//! Keys and logins.
+
+pub mod credentials;
+pub mod keys;

@@ -1,0 +1,4 @@
+//! Volumes.
+
+pub mod mirrored;
+pub mod volumes;

@@ -1,0 +1,9 @@
+//! Container images, services and stacks.
+
+pub mod cluster;
+pub mod deployment;
+pub mod desired;
+pub mod images;
+pub mod rebalance;
+pub mod roles;
+pub mod stack;
