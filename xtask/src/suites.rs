@@ -140,6 +140,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("upgrade simulation").with(&[("HIVE_SEEDS", "5000")]),
         all("volumes integration").only("lease::").with(MANY_SEEDS),
         all("volumes integration").only("upkeep::").with(&[("HIVE_SEEDS", "20000")]),
+        all("volumes integration").only("sets::").with(&[("HIVE_SEEDS", "20000")]),
         all("storage integration").only("random::").with(&[("HIVE_SEEDS", "20000")]),
         all("lease integration").with(&[("HIVE_SEEDS", "20000")]),
         all("appliance follow_simulation").with(&[("HIVE_SEEDS", "2000")]),

@@ -2,7 +2,7 @@
 //!
 //! No file is opened and no program started here. [`record`] is what the swarm's Raft knows of a
 //! volume, [`lease`] how Raft keeps two copies from going their own ways. [`replicas`], [`relocation`]
-//! and [`repair`] change which hosts hold a volume.
+//! and [`repair`] change which hosts hold a volume, and [`sets`] keeps together those that services use together.
 
 pub mod backoff;
 mod bytes;
@@ -24,6 +24,7 @@ pub mod room;
 #[cfg(test)]
 mod sample;
 pub mod seen;
+pub mod sets;
 pub mod storage;
 pub mod upkeep;
 

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::inspection::Inspections;
 use crate::record::{Record, State};
 use crate::replicas;
+use crate::sets::{Cluster, moves};
 
 /// The name of the swarm config that holds the [`Policy`].
 pub const POLICY_CONFIG: &str = "hive.volume-policy";
@@ -23,6 +24,10 @@ pub struct Policy {
     pub diskless: BTreeMap<String, BTreeSet<String>>,
     /// Availability zones by host.
     pub zones: BTreeMap<String, String>,
+    /// The volumes of each [shared set](crate::sets::Set::is_shared), so that it has a primary before its services
+    /// are created. Releases up to 0.2.0 ignore this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<BTreeSet<String>>,
 }
 
 impl Default for Policy {
@@ -31,6 +36,7 @@ impl Default for Policy {
             replace_after: Some(30 * 60),
             diskless: BTreeMap::new(),
             zones: BTreeMap::new(),
+            shared: Vec::new(),
         }
     }
 }
@@ -87,9 +93,51 @@ pub enum Unfit {
     NameTaken,
 }
 
-fn reasons(hosts: &[(String, Unfit)]) -> String {
+pub(crate) fn reasons(hosts: &[(String, Unfit)]) -> String {
     let reasons = hosts.iter().map(|(host, why)| format!("; {host} {why}"));
     reasons.collect()
+}
+
+/// The usage of the fullest pool that `records` need on `host`, if it can take all replicas that it lacks.
+pub(crate) fn usage(
+    records: &[&Record],
+    host: &str,
+    hosts: &Inspections,
+    policy: &Policy,
+) -> Result<u32, Unfit> {
+    let (mut fullest, mut needed) = (0, BTreeMap::<_, u64>::new());
+    for Record {
+        identity, state, ..
+    } in records
+    {
+        let group = hosts.get(host).and_then(|host| host.group(identity));
+        let usage = group.and_then(|group| group.pool_usage(&identity.pool));
+        fullest = fullest.max(usage.unwrap_or(0));
+        if state.part(host).is_some() {
+            continue;
+        }
+        let diskless = policy.diskless.get(identity.name.as_str());
+        if diskless.is_some_and(|hosts| hosts.contains(host)) {
+            return Err(Unfit::Diskless);
+        }
+        let group = group.ok_or(Unfit::NoPool)?;
+        let pool = group.get(&identity.pool).ok_or(Unfit::NoPool)?;
+        if group.get(identity.name.as_str()) != group.replica(identity) {
+            return Err(Unfit::NameTaken);
+        }
+        let sources = state.lease.current.iter().filter_map(|source| {
+            let volume = hosts.get(source)?.group(identity)?.replica(identity)?;
+            Some(volume.allocated())
+        });
+        let total = needed.entry((&identity.group, &identity.pool)).or_default();
+        *total = total.saturating_add(sources.max().unwrap_or(state.size));
+        if identity.backing_size(state.size) > pool.bytes
+            || !group.has_space(&identity.pool, *total)
+        {
+            return Err(Unfit::NoSpace);
+        }
+    }
+    Ok(fullest)
 }
 
 /// Plans to move the replica on `from` to `to`, or to the best host. `hosts` must be newer than `record`.
@@ -103,7 +151,7 @@ pub fn plan(
     hosts: &Inspections,
     policy: &Policy,
 ) -> Result<Move, Refusal> {
-    let (identity, state) = (&record.identity, &record.state);
+    let state = &record.state;
     let survivor = replicas::survivor(record, from, state.lease.epoch)?;
     let unavailable = |host: &str| Refusal::Unavailable(host.to_owned());
     let source = hosts.get(survivor).ok_or_else(|| unavailable(survivor))?;
@@ -117,24 +165,7 @@ pub fn plan(
     if state.lease.holder.as_deref() == Some(from) && is_running {
         return Err(Refusal::InUse(from.to_owned()));
     }
-    let volume = source.group(identity).and_then(|g| g.replica(identity));
-    let needed = volume.map_or(state.size, |volume| volume.allocated());
-    let usage = |host: &str| -> Result<u32, Unfit> {
-        let diskless = policy.diskless.get(identity.name.as_str());
-        if diskless.is_some_and(|hosts| hosts.contains(host)) {
-            return Err(Unfit::Diskless);
-        }
-        let group = hosts[host].group(identity).ok_or(Unfit::NoPool)?;
-        let pool = group.get(&identity.pool).ok_or(Unfit::NoPool)?;
-        if group.get(identity.name.as_str()) != group.replica(identity) {
-            return Err(Unfit::NameTaken);
-        }
-        let fits = identity.backing_size(state.size) <= pool.bytes;
-        let usage = group.pool_usage(&identity.pool);
-        usage
-            .filter(|_| fits && group.has_space(&identity.pool, needed))
-            .ok_or(Unfit::NoSpace)
-    };
+    let usage = |host| usage(&[record], host, hosts, policy);
     let to = match to {
         Some(to) if state.part(to).is_some() => to,
         Some(to) if !hosts.contains_key(to) => return Err(unavailable(to)),
@@ -182,31 +213,27 @@ impl Outage {
     }
 }
 
-/// The next move that replaces a replica on the `lost` host, unless an earlier one is still resyncing.
+/// [`moves::replacement`] for volumes that are each a set of their own.
 pub fn replacement<'a>(
     records: impl Iterator<Item = &'a Record> + Clone,
     lost: &str,
     hosts: &Inspections,
     policy: &Policy,
 ) -> Option<(&'a Record, Move)> {
-    let is_resyncing = |record: &Record| {
-        let state = &record.state;
-        let has_source = state.copies().all(|host| hosts.contains_key(host));
-        let is_target = |host: &str| {
-            let is_new = (state.part(host)).is_some_and(|part| replicas::is_generation(part.back));
-            is_new && !state.lease.current.contains(host)
-        };
-        replicas::require_pair(record).is_ok() && has_source && state.copies().any(is_target)
+    let named = records
+        .clone()
+        .map(|r| (r.identity.name.to_string(), r.clone()));
+    let cluster = Cluster {
+        records: named.collect(),
+        policy: policy.clone(),
+        epoch: hosts.values().map(|host| host.epoch).max().unwrap_or(0),
+        ..Cluster::default()
     };
-    if hosts.contains_key(lost) || records.clone().any(is_resyncing) {
-        return None;
-    }
-    records.into_iter().find_map(|record| {
-        let planned = plan(record, lost, None, hosts, policy).ok()?;
-        // Only its hived and Docker are down.
-        let replica = hosts[&planned.survivor].replica(record, &planned.survivor)?;
-        (!replica.connected).then_some((record, planned))
-    })
+    let (name, planned) = moves::replacement(&cluster, lost, hosts)?.pop_first()?;
+    let record = records
+        .into_iter()
+        .find(|r| r.identity.name.as_str() == name)?;
+    Some((record, planned))
 }
 
 #[cfg(test)]

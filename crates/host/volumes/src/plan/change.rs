@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::create::room;
-use super::{Action, Refusal, Site, Told, Wanted, placement, refusal};
+use super::placement::Placer;
+use super::{Action, Refusal, Site, Told, Wanted, refusal};
 use crate::bytes::Bytes;
 use crate::file_system::FileSystem;
 use crate::record::{Birth, HIGHEST_NODE_ID, Module, Part, PartKind, Record};
@@ -25,7 +26,7 @@ pub(super) fn change(
     want: &Wanted,
     file_system: FileSystem,
     site: &Site,
-    loads: &mut BTreeMap<String, u64>,
+    placer: &mut Placer<'_>,
     known: Known<'_>,
 ) -> Result<Action, Refusal> {
     let Known { record, told, .. } = known;
@@ -62,10 +63,10 @@ pub(super) fn change(
     let copies = hosts.iter().filter(|(_, part)| part.kind == PartKind::Copy);
     let copies: Vec<String> = copies.map(|(host, _)| host.clone()).collect();
     if let (Module::Drbd84, [stays]) = (site.module, copies.as_slice()) {
-        if let Some(second) = second(want, site, loads, record, told, stays)? {
+        if let Some(second) = second(want, site, placer, record, told, stays)? {
             join(&second, PartKind::Copy, known, &mut hosts)?;
             changes.push(format!("{second} gets a replica"));
-            *loads.entry(second).or_default() += want.size;
+            placer.add(&second, want.size);
         } else if !left.is_empty() {
             // A pair is two hosts to DRBD 8.4: who left keeps the place until another one takes it.
             changes.clear();
@@ -192,7 +193,7 @@ fn may_return(host: &str, kind: PartKind, known: Known<'_>) -> Result<(), Refusa
 fn second(
     want: &Wanted,
     site: &Site,
-    loads: &BTreeMap<String, u64>,
+    placer: &mut Placer<'_>,
     record: &Record,
     told: &Told,
     stays: &str,
@@ -201,7 +202,7 @@ fn second(
     let fit = fit.filter(|(host, hive)| hive.disk.is_some() && !want.diskless.contains(*host));
     let clean = |host: &&str| !record.state.hosts.contains_key(*host) || told.clean.contains(*host);
     let (clean, had): (Vec<&str>, Vec<&str>) = fit.map(|(host, _)| host.as_str()).partition(clean);
-    let chosen = placement::second(site, clean.into_iter(), loads, stays);
+    let chosen = placer.second(&want.name, clean, stays);
     match had.into_iter().find(|host| told.old.contains(*host)) {
         Some(host) if chosen.is_none() => Err(Refusal::OldCopy {
             name: record.identity.name.clone(),

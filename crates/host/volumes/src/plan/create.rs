@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Disk, Refusal, Site, Wanted, placement};
+use super::placement::Placer;
+use super::{Disk, Refusal, Site, Wanted};
 use crate::file_system::FileSystem;
 use crate::lease::Lease;
 use crate::name::VolumeName;
@@ -13,13 +14,13 @@ use crate::record::{Birth, HIGHEST_NODE_ID, Identity, Module, Part, PartKind, St
 /// it later means a full resync of each copy.
 const ROOM_FOR_PEERS: u8 = 7;
 
-/// A volume that is new. It counts in `loads` from then on.
+/// A volume that is new. It counts in `placer` from then on.
 pub(super) fn create(
     want: &Wanted,
     name: &VolumeName,
     file_system: FileSystem,
     site: &Site,
-    loads: &mut BTreeMap<String, u64>,
+    placer: &mut Placer<'_>,
     birthmark: String,
 ) -> Result<(Identity, State), Refusal> {
     let id = u8::try_from(want.id).ok().filter(|id| *id > 0);
@@ -49,7 +50,8 @@ pub(super) fn create(
             let hosts = site.hosts.keys();
             hosts.map(|host| (host.clone(), kind(host))).collect()
         }
-        Module::Drbd84 => placement::pair(site, fit.keys().copied(), loads)
+        Module::Drbd84 => placer
+            .pair(&want.name, fit.keys().copied())
             .into_iter()
             .map(|host| (host, PartKind::Copy))
             .collect(),
@@ -80,7 +82,7 @@ pub(super) fn create(
     };
     room(&identity, want.size, &kinds, site)?;
     for (host, _) in kinds.iter().filter(|(_, kind)| **kind == PartKind::Copy) {
-        *loads.entry(host.clone()).or_default() += want.size;
+        placer.add(host, want.size);
     }
     let parts = kinds.into_iter().zip(0..=HIGHEST_NODE_ID);
     let parts = parts.map(|((host, kind), node_id)| (host, Part::new(node_id, kind)));

@@ -14,7 +14,9 @@ use crate::bytes::Bytes;
 use crate::file_system::FileSystem;
 use crate::name::VolumeName;
 use crate::record::{Identity, Module, OnNoQuorum, Record, State};
+use crate::sets::pair::Placement;
 
+use placement::Placer;
 pub use refusal::{Refusal, Refused};
 
 /// A mirrored volume as the inventory declares it.
@@ -144,12 +146,27 @@ pub enum Action {
     BeingRemoved,
 }
 
-/// Plans. `birthmarks` gives 16 hex digits, others each time.
+/// Plans each volume as a set of its own. `birthmarks` gives 16 hex digits, others each time.
 ///
 /// # Errors
 /// All that is refused, of all volumes.
 pub fn plan(
     wanted: &[Wanted],
+    site: &Site,
+    there: &There,
+    request: &Request,
+    birthmarks: impl FnMut() -> String,
+) -> Result<Plan, Refused> {
+    plan_sets(wanted, &[], site, there, request, birthmarks)
+}
+
+/// The same, with the new replicas of each of `sets` on one pair of hosts. Existing replicas do not move.
+///
+/// # Errors
+/// As [`plan`].
+pub fn plan_sets(
+    wanted: &[Wanted],
+    sets: &[Placement],
     site: &Site,
     there: &There,
     request: &Request,
@@ -160,11 +177,11 @@ pub fn plan(
     let wanted = joined(wanted, &mut refusals);
     let asked = |name: &str| request.only.as_ref().is_none_or(|only| only.contains(name));
     // Loads count what is planned before, so that one run spreads its volumes.
-    let mut loads = placement::loads(there.records.values());
+    let mut placer = Placer::new(sets, site, there);
     for want in wanted.values().filter(|want| asked(&want.name)) {
         let line = match request.remove {
             true => removal(want, site, there),
-            false => make(want, site, there, request, &mut loads, &mut birthmarks),
+            false => make(want, site, there, request, &mut placer, &mut birthmarks),
         };
         match line {
             Ok(Some(line)) => lines.push(line),
@@ -204,7 +221,7 @@ fn make(
     site: &Site,
     there: &There,
     request: &Request,
-    loads: &mut BTreeMap<String, u64>,
+    placer: &mut Placer<'_>,
     birthmarks: &mut impl FnMut() -> String,
 ) -> Result<Option<Line>, Refusal> {
     let name = VolumeName::new(&want.name).map_err(|cause| Refusal::Name {
@@ -234,12 +251,12 @@ fn make(
                 lost: &request.lost,
                 mark: u64::from_str_radix(&birthmarks(), 16).unwrap_or_default(),
             };
-            change::change(want, file_system, site, loads, known)?
+            change::change(want, file_system, site, placer, known)?
         }
         None => {
             clash(&name, there)?;
             let (identity, state) =
-                create::create(want, &name, file_system, site, loads, birthmarks())?;
+                create::create(want, &name, file_system, site, placer, birthmarks())?;
             Action::Create(Box::new((identity, state)))
         }
     };

@@ -1,65 +1,99 @@
-//! Which two hosts keep a volume of DRBD 8.4: in two zones if there are two, and where least lies
-//! already. The same question has the same answer, and an answer stays for the life of the volume.
+//! Chooses the hosts of new DRBD 8.4 replicas. The same input gives the same result.
 
 use std::collections::BTreeMap;
 
-use super::Site;
-use crate::record::Record;
+use super::{Site, There};
+use crate::sets::pair::{self, Candidate, Placement};
 
-/// Bytes of copies per host.
-pub(super) fn loads<'a>(records: impl Iterator<Item = &'a Record>) -> BTreeMap<String, u64> {
-    let mut loads = BTreeMap::new();
-    for record in records {
-        for host in record.state.copies() {
-            let load: &mut u64 = loads.entry(host.to_owned()).or_default();
-            *load = load.saturating_add(record.state.size);
+/// Remembers the choices of one plan, so that it spreads its sets and keeps each together.
+pub(super) struct Placer<'a> {
+    sets: &'a [Placement],
+    site: &'a Site,
+    there: &'a There,
+    /// The bytes of all replicas, by host.
+    loads: BTreeMap<String, u64>,
+    /// The pairs chosen so far, by index into `sets`.
+    pairs: BTreeMap<usize, Option<[String; 2]>>,
+}
+
+impl<'a> Placer<'a> {
+    pub fn new(sets: &'a [Placement], site: &'a Site, there: &'a There) -> Self {
+        let mut placer = Self {
+            sets,
+            site,
+            there,
+            loads: BTreeMap::new(),
+            pairs: BTreeMap::new(),
+        };
+        for record in there.records.values() {
+            for host in record.state.copies() {
+                placer.add(host, record.state.size);
+            }
+        }
+        placer
+    }
+
+    /// Counts a replica.
+    pub fn add(&mut self, host: &str, bytes: u64) {
+        let load = self.loads.entry(host.to_owned()).or_default();
+        *load = load.saturating_add(bytes);
+    }
+
+    /// The hosts of a new volume among those that `fit`; none if there are no two.
+    pub fn pair<'h>(&mut self, volume: &str, fit: impl Iterator<Item = &'h str>) -> Vec<String> {
+        let fit: Vec<&str> = fit.collect();
+        let of_set = self.pair_of_set(volume);
+        let of_set = of_set.filter(|pair| pair.iter().all(|host| fit.contains(&host.as_str())));
+        let pair = of_set.or_else(|| self.best(fit, None));
+        pair.into_iter().flatten().collect()
+    }
+
+    /// The host among those that `fit` that joins `stays`, whose peer has left.
+    pub fn second(&mut self, volume: &str, mut fit: Vec<&str>, stays: &str) -> Option<String> {
+        fit.retain(|host| *host != stays);
+        let mut of_set = self.pair_of_set(volume).into_iter().flatten();
+        of_set
+            .find(|host| fit.contains(&host.as_str()))
+            .or_else(|| {
+                let pair = self.best(fit.into_iter().chain([stays]).collect(), Some(stays))?;
+                pair.into_iter().find(|host| host != stays)
+            })
+    }
+
+    fn pair_of_set(&mut self, volume: &str) -> Option<[String; 2]> {
+        let index = (self.sets.iter()).position(|set| set.volumes.contains(volume))?;
+        if !self.pairs.contains_key(&index) {
+            let set = &self.sets[index];
+            let hosts = (set.storage.iter()).filter(|host| self.site.hosts.contains_key(*host));
+            let candidates = Vec::from_iter(hosts.map(|host| Candidate {
+                is_eligible: set.eligible.contains(host),
+                ..self.candidate(host)
+            }));
+            let records = self.there.records.values().filter(|record| {
+                set.volumes.contains(record.identity.name.as_str())
+                    && record.state.removal.is_none()
+            });
+            let pair = pair::best(&candidates, &Vec::from_iter(records), |_| true);
+            let pair = pair.map(|pair| pair.map(str::to_owned));
+            self.pairs.insert(index, pair);
+        }
+        self.pairs[&index].clone()
+    }
+
+    /// The best pair for a volume alone. It includes `with` if that is given.
+    fn best(&self, mut hosts: Vec<&str>, with: Option<&str>) -> Option<[String; 2]> {
+        hosts.sort_unstable();
+        let candidates = Vec::from_iter(hosts.into_iter().map(|host| self.candidate(host)));
+        let is_allowed = |pair: &[&str; 2]| with.is_none_or(|host| pair.contains(&host));
+        Some(pair::best(&candidates, &[], is_allowed)?.map(str::to_owned))
+    }
+
+    fn candidate<'h>(&'h self, host: &'h str) -> Candidate<'h> {
+        Candidate {
+            host,
+            is_eligible: true,
+            zone: (self.site.hosts.get(host)).and_then(|hive| hive.zone.as_deref()),
+            load: self.loads.get(host).copied().unwrap_or(0),
         }
     }
-    loads
-}
-
-/// The hosts of a new pair; fewer if there are no two. `fit` are hosts with a disk.
-pub(super) fn pair<'a>(
-    site: &Site,
-    fit: impl Iterator<Item = &'a str>,
-    loads: &BTreeMap<String, u64>,
-) -> Vec<String> {
-    let mut fit: Vec<&str> = fit.collect();
-    fit.sort_unstable();
-    let pairs = fit
-        .iter()
-        .enumerate()
-        .flat_map(|(n, a)| fit[n + 1..].iter().map(move |b| (*a, *b)));
-    let best =
-        pairs.min_by_key(|(a, b)| (!apart(site, a, b), load(loads, a) + load(loads, b), *a, *b));
-    match best {
-        Some((a, b)) => vec![a.to_owned(), b.to_owned()],
-        None => fit
-            .first()
-            .map(|host| (*host).to_owned())
-            .into_iter()
-            .collect(),
-    }
-}
-
-/// The host that takes the place of one that left; `stays` keeps the other copy.
-pub(super) fn second<'a>(
-    site: &Site,
-    fit: impl Iterator<Item = &'a str>,
-    loads: &BTreeMap<String, u64>,
-    stays: &str,
-) -> Option<String> {
-    let others = fit.filter(|host| *host != stays);
-    let best = others.min_by_key(|host| (!apart(site, stays, host), load(loads, host), *host));
-    best.map(str::to_owned)
-}
-
-fn load(loads: &BTreeMap<String, u64>, host: &str) -> u128 {
-    loads.get(host).copied().unwrap_or(0).into()
-}
-
-/// Whether two hosts are unlikely to fail together. Of hosts without a zone nothing else is known.
-fn apart(site: &Site, a: &str, b: &str) -> bool {
-    let zone = |host: &str| site.hosts.get(host).and_then(|hive| hive.zone.as_deref());
-    zone(a).is_none() || zone(a) != zone(b)
 }
