@@ -90,7 +90,10 @@ pub(crate) fn serve(host: &Host) -> Result {
 }
 
 /// Rejects patterns that are not POSIX extended regular expressions.
-pub(crate) fn validate(settings: &Logs) -> Result {
+///
+/// # Errors
+/// A pattern is invalid, or bash cannot be run.
+pub fn validate(settings: &Logs) -> Result {
     for (service, patterns) in &settings.alerts {
         for (key, patterns) in [
             ("monitor_error", &patterns.monitor),
