@@ -151,6 +151,8 @@ fn with_jump_host(context: &ContextFolder, config: &str) -> String {
     let Ok(destination) = fs::read_to_string(context.path(JUMP_HOST)) else {
         return config.to_owned();
     };
+    // The brackets of an IPv6 address are a pattern to the shell that runs the command.
+    let destination = destination.replace('[', "\\[").replace(']', "\\]");
     let mut text = String::new();
     for line in config.lines() {
         let _ = writeln!(text, "{line}");
