@@ -343,7 +343,7 @@ fn two_at_once_lose_nothing() {
         assert_eq!(value(&site, &["-s", stage, name]), word);
     }
     // Nothing is left that a person would have to delete.
-    assert_eq!(fs::read_dir(site.path(".hive")).unwrap().count(), 1);
+    assert_eq!(private_files(&site), [".gitignore", "persistents.yml"]);
 }
 
 #[test]
@@ -372,7 +372,14 @@ fn a_command_that_is_killed_leaves_a_whole_file_and_no_lock() {
         "exit 0\n--- out\n--- err\nhttp_proxy is last:1 (for stage private)\n"
     );
     assert_eq!(value(&site, &["http_proxy"]), "last:1");
-    assert_eq!(fs::read_dir(site.path(".hive")).unwrap().count(), 1);
+    assert_eq!(private_files(&site), [".gitignore", "persistents.yml"]);
+}
+
+fn private_files(site: &Site) -> Vec<std::ffi::OsString> {
+    let entries = fs::read_dir(site.path(".hive")).unwrap();
+    let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name()));
+    names.sort();
+    names
 }
 
 /// Not what Ctrl-C does: programs that a shell starts in the background ignore that.

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use hive_site::StageName;
+use hive_site::{StageName, gitignore};
 
 use crate::error::Result;
 
@@ -70,7 +70,17 @@ impl ContextFolder {
     /// It can't be made.
     pub fn made(self) -> Result<Self> {
         let dir = &self.dir;
+        // A directory of another name that has files already may hold the operator's own.
+        let is_new = fs::read_dir(dir)
+            .ok()
+            .is_none_or(|mut entries| entries.next().is_none());
         make_folder(dir)
+            .and_then(
+                |()| match is_new && gitignore::private_root(dir).is_none() {
+                    true => ignore_in_git(dir),
+                    false => Ok(()),
+                },
+            )
             .and_then(|()| fs::set_permissions(dir, fs::Permissions::from_mode(0o700)))
             .with_context(|| format!("creating the private directory {}", dir.display()))?;
         Ok(self)
@@ -165,11 +175,24 @@ pub fn write_through(path: &Path, aside: &Path, mode: u32, content: &[u8]) -> Re
     Ok(())
 }
 
-/// Makes a folder with all that are missing above it, for the owner of what is there.
+/// Makes a folder with all that are missing above it, for the owner of what is there. If it is in
+/// `.hive`, that directory gets a `.gitignore`.
 ///
 /// # Errors
 /// It can't be made.
 pub fn make_folder(path: &Path) -> io::Result<()> {
+    create_directories(path)?;
+    gitignore::private_root(path).map_or(Ok(()), ignore_in_git)
+}
+
+fn ignore_in_git(directory: &Path) -> io::Result<()> {
+    if let Some(path) = gitignore::ignore_all(directory)? {
+        leave_to_owner(&path);
+    }
+    Ok(())
+}
+
+fn create_directories(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
@@ -177,7 +200,7 @@ pub fn make_folder(path: &Path) -> io::Result<()> {
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty())
     {
-        make_folder(parent)?;
+        create_directories(parent)?;
     }
     match fs::create_dir(path) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => return Err(e),

@@ -16,6 +16,7 @@ mod default_subnets;
 pub mod expanded;
 mod extensions;
 mod hive;
+mod location;
 mod neighbours;
 pub mod retirement;
 pub mod sample;
@@ -39,7 +40,10 @@ pub use hive::kickstart::{Kickstart, KickstartNetwork};
 pub use hive::provider::Provider;
 pub use hive::shared_repository::SharedRepository;
 pub use hive::stage::{ImageName, Password, Stage, StageName, Subnet, UnknownStage};
-pub use hive_templates::{InMemory, OnDisk, Surroundings, redact};
+pub use hive_templates::{
+    InMemory, OnDisk, Surroundings, gitignore, redact, vault as ansible_vault,
+};
+pub use location::Location;
 pub use variables::evaluation::Evaluation;
 pub use variables::injected::Injected;
 pub use yaml::diagnostic::{Diagnostic, Diagnostics, Excerpt, Severity};
@@ -49,7 +53,7 @@ use hive::stage_settings::{self, Waiting};
 use hive::templated;
 use service::{HiveWide, Reading};
 use variables::world::{self, World};
-use variables::{for_services, layers, without_effect};
+use variables::{for_services, layers, misplaced, without_effect};
 use yaml::report::Report;
 use yaml::tree::Node;
 
@@ -314,6 +318,9 @@ fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Pars
     for (stage, waiting) in stages.values_mut() {
         let evaluation = outside.evaluation(&world, stage.name);
         stage_settings::settle(stage, waiting, &world, evaluation.as_ref(), &mut report);
+    }
+    if report.errors() == 0 {
+        misplaced::warn(&world, stages.values().map(|(stage, _)| stage), &mut report);
     }
     let warnings = report.finish()?;
     let stages = stages

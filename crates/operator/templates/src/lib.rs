@@ -14,6 +14,7 @@
 mod error;
 mod evaluation;
 mod filters;
+pub mod gitignore;
 mod limits;
 mod lookups;
 mod predicates;

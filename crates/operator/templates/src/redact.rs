@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use minijinja::value::{Value, ValueKind};
+
 /// Replaces a secret.
 pub const HIDDEN: &str = "(hidden)";
 /// Shorter values are masked only in quotes, since they also occur as ordinary words.
@@ -41,8 +43,46 @@ pub(crate) fn remember(text: &str) {
             .flat_map(|value| [value, value.split(" #").next().unwrap_or(value)])
             .map(|value| value.trim().trim_matches(QUOTES))
             .filter(|value| !value.is_empty());
-        decrypted.values.extend(values.map(str::to_owned));
+        let mut values = Vec::from_iter(values.map(str::to_owned));
+        for document in crate::yaml::read_documents(text).unwrap_or_default() {
+            scalars(&document, 0, &mut values);
+        }
+        for value in values.into_iter().filter(|value| !value.is_empty()) {
+            // Messages also quote values as Rust and JSON strings.
+            for escaped in [
+                format!("{value:?}"),
+                serde_json::Value::from(value.as_str()).to_string(),
+            ] {
+                decrypted
+                    .values
+                    .insert(escaped[1..escaped.len() - 1].to_owned());
+            }
+            decrypted.values.insert(value);
+        }
     }
+}
+
+/// Collects the values that are not alone on a line, as in flow style. A nested key without a value counts too:
+/// it is what YAML makes of `{password:secret}`, or of the part after a comma in an unquoted password.
+fn scalars(value: &Value, depth: usize, found: &mut Vec<String>) {
+    match value.kind() {
+        ValueKind::String | ValueKind::Number => found.push(value.to_string()),
+        ValueKind::Seq | ValueKind::Map => {
+            for item in value.try_iter().into_iter().flatten() {
+                let inner = (value.kind() == ValueKind::Map)
+                    .then(|| value.get_item(&item).ok())
+                    .flatten();
+                let inner = inner.filter(|inner| depth == 0 || !inner.is_none());
+                scalars(&inner.unwrap_or(item), depth + 1, found);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Whether `part` occurs anywhere in what this process decrypted.
+pub fn is_in_decrypted(part: &str) -> bool {
+    decrypted().texts.iter().any(|text| text.contains(part))
 }
 
 /// Whether `text` is the whole plaintext of something that this process decrypted.
@@ -108,6 +148,18 @@ mod tests {
         assert_eq!(
             values("it's `k9x`, k9x, `pin` and long-value-1"),
             "it's `(hidden)`, k9x, `pin` and (hidden)"
+        );
+    }
+
+    #[test]
+    fn values_are_masked_wherever_they_are_in_the_document() {
+        remember("a: {b: flow-7, c: [7431, \"x\\\"y\\tz\"], d: head-7,tail-7, e:glued-7}\n");
+        for value in ["flow-7", "7431", "x\"y\tz", "tail-7", "e:glued-7"] {
+            assert_eq!(values(&format!("`{value}`")), "`(hidden)`");
+        }
+        assert_eq!(
+            values(&format!("`{}`", "x\"y\tz".escape_debug())),
+            "`(hidden)`"
         );
     }
 

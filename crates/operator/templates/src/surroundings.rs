@@ -124,6 +124,9 @@ impl Surroundings for OnDisk {
             _ => PathBuf::from("."),
         };
         std::fs::create_dir_all(&folder)?;
+        if let Some(root) = crate::gitignore::private_root(&folder) {
+            crate::gitignore::ignore_all(root)?;
+        }
         // Under another name first: who reads meanwhile must never see half a password, and of two
         // that write at once only one may win.
         let mut token = [0; 8];

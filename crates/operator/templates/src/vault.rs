@@ -26,13 +26,43 @@ pub fn is_encrypted(text: &str) -> bool {
 /// # Errors
 /// No password is set or matches, or the text is damaged.
 pub fn decrypt(what: &str, text: &str, surroundings: &dyn Surroundings) -> Result<String, Error> {
-    let error = |cause: &str, next: &str| {
-        Error::new(
-            ErrorKind::Encrypted,
-            format!("{what} is encrypted by ansible-vault, but {cause}"),
-        )
-        .with_next_step(next)
-    };
+    let plaintext = String::from_utf8(open(what, text, surroundings)?);
+    plaintext
+        .inspect(|text| crate::redact::remember(text))
+        .map_err(|_| {
+            failure(
+                what,
+                "its content is not UTF-8",
+                "encode it as Base64 before encrypting it",
+            )
+        })
+}
+
+/// The content of a file as Ansible's `copy` gives it: decrypted if it is encrypted, and otherwise unchanged.
+///
+/// # Errors
+/// As [`decrypt`], except that the content may be binary.
+pub fn content(
+    what: &str,
+    bytes: Vec<u8>,
+    surroundings: &dyn Surroundings,
+) -> Result<Vec<u8>, Error> {
+    match std::str::from_utf8(&bytes) {
+        Ok(text) if is_encrypted(text) => open(what, text, surroundings),
+        _ => Ok(bytes),
+    }
+}
+
+fn failure(what: &str, cause: &str, next: &str) -> Error {
+    Error::new(
+        ErrorKind::Encrypted,
+        format!("{what} is encrypted by ansible-vault, but {cause}"),
+    )
+    .with_next_step(next)
+}
+
+fn open(what: &str, text: &str, surroundings: &dyn Surroundings) -> Result<Vec<u8>, Error> {
+    let error = |cause: &str, next: &str| failure(what, cause, next);
     let passwords = surroundings
         .vault_passwords()
         .map_err(|cause| error(&cause.to_string(), SET_PASSWORD))?;
@@ -51,17 +81,10 @@ pub fn decrypt(what: &str, text: &str, surroundings: &dyn Surroundings) -> Resul
     let plaintext = passwords
         .iter()
         .find_map(|password| envelope.open(password));
-    let plaintext = plaintext.ok_or_else(|| {
+    plaintext.ok_or_else(|| {
         error(
             "the password is wrong or the text was altered",
             SET_PASSWORD,
-        )
-    })?;
-    let plaintext = String::from_utf8(plaintext).inspect(|text| crate::redact::remember(text));
-    plaintext.map_err(|_| {
-        error(
-            "its content is not UTF-8",
-            "encode it as Base64 before encrypting it",
         )
     })
 }

@@ -105,10 +105,10 @@ impl CloudSettings {
             "a network that hive creates has no other way in or out; name one that has a jump host or a VPN",
         );
         refuse(
-            (self.jump_host.as_deref()).is_some_and(|host| !is_name(host, "._-@:")),
+            (self.jump_host.as_deref()).is_some_and(|host| !is_ssh_destination(host)),
             "jump_host",
             "is not an ssh destination",
-            "write [USER@]HOST[:PORT]; HOST may be an entry of ~/.ssh/config",
+            "write [USER@]HOST[:PORT], with an IPv6 address in brackets; HOST may be an entry of ~/.ssh/config",
         );
         let has_subnets = !self.load_balancer_subnets.is_empty();
         refuse(
@@ -144,6 +144,29 @@ impl CloudSettings {
             }
         }
     }
+}
+
+/// Whether ssh accepts the text after `ssh://`.
+fn is_ssh_destination(text: &str) -> bool {
+    let is_name = |name: &str, more: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+    };
+    let (user, address) = text.rsplit_once('@').unwrap_or(("user", text));
+    let (host, port) = address
+        .rsplit_once(':')
+        .filter(|_| !address.ends_with(']'))
+        .unwrap_or((address, "22"));
+    let bracketed = host
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'));
+    is_name(user, "._-@")
+        && port.parse::<std::num::NonZeroU16>().is_ok()
+        && bracketed.map_or(is_name(host, "._-"), |address| {
+            address.parse::<std::net::Ipv6Addr>().is_ok()
+        })
 }
 
 fn tags(
@@ -257,6 +280,8 @@ mod tests {
                 "only with `existing_network`",
             ),
             ("gcp", "jump_host: 'a; b'", "not an ssh destination"),
+            ("gcp", "jump_host: '2001:db8::1'", "in brackets"),
+            ("gcp", "jump_host: 'a:99999'", "not an ssh destination"),
             ("gcp", "jump_host: -oX", "not an ssh destination"),
             ("gcp", "disk_type: ../x", "not the name of a disk type"),
             ("gcp", "filestore_tier: fast", "BASIC_HDD"),
@@ -278,6 +303,17 @@ mod tests {
         ] {
             let error = stage(provider, more).unwrap_err();
             assert!(error.contains(expected), "{more}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_jump_host_may_be_an_ipv6_address() {
+        for host in [
+            "[2001:db8::1]",
+            "ann@[2001:db8::1]:2222",
+            "ann@gate.example.com:22",
+        ] {
+            stage("gcp", &format!("jump_host: '{host}'")).unwrap();
         }
     }
 }

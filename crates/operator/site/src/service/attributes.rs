@@ -22,7 +22,7 @@ use crate::yaml::tree::{Entry, Node, Value};
 
 /// Attributes that are variables of the service, `hive_ATTRIBUTE`, so that `host_vars/` and
 /// `group_vars/services.yml` may give them, too.
-const VARIABLES: &[&str] = &[
+pub(crate) const VARIABLES: &[&str] = &[
     "backup_scripts",
     "cap_add",
     "cap_drop",

@@ -68,7 +68,7 @@ pub(crate) fn read(
             report.error(
                 definition.place,
                 format!("invalid {} name `{name}`", kind.word()),
-                format!("use letters, digits, dots, hyphens and underscores, {LONGEST_NAME} at the most, a letter or digit first"),
+                format!("use at least two characters: letters, digits, dots, hyphens and underscores, {LONGEST_NAME} at the most, a letter or digit first"),
             );
         }
         let Some(node) = whole(evaluate, definition.node, host, report) else {

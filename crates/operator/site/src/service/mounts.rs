@@ -322,7 +322,7 @@ fn check_source(
             if source.starts_with('/') {
                 "write `type: bind` to mount a path of the hosts".to_owned()
             } else {
-                "use letters, digits, dots, hyphens and underscores, a letter or digit first"
+                "use at least two characters: letters, digits, dots, hyphens and underscores, a letter or digit first"
                     .to_owned()
             },
         ),

@@ -37,7 +37,7 @@ pub(crate) fn read(
             report.error(
                 definition.place,
                 format!("invalid network name `{name}`"),
-                "use letters, digits, dots, hyphens and underscores, a letter or digit first",
+                "use at least two characters: letters, digits, dots, hyphens and underscores, a letter or digit first",
             );
         }
         let Some(node) = whole(evaluate, definition.node, name, report) else {

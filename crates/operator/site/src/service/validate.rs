@@ -148,6 +148,52 @@ pub fn environment(node: &Node, report: &mut Report<'_>) {
     }
 }
 
+/// The advice for an error of [`swarm_template`].
+pub const SWARM_TEMPLATE_HELP: &str =
+    "Swarm expands placeholders such as {{.Task.Slot}}; for literal braces write {{\"{{\"}}";
+
+/// The fields that Swarm offers to templates.
+const PLACEHOLDERS: &str = "Service.ID Service.Name Service.Labels Node.ID Node.Hostname Node.Platform.OS \
+    Node.Platform.Architecture Task.ID Task.Name Task.Slot";
+/// The keywords and functions of Go templates, and the function that Swarm adds.
+const TEMPLATE_WORDS: &str = "and block break call continue define else end eq false ge gt html if index join js le len \
+    lt ne nil not or print printf println range slice template true urlquery with";
+
+/// Checks the Go template that Swarm expands in an environment variable, a host name or a mount.
+/// Only the first word of each action is examined.
+///
+/// # Errors
+/// The reason, without any part of the text.
+pub fn swarm_template(text: &str) -> Result<(), &'static str> {
+    let (mut rest, mut has_scope) = (text, false);
+    while let Some((_, action)) = rest.split_once("{{") {
+        let (action, tail) = action.split_once("}}").ok_or("`{{` is not closed")?;
+        rest = tail;
+        let action = action.strip_prefix("- ").unwrap_or(action).trim_start();
+        let is_word = |c: char| c.is_alphanumeric() || "._".contains(c);
+        let word = action.split(|c| !is_word(c)).next().unwrap_or_default();
+        has_scope |= ["range", "with", "define", "block"].contains(&word);
+        if let Some(field) = word
+            .strip_prefix('.')
+            .filter(|field| field.starts_with(char::is_alphabetic))
+        {
+            let is_known = |known: &str| {
+                format!("{known}.").starts_with(&format!("{field}."))
+                    || field.starts_with("Service.Labels.")
+            };
+            if !has_scope && !PLACEHOLDERS.split(' ').any(is_known) {
+                return Err("it has an unknown placeholder in `{{ }}`");
+            }
+        } else if action.is_empty()
+            || word.starts_with(char::is_alphabetic)
+                && !TEMPLATE_WORDS.split(' ').any(|known| known == word)
+        {
+            return Err("the text in `{{ }}` is not a Go template");
+        }
+    }
+    Ok(())
+}
+
 /// Checks that these kernel parameters can be set per container.
 pub fn sysctls(node: &Node, report: &mut Report<'_>) {
     for (name, _, place) in pairs(node) {
@@ -189,6 +235,33 @@ pub fn hive_labels(labels: &BTreeMap<String, String>, node: &Node, report: &mut 
                 "correct the value, or leave it empty to disable the label",
             ),
             false => report.warn(place, problem, "the hosts ignore this label"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod template_tests {
+    use super::swarm_template;
+
+    #[test]
+    fn only_templates_that_swarm_expands_pass() {
+        for text in [
+            "a }} b",
+            "{{.Task.Slot}}-{{- .Node.Platform.OS -}}",
+            "{{ index .Service.Labels \"a\" }} {{.Service.Labels.b}} {{.Node}}",
+            "{{\"{{\"}} .Extension }}",
+            "{{with .Task}}{{.Slot}}{{end}}{{/* note */}}",
+        ] {
+            assert_eq!(swarm_template(text), Ok(()), "{text}");
+        }
+        for text in [
+            "{{ .Extension }}",
+            "{{.Task.Slots}}",
+            "{{ name }}",
+            "a{{b",
+            "{{}}",
+        ] {
+            assert!(swarm_template(text).is_err(), "{text}");
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node, Value};
 
 /// Every variable that is read here; each is the same for all hosts of a stage.
-const VARIABLES: &[&str] = &[
+pub(super) const VARIABLES: &[&str] = &[
     "hive_timezone",
     "hive_locale",
     "hive_ntp_servers",

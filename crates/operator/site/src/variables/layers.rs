@@ -13,7 +13,7 @@ use crate::yaml::spelling;
 use crate::yaml::tree::{self, Entry, Node, Value};
 
 /// Groups that a variable file may be for (spec: groups).
-const GROUPS: &[&str] = &[
+pub(super) const GROUPS: &[&str] = &[
     "all",
     "hosts",
     "servers",
@@ -175,6 +175,19 @@ impl Variables {
     /// What all files say, one after the other.
     pub fn all(&self) -> impl Iterator<Item = &Entry> {
         self.groups.values().chain(self.hosts.values()).flatten()
+    }
+
+    /// The variables of each group and host that has a file.
+    pub fn by_scope(&self) -> impl Iterator<Item = (Scope<'_>, &[Entry])> {
+        let groups = self
+            .groups
+            .iter()
+            .map(|(name, entries)| (Scope::Group(name), &entries[..]));
+        groups.chain(
+            self.hosts
+                .iter()
+                .map(|(name, entries)| (Scope::Host(name), &entries[..])),
+        )
     }
 
     /// What a host's own file says.

@@ -9,6 +9,7 @@
 //! | `world` | all of these, and their precedence |
 //! | `evaluation` | values on demand; `facts`, `injected`, `trace`, `scalar`, `time` serve it |
 //! | `host_settings`, `host_networks`, `volume_groups` | the variables that travel in the site layer |
+//! | `misplaced` | settings that are misspelled, or defined where nothing reads them |
 //! | `without_effect` | variables of the predecessor that change nothing here |
 
 pub mod evaluation;
@@ -22,6 +23,7 @@ pub mod hosts;
 pub mod injected;
 pub mod inventory;
 pub mod layers;
+pub mod misplaced;
 mod numbers;
 pub mod pseudo_hosts;
 pub mod scalar;

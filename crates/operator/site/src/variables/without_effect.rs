@@ -4,7 +4,7 @@ use super::layers::Variables;
 use crate::yaml::report::Report;
 
 /// The variable, and what to do in its place.
-const VARIABLES: &[(&str, &str)] = &[
+pub(super) const VARIABLES: &[(&str, &str)] = &[
     (
         "hive_private_ip",
         "give the addresses of a stage's hosts in its `ip_address_list`",

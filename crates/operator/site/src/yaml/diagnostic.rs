@@ -39,6 +39,26 @@ pub struct Diagnostic {
     pub help: Option<String>,
 }
 
+impl Diagnostic {
+    /// The last item of a list that was cut off.
+    pub fn truncated(severity: Severity) -> Self {
+        let noun = match severity {
+            Severity::Error => "errors",
+            Severity::Warning => "warnings",
+        };
+        Self {
+            severity,
+            message: format!(
+                "too many {noun}; only the first {} are shown",
+                super::report::MAX_FINDINGS
+            ),
+            excerpt: None,
+            notes: Vec::new(),
+            help: None,
+        }
+    }
+}
+
 /// A place in a file, with the line it points into.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Excerpt {
@@ -75,8 +95,12 @@ impl fmt::Display for Diagnostics {
             }
             write!(f, "{diagnostic}")?;
         }
-        if self.0.len() > 1 {
-            write!(f, "\n{} errors\n", self.0.len())?;
+        let errors = self
+            .iter()
+            .filter(|one| one.severity == Severity::Error)
+            .count();
+        if errors > 1 {
+            write!(f, "\n{errors} errors\n")?;
         }
         Ok(())
     }

@@ -1,9 +1,16 @@
 //! Collects what is found while reading, so that a person sees all of it at once.
 
+use std::borrow::Cow;
+
 use hive_templates::redact;
 
 use super::diagnostic::{Diagnostic, Diagnostics, Excerpt, Severity};
 use crate::{SourceFile, Warning};
+
+/// The number of errors, and of warnings, that a report keeps.
+pub const MAX_FINDINGS: usize = 200;
+/// Longer lines, as in minified JSON, are not quoted.
+const MAX_QUOTED_BYTES: usize = 1000;
 
 /// A place in one of the source files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,19 +27,45 @@ pub struct Place {
 
 /// The findings so far.
 pub struct Report<'s> {
-    sources: &'s [SourceFile],
-    errors: Vec<(Option<Place>, Diagnostic)>,
-    warnings: Vec<(Option<Place>, Diagnostic)>,
+    sources: Cow<'s, [SourceFile]>,
+    errors: Findings,
+    warnings: Findings,
+}
+
+#[derive(Default)]
+struct Findings {
+    kept: Vec<(Option<Place>, Diagnostic)>,
+    /// How many came after the list was full.
+    omitted: usize,
+}
+
+impl Findings {
+    /// Sorts by file and line; what has no place comes last.
+    fn sorted(mut self) -> Vec<Diagnostic> {
+        self.kept
+            .sort_by_key(|(place, _)| (place.is_none(), *place));
+        let mut list = Vec::from_iter(self.kept.into_iter().map(|(_, diagnostic)| diagnostic));
+        if self.omitted > 0 {
+            list.push(Diagnostic::truncated(list[0].severity));
+        }
+        list
+    }
 }
 
 impl<'s> Report<'s> {
     /// An empty report about these files.
     pub fn new(sources: &'s [SourceFile]) -> Self {
         Self {
-            sources,
-            errors: Vec::new(),
-            warnings: Vec::new(),
+            sources: Cow::Borrowed(sources),
+            errors: Findings::default(),
+            warnings: Findings::default(),
         }
+    }
+
+    /// Appends a file that another one refers to, and returns its index.
+    pub fn add_source(&mut self, source: SourceFile) -> usize {
+        self.sources.to_mut().push(source);
+        self.sources.len() - 1
     }
 
     /// Notes an error at a place; `help` says what to do next.
@@ -84,9 +117,20 @@ impl<'s> Report<'s> {
         );
     }
 
+    /// Notes a warning about all files together.
+    pub fn warn_anywhere(&mut self, message: impl Into<String>, help: impl Into<String>) {
+        self.note(
+            Severity::Warning,
+            None,
+            message.into(),
+            Vec::new(),
+            Some(help.into()),
+        );
+    }
+
     /// How many errors there are.
     pub fn errors(&self) -> usize {
-        self.errors.len()
+        self.errors.kept.len() + self.errors.omitted
     }
 
     fn note(
@@ -97,6 +141,11 @@ impl<'s> Report<'s> {
         notes: Vec<String>,
         help: Option<String>,
     ) {
+        let list = self.list(severity);
+        if list.kept.len() == MAX_FINDINGS {
+            list.omitted += 1;
+            return;
+        }
         let source = place.map(|place| self.sources[place.file].text.as_str());
         let decrypted = source.filter(|text| redact::is_decrypted(text));
         let mask = |text: String| {
@@ -104,7 +153,10 @@ impl<'s> Report<'s> {
             redact::values(&redact::quoted(&text, is_secret))
         };
         let mut excerpt = place.map(|place| self.excerpt(place));
-        if let Some(excerpt) = excerpt.as_mut().filter(|_| decrypted.is_some()) {
+        if let Some(excerpt) = excerpt
+            .as_mut()
+            .filter(|excerpt| decrypted.is_some() || excerpt.text.len() > MAX_QUOTED_BYTES)
+        {
             excerpt.text.clear();
         }
         let diagnostic = Diagnostic {
@@ -114,13 +166,17 @@ impl<'s> Report<'s> {
             notes: notes.into_iter().map(mask).collect(),
             help: help.map(mask),
         };
-        let list = match severity {
-            Severity::Error => &mut self.errors,
-            Severity::Warning => &mut self.warnings,
-        };
+        let list = &mut self.list(severity).kept;
         // What all stages share (group_vars/all, a merged mapping) is read once for each of them.
         if !list.iter().any(|(_, known)| *known == diagnostic) {
             list.push((place, diagnostic));
+        }
+    }
+
+    fn list(&mut self, severity: Severity) -> &mut Findings {
+        match severity {
+            Severity::Error => &mut self.errors,
+            Severity::Warning => &mut self.warnings,
         }
     }
 
@@ -144,16 +200,19 @@ impl<'s> Report<'s> {
 
     /// The verdict: the warnings if there is no error, else the errors.
     pub fn finish(self) -> Result<Vec<Warning>, Diagnostics> {
-        if self.errors.is_empty() {
-            Ok(sorted(self.warnings))
-        } else {
-            Err(Diagnostics(sorted(self.errors)))
+        match self.errors() {
+            0 => Ok(self.warnings.sorted()),
+            _ => Err(Diagnostics(self.errors.sorted())),
         }
     }
-}
 
-/// By file and line; what has no place comes last.
-fn sorted(mut list: Vec<(Option<Place>, Diagnostic)>) -> Vec<Diagnostic> {
-    list.sort_by_key(|(place, _)| (place.is_none(), *place));
-    list.into_iter().map(|(_, diagnostic)| diagnostic).collect()
+    /// Like [`Self::finish`], but the errors are followed by the warnings, which may explain them.
+    pub fn finish_with_warnings(self) -> Result<Vec<Warning>, Diagnostics> {
+        match self.errors() {
+            0 => Ok(self.warnings.sorted()),
+            _ => Err(Diagnostics(
+                [self.errors.sorted(), self.warnings.sorted()].concat(),
+            )),
+        }
+    }
 }

@@ -9,6 +9,7 @@ use crate::filters::Filter;
 use crate::python::value;
 use crate::{Error, ErrorKind, Value};
 pub use normalize::normalize_yaml;
+pub(crate) use reader::read as read_documents;
 pub use scalars::resolved as resolve_yaml_scalar;
 use writer::Layout;
 

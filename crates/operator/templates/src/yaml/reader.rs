@@ -12,7 +12,7 @@ use crate::{Error, ErrorKind, Value};
 const MAX_NODES: usize = 1_000_000;
 
 /// All documents of a text.
-pub(super) fn read(text: &str) -> Result<Vec<Value>, Error> {
+pub(crate) fn read(text: &str) -> Result<Vec<Value>, Error> {
     let text = super::normalize_yaml(text);
     let mut reader = Reader {
         events: Parser::new_from_str(&text),
