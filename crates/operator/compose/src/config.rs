@@ -3,9 +3,11 @@
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Node, Value};
 
-use crate::{Diagnostics, SourceFile, Surroundings, stack};
+use crate::load::{self, Mode};
+use crate::merge::identity;
+use crate::{Diagnostics, SourceFile, Surroundings};
 
-/// Merges the files and expands anchors and, if `variables` is given, variables.
+/// Merges the files and expands anchors and, if `variables` is given, variables, `include`, `extends` and profiles.
 ///
 /// The result deploys the same stack as the files do, so literal dollar signs stay doubled.
 ///
@@ -15,12 +17,27 @@ pub fn config(
     files: &[SourceFile],
     variables: Option<&dyn Surroundings>,
 ) -> Result<String, Diagnostics> {
+    document(files, variables.map_or(Mode::Merge, Mode::Resolve))
+}
+
+/// Like [`config`] with `surroundings`, except that references to variables stay as written.
+///
+/// # Errors
+/// A file cannot be read or is not a compose file.
+pub fn config_without_interpolation(
+    files: &[SourceFile],
+    surroundings: &dyn Surroundings,
+) -> Result<String, Diagnostics> {
+    document(files, Mode::Verbatim(surroundings))
+}
+
+fn document(files: &[SourceFile], mode: Mode<'_>) -> Result<String, Diagnostics> {
     let mut report = Report::new(files);
-    let whole = stack::load(files, variables, &mut report);
-    report.finish()?;
+    let whole = load::stack(files, mode, &mut report);
+    report.finish_with_warnings()?;
     let mut out = String::new();
     for entry in whole.iter().flat_map(Node::entries) {
-        let interpolated = variables.is_some() && entry.key != "name";
+        let interpolated = matches!(mode, Mode::Resolve(_)) && entry.key != "name";
         out.push_str(&format!("{}:", quote(&entry.key)));
         write(&mut out, &entry.key, &entry.node, 1, interpolated);
     }
@@ -41,7 +58,10 @@ fn write(out: &mut String, key: &str, node: &Node, depth: usize, interpolated: b
         }
         Value::List(items) if !items.is_empty() => {
             out.push('\n');
-            for item in items.iter().filter(|item| !is_overridden(key, item, items)) {
+            for (index, item) in items.iter().enumerate() {
+                if is_overridden(key, item, &items[index + 1..]) {
+                    continue;
+                }
                 let mut text = String::new();
                 write(&mut text, "", item, depth + 1, interpolated);
                 out.push_str(&format!("{indent}- {}", text.trim_start()));
@@ -74,36 +94,10 @@ fn quote(text: &str) -> String {
 }
 
 /// Whether a later file replaces this item of the list under `key`.
-fn is_overridden(key: &str, item: &Node, items: &[Node]) -> bool {
+fn is_overridden(key: &str, item: &Node, later: &[Node]) -> bool {
     let own = identity(key, item);
     own.is_some()
-        && items
+        && later
             .iter()
-            .any(|other| other.place.file > item.place.file && identity(key, other) == own)
-}
-
-fn identity(key: &str, item: &Node) -> Option<String> {
-    let field = |name| item.get(name).and_then(|entry| entry.node.as_text());
-    Some(match (key, item.as_text()) {
-        ("ports", Some(text)) => {
-            let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-            format!("{}/{protocol}", ports.rsplit(':').nth(1)?)
-        }
-        ("ports", None) => format!(
-            "{}/{}",
-            field("published")?,
-            field("protocol").unwrap_or("tcp")
-        ),
-        ("volumes" | "secrets" | "configs", Some(text)) => {
-            text.split(':').take(2).last()?.to_owned()
-        }
-        ("volumes" | "secrets" | "configs", None) => {
-            field("target").or(field("source"))?.to_owned()
-        }
-        ("tmpfs", Some(text)) => text.split(':').next()?.to_owned(),
-        ("environment" | "labels" | "sysctls" | "networks", Some(text)) => {
-            text.split('=').next()?.to_owned()
-        }
-        _ => return None,
-    })
+            .any(|other| other.place.file != item.place.file && identity(key, other) == own)
 }

@@ -87,7 +87,10 @@ pub(crate) const SERVICE: [Ignored; 56] = [
         "privileged",
         "name the capabilities that are needed: cap_add",
     ),
-    ignored("profiles", "the service is deployed in any case"),
+    ignored(
+        "profiles",
+        "all services are deployed unless `--profile NAME` selects some",
+    ),
     ignored("provider", ""),
     ignored("pull_policy", ""),
     ignored("runtime", ""),
@@ -106,13 +109,7 @@ pub(crate) const SERVICE: [Ignored; 56] = [
 ];
 
 /// At the top of a file.
-pub(crate) const TOP: [Ignored; 2] = [
-    ignored(
-        "include",
-        "name the files one after the other: -f FILE -f FILE",
-    ),
-    ignored("models", ""),
-];
+pub(crate) const TOP: [Ignored; 1] = [ignored("models", "")];
 
 /// Of the long form of ports.
 pub(crate) const PORT: [Ignored; 3] = [

@@ -8,7 +8,7 @@ use hive_site::yaml::tree::{Node, Value};
 /// Variables within variables, so deep.
 const DEPTH: usize = 20;
 
-type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
+pub(crate) type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
 /// Mappings whose keys are names that somebody chose; elsewhere what begins with `x-` is said to nobody.
 const NAMED: [&str; 11] = [
@@ -64,7 +64,7 @@ pub(crate) fn interpolate(
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Invalid {
+pub(crate) struct Invalid {
     message: String,
     help: String,
 }
@@ -76,7 +76,7 @@ fn invalid(text: &str) -> Invalid {
     }
 }
 
-fn substitute(
+pub(crate) fn substitute(
     text: &str,
     lookup: &Lookup<'_>,
     unset: &mut BTreeSet<String>,

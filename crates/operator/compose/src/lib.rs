@@ -1,7 +1,7 @@
 //! Compose files as what is wanted of a swarm.
 //!
 //! ```text
-//! texts ─► tree ─► interpolation ─► merge ─► service, network, material ─► hive_deploy::Desired
+//! texts ─► load (interpolation, include, extends, merge) ─► service, network, material ─► hive_deploy::Desired
 //! ```
 //!
 //! [`map`] does all of it; files and variables come through [`Surroundings`]. What docker does with a
@@ -9,15 +9,18 @@
 
 mod attachment;
 mod config;
+mod dotenv;
 mod env_file;
 mod fields;
 mod grant;
 mod ignored;
 mod interpolation;
+mod load;
 mod material;
 mod merge;
 mod network;
 mod number;
+mod profiles;
 mod scalar;
 mod service;
 mod shell;
@@ -31,7 +34,9 @@ use std::path::{Path, PathBuf};
 use hive_deploy::desired::Desired;
 pub use hive_site::{Diagnostic, Diagnostics, SourceFile};
 
-pub use config::config;
+pub use config::{config, config_without_interpolation};
+pub use dotenv::{Error as DotenvError, read as read_dotenv};
+pub use profiles::unknown as unknown_profiles;
 pub use stack::name_of;
 
 /// Label of services: the image as the file names it.
@@ -52,6 +57,30 @@ pub trait Surroundings {
     fn folder(&self) -> PathBuf;
     /// The home folder, for paths with `~`.
     fn home(&self) -> Option<PathBuf>;
+    /// The active profiles. With `None`, all services are deployed.
+    fn profiles(&self) -> Option<Vec<String>> {
+        None
+    }
+    /// Whether the operator chose the files that variables come from.
+    fn has_env_files(&self) -> bool {
+        false
+    }
+    /// Decrypts the content of a file that ansible-vault encrypted.
+    ///
+    /// # Errors
+    /// No password matches.
+    fn decrypt(&self, _content: Vec<u8>) -> io::Result<Vec<u8>> {
+        Err(io::Error::other("the file is encrypted by ansible-vault"))
+    }
+}
+
+/// Reads a file whose content goes to containers.
+fn read_content(surroundings: &dyn Surroundings, path: &str) -> io::Result<Vec<u8>> {
+    let bytes = surroundings.read_file(Path::new(path))?;
+    match std::str::from_utf8(&bytes).is_ok_and(hive_site::ansible_vault::is_encrypted) {
+        true => surroundings.decrypt(bytes),
+        false => Ok(bytes),
+    }
 }
 
 /// A stack.

@@ -6,7 +6,6 @@
 //! new content is told as blocked, as for docker.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use bollard::models::Driver;
 use hive_deploy::desired::{Content, DesiredMaterial, Drivers, hashed_name};
@@ -211,7 +210,7 @@ fn content(
             }
             value.map(String::into_bytes)
         }
-        _ => match surroundings.read_file(Path::new(&said)) {
+        _ => match crate::read_content(surroundings, &said) {
             Ok(bytes) => Some(bytes),
             Err(error) => {
                 let folder = surroundings.folder();

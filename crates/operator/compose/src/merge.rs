@@ -4,6 +4,8 @@
 //! health checks are replaced whole; entries of lists that mean the same thing (a port, a mount's
 //! target, a secret) are the later file's, which the readers of these lists see to.
 
+use std::collections::BTreeSet;
+
 use hive_site::yaml::document::Properties;
 use hive_site::yaml::tree::{Entry, Node, Value};
 
@@ -29,6 +31,63 @@ pub(crate) fn merge(under: &mut Node, mut over: Node) {
     list_several(under);
     list_several(&mut over);
     merge_at("", under, over);
+}
+
+/// Puts a service over the one that it extends.
+pub(crate) fn inherit(base: &mut Node, mut service: Node) {
+    list_several_of(base);
+    list_several_of(&mut service);
+    drop_overridden("", base, &service);
+    base.place = service.place;
+    merge_at("", base, service);
+}
+
+/// Removes the list items that `over` repeats or replaces. Both may be in one file, where the readers of
+/// these lists would report a duplicate.
+pub(crate) fn drop_overridden(key: &str, under: &mut Node, over: &Node) {
+    match (&mut under.value, &over.value) {
+        (Value::List(items), Value::List(more)) => {
+            let identity =
+                |item: &Node| identity(key, item).or_else(|| item.as_text().map(str::to_owned));
+            let replaced = BTreeSet::from_iter(more.iter().filter_map(identity));
+            items.retain(|item| identity(item).is_none_or(|own| !replaced.contains(&own)));
+        }
+        (Value::Map(entries), _) => {
+            for entry in entries {
+                if let Some(other) = over.get(&entry.key) {
+                    drop_overridden(&entry.key, &mut entry.node, &other.node);
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+/// What makes two items of the list under `key` the same thing.
+pub(crate) fn identity(key: &str, item: &Node) -> Option<String> {
+    let field = |name| item.get(name).and_then(|entry| entry.node.as_text());
+    Some(match (key, item.as_text()) {
+        ("ports", Some(text)) => {
+            let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+            format!("{}/{protocol}", ports.rsplit(':').nth(1)?)
+        }
+        ("ports", None) => format!(
+            "{}/{}",
+            field("published")?,
+            field("protocol").unwrap_or("tcp")
+        ),
+        ("volumes" | "secrets" | "configs", Some(text)) => {
+            text.split(':').take(2).last()?.to_owned()
+        }
+        ("volumes" | "secrets" | "configs", None) => {
+            field("target").or(field("source"))?.to_owned()
+        }
+        ("tmpfs", Some(text)) => text.split(':').next()?.to_owned(),
+        ("environment" | "labels" | "sysctls" | "networks", Some(text)) => {
+            text.split('=').next()?.to_owned()
+        }
+        _ => return None,
+    })
 }
 
 /// Prepares a merge: `!override` drops the earlier value of a key, and `!reset` drops both values.
@@ -72,12 +131,16 @@ fn list_several(file: &mut Node) {
     let services = file.entries_mut().iter_mut();
     for services in services.filter(|entry| entry.key == "services") {
         for service in services.node.entries_mut() {
-            for entry in service.node.entries_mut() {
-                let one = !matches!(entry.node.value, Value::List(_) | Value::Null);
-                if one && SEVERAL.contains(&entry.key.as_str()) {
-                    entry.node.value = Value::List(vec![entry.node.clone()]);
-                }
-            }
+            list_several_of(&mut service.node);
+        }
+    }
+}
+
+fn list_several_of(service: &mut Node) {
+    for entry in service.entries_mut() {
+        let one = !matches!(entry.node.value, Value::List(_) | Value::Null);
+        if one && SEVERAL.contains(&entry.key.as_str()) {
+            entry.node.value = Value::List(vec![entry.node.clone()]);
         }
     }
 }

@@ -154,7 +154,14 @@ fn one(
     let labels = fields.labels("labels", report).into_iter().collect();
     let options: HashMap<String, String> =
         fields.labels("driver_opts", report).into_iter().collect();
-    let driver = fields.text("driver", report);
+    let mut driver = fields.text("driver", report);
+    if driver.take_if(|driver| driver == "bridge").is_some() {
+        report.warn(
+            fields.place_of("driver"),
+            format!("{what} is created as an overlay: services cannot use a bridge network"),
+            "remove `driver`",
+        );
+    }
     let request = NetworkCreateRequest {
         driver: Some(driver.unwrap_or_else(|| "overlay".into())),
         attachable: fields.flag("attachable", report),

@@ -5,21 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use hive_deploy::desired::{Desired, Owner};
 use hive_site::SourceFile;
 
+use crate::dotenv::Unset;
 use crate::fields::Fields;
 use crate::interpolation::interpolate;
+use crate::load::{self, KNOWN, Mode};
 use crate::material::{self, Materials};
 use crate::network::{self, Network};
 use crate::volume::{self, Volume};
-use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, merge, number, service};
-use hive_site::yaml::document::Document;
+use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, service};
 use hive_site::yaml::report::Report;
-use hive_site::yaml::tree::{self, Node, Value};
-
-const KNOWN: [&str; 7] = [
-    "version", "name", "services", "networks", "volumes", "secrets", "configs",
-];
-/// What is read with variables put in; `version` and `x-` parts are not.
-const SECTIONS: [&str; 5] = ["services", "networks", "volumes", "secrets", "configs"];
+use hive_site::yaml::tree::{self, Value};
 
 /// What services refer to.
 pub(crate) struct Context<'a> {
@@ -63,8 +58,10 @@ pub(crate) fn map(
     key: &[u8],
 ) -> Result<Stack, Diagnostics> {
     let mut report = Report::new(files);
-    let stack = read(name, files, surroundings, key, &mut report);
-    let warnings = report.finish()?;
+    let recorder = Unset::record(surroundings);
+    let stack = read(name, files, &recorder, key, &mut report);
+    recorder.warn_of_dotenv(&mut report);
+    let warnings = report.finish_with_warnings()?;
     let mut stack = stack.unwrap_or_else(|| Stack {
         desired: Desired::default(),
         warnings: Vec::new(),
@@ -89,7 +86,7 @@ fn read(
             "it begins with a letter or digit; these, `-`, `_` and `.` may follow",
         );
     }
-    let whole = load(files, Some(surroundings), report)?;
+    let whole = load::stack(files, Mode::Resolve(surroundings), report)?;
     let fields = Fields::of(&whole, "the file", &KNOWN, &ignored::TOP, report)?;
     let context = Context {
         name,
@@ -187,131 +184,4 @@ fn read(
         images,
         external_volumes: external.map(|volume| volume.name).collect(),
     })
-}
-
-/// Parses and merges the files. Without `variables`, references to variables stay as written.
-pub(crate) fn load(
-    files: &[SourceFile],
-    variables: Option<&dyn Surroundings>,
-    report: &mut Report<'_>,
-) -> Option<Node> {
-    let mut whole: Option<Node> = None;
-    for file in 0..files.len() {
-        let Some(Document {
-            mut root,
-            properties,
-        }) = Document::read(files, file, false, number::resolve, report)
-        else {
-            continue;
-        };
-        if let Value::Map(entries) = &mut root.value {
-            entries.retain(|entry| {
-                !entry.key.starts_with("x-") && !properties.is_anchor_block(entry, &KNOWN)
-            });
-        }
-        if !check_top(&root, &files[file].path, report) {
-            continue;
-        }
-        merge::apply_tags("", whole.as_mut(), &mut root, &properties);
-        for entry in root.entries_mut() {
-            if let Some(variables) = variables
-                && SECTIONS.contains(&entry.key.as_str())
-            {
-                interpolate(
-                    &entry.key,
-                    &mut entry.node,
-                    &|name| variables.variable(name),
-                    report,
-                );
-            }
-        }
-        match &mut whole {
-            Some(whole) => merge::merge(whole, root),
-            None => whole = Some(root),
-        }
-    }
-    whole.map(without_unused_extensions)
-}
-
-/// A network, volume, secret or config named `x-…` is real only if a service refers to it.
-fn without_unused_extensions(mut whole: Node) -> Node {
-    let services = whole
-        .get("services")
-        .map_or(Vec::new(), |entry| entry.node.entries().to_vec());
-    for section in whole
-        .entries_mut()
-        .iter_mut()
-        .filter(|section| section.key != "services")
-    {
-        let uses = || {
-            services
-                .iter()
-                .filter_map(|service| service.node.get(&section.key))
-        };
-        if let Value::Map(entries) = &mut section.node.value {
-            entries.retain(|entry| {
-                !entry.key.starts_with("x-") || uses().any(|list| refers_to(&list.node, &entry.key))
-            });
-        }
-    }
-    whole
-}
-
-fn refers_to(node: &Node, name: &str) -> bool {
-    match &node.value {
-        Value::Text(text) => text.split(':').next() == Some(name),
-        Value::List(items) => items.iter().any(|item| refers_to(item, name)),
-        _ => {
-            node.get(name).is_some()
-                || node
-                    .get("source")
-                    .is_some_and(|source| refers_to(&source.node, name))
-        }
-    }
-}
-
-/// Whether a file can be a compose file at all.
-fn check_top(node: &Node, path: &str, report: &mut Report<'_>) -> bool {
-    if !matches!(node.value, Value::Map(_)) {
-        report.error(
-            node.place,
-            format!("{path} is not a compose file: it holds {}", node.kind()),
-            "a compose file is a mapping with `services:`",
-        );
-        return false;
-    }
-    let Some(version) = node.get("version") else {
-        // Before there were versions, services stood at the top.
-        let old = node.entries().iter().find(|entry| {
-            !KNOWN.contains(&entry.key.as_str())
-                && (entry.node.get("image").is_some() || entry.node.get("build").is_some())
-        });
-        if let Some(entry) = old {
-            let message = format!("service `{}` is at the top level of the file", entry.key);
-            report.error(entry.place, message, "put it below `services:`");
-            return false;
-        }
-        return true;
-    };
-    let written = version.node.as_text().unwrap_or_default();
-    let major = written.split('.').next().unwrap_or_default();
-    match major {
-        "3" => true,
-        "1" | "2" => {
-            report.error(
-                version.node.place,
-                format!("Compose file version {written} does not support Swarm"),
-                "write version: \"3.8\", or no version, and what a swarm needs below `deploy`",
-            );
-            false
-        }
-        _ => {
-            report.error(
-                version.node.place,
-                format!("unknown version `{written}`"),
-                "3 to 3.8 are known, and files without version",
-            );
-            false
-        }
-    }
 }

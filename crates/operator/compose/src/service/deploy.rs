@@ -367,7 +367,8 @@ fn restart(
     let (condition, instead) = match name {
         "always" | "unless-stopped" => (Some(Condition::ANY), "any"),
         "on-failure" => (Some(Condition::ON_FAILURE), "on-failure"),
-        "no" | "false" | "" => (None, "none"),
+        "no" | "false" => (Some(Condition::NONE), "none"),
+        "" => (None, "none"),
         _ => {
             report.error(
                 place,

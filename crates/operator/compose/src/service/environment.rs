@@ -1,7 +1,6 @@
 //! The variables of a service: files first, then what the service says itself.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use crate::env_file;
 use crate::fields::Fields;
@@ -65,7 +64,7 @@ fn file(
         return;
     };
     let surroundings = context.surroundings;
-    let bytes = match surroundings.read_file(Path::new(&path)) {
+    let bytes = match crate::read_content(surroundings, &path) {
         Ok(bytes) => bytes,
         Err(error) if !required && error.kind() == std::io::ErrorKind::NotFound => return,
         Err(error) => {

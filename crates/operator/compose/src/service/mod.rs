@@ -170,13 +170,6 @@ fn check_name(entry: &Entry, name: &str, report: &mut Report<'_>) {
 
 /// What can't be left out without changing what is meant.
 fn refuse(fields: &Fields<'_>, report: &mut Report<'_>) {
-    if fields.get("extends").is_some() {
-        report.error(
-            fields.place_of("extends"),
-            "`extends` is not supported in a stack",
-            "use a YAML anchor (`x-base: &base` and `<<: *base`), or several files: -f base.yml -f more.yml",
-        );
-    }
     if fields.get("log_driver").is_some() {
         report.error(
             fields.place_of("log_driver"),

@@ -1,7 +1,5 @@
 //! `volumes:` and `tmpfs:` of a service.
 
-use std::path::{Component, Path, PathBuf};
-
 use bollard::models::{
     Mount, MountBindOptions, MountBindOptionsPropagationEnum as Propagation, MountTmpfsOptions,
     MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
@@ -11,6 +9,7 @@ use hive_deploy::desired::Owner;
 use super::NOTHING;
 use crate::fields::Fields;
 use crate::ignored::Ignored;
+use crate::load::normalize;
 use crate::scalar;
 use crate::stack::Context;
 use hive_site::yaml::report::{Place, Report};
@@ -374,26 +373,11 @@ fn host_path(wanted: &Wanted, context: &Context<'_>, report: &mut Report<'_>) ->
     } else {
         context.surroundings.folder().join(source)
     };
-    let path = plain(&path).display().to_string();
+    let path = normalize(&path).display().to_string();
     report.warn(
         wanted.place,
         format!("`{source}` is {path} on every host that runs a task; the local directory is not copied there"),
         "put files into configs or images, data into volumes",
     );
     Some(path)
-}
-
-/// Without `.` and `..`.
-fn plain(path: &Path) -> PathBuf {
-    let mut plain = PathBuf::new();
-    for part in path.components() {
-        match part {
-            Component::CurDir => {}
-            Component::ParentDir => {
-                plain.pop();
-            }
-            part => plain.push(part),
-        }
-    }
-    plain
 }

@@ -28,6 +28,11 @@ pub(super) fn service(service: &Node, report: &mut Report<'_>) {
     for node in select(service, "environment") {
         validate::environment(node, report);
     }
+    for path in ["environment", "hostname", "volumes"] {
+        for node in select(service, path) {
+            templates(node, report);
+        }
+    }
     for node in select(service, "sysctls") {
         validate::sysctls(node, report);
     }
@@ -93,6 +98,19 @@ pub(super) fn service(service: &Node, report: &mut Report<'_>) {
         "at least 0.001",
         |text| !matches!(scalar::nano_cpus(text), Some(1..1_000_000)),
     );
+}
+
+fn templates(node: &Node, report: &mut Report<'_>) {
+    if let Some(Err(reason)) = node.as_text().map(validate::swarm_template) {
+        report.error(
+            node.place,
+            format!("Swarm rejects this value: {reason}"),
+            validate::SWARM_TEMPLATE_HELP,
+        );
+    }
+    for entry in node.entries() {
+        templates(&entry.node, report);
+    }
 }
 
 /// The nodes at a dotted path, with lists replaced by their items.

@@ -1,3 +1,3 @@
 services: [web]
 networks: [front]
-include: [other.yml]
+models: {}

@@ -1,0 +1,5 @@
+services:
+  a: {extends: b}
+  b: {extends: a}
+  c: {extends: aa}
+  d: {extends: {file: 01-unknown-key.yml}}

@@ -1,0 +1,4 @@
+services:
+  web:
+    image: web
+    environment: {NAME: "dump.{{ .Extension }}", SLOT: "{{.Task.Slot}}"}

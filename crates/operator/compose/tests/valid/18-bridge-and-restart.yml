@@ -1,0 +1,4 @@
+services:
+  import: {image: app, restart: "no"}
+networks:
+  default: {driver: bridge}
