@@ -9,3 +9,6 @@ stages:
     memory_size: 1536
     disk_size: 24
     mirrored_disk_size: 2
+    firewall:
+      # Over IPv6, a port in host mode is a port of the host.
+      allow: [{ports: [80]}]
