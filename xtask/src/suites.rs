@@ -71,7 +71,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("cli roles").only("apply::"),
         all("tests upgrade").only("apply::"),
     ]),
-    ("inputs", "no VM: clouds.yaml, AWS profiles and vault passwords against openstacksdk, botocore and ansible-vault", &[
+    ("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
     ]),
     ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
