@@ -1,6 +1,6 @@
 //! `hive secret`: operator-supplied values in the encrypted store.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Read};
 use std::process::ExitCode;
 
 use hive_operations::args::Global;
@@ -8,9 +8,9 @@ use hive_operations::phases::Context;
 use hive_operations::secrets::{self, Source};
 use hive_operations::site_folder::SiteFolder;
 use hive_operations::{confirmation, repository};
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
-use crate::error::Result;
+use crate::error::{CommandError, Result, Usage};
 use crate::output;
 
 /// Subcommands.
@@ -19,11 +19,15 @@ pub enum Secret {
     /// Store a value from standard input
     #[command(
         after_help = "A secret that a service or stack declares as `external` gets the value stored under its name. \
-         Piped input is stored exactly, including a final newline. A terminal is asked for one line, without echo."
+         Piped input is stored exactly, including a final newline. A terminal is asked for one line, without echo; \
+         more is refused."
     )]
     Set {
         /// Name of the secret
         name: String,
+        // Accepted only so that the parser's error does not repeat a value.
+        #[arg(hide = true, allow_hyphen_values = true)]
+        value: Vec<std::ffi::OsString>,
     },
     /// List the stored secrets, without their values
     #[command(visible_alias = "ls")]
@@ -45,10 +49,18 @@ pub enum Secret {
 impl Secret {
     /// Runs the subcommand.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        if matches!(&self, Self::Set { value, .. } if !value.is_empty()) {
+            let error = Usage(
+                "the value is read from standard input, not from an argument; nothing was stored"
+                    .into(),
+            );
+            return Err(CommandError::from(error)
+                .hint("run `hive secret set NAME < FILE`, or omit the value to be asked for it"));
+        }
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
         match self {
-            Self::Set { name } => {
+            Self::Set { name, .. } => {
                 secrets::check_name(&name)?;
                 match io::stdin().is_terminal() {
                     true => secrets::set(&context, &name, prompt(&name)?.as_bytes())?,
@@ -86,18 +98,35 @@ impl Secret {
     }
 }
 
-/// Reads one line from the terminal without echoing it.
-fn prompt(name: &str) -> io::Result<String> {
-    let (stdin, mut line) = (io::stdin(), String::new());
+/// Reads one line from the terminal without echoing it, and fails unless that is all of the input.
+fn prompt(name: &str) -> Result<String> {
+    /// The terminal driver discards the rest of a longer line.
+    const LINE_BUFFER: usize = 4095;
+    /// A paste has ended after this many tenths of a second without input.
+    const PAUSE: u8 = 3;
+    let (mut stdin, mut line, mut rest) = (io::stdin(), String::new(), Vec::new());
     let original = tcgetattr(&stdin)?;
     let mut silent = original.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     silent.local_modes.insert(LocalModes::ECHONL);
     tcsetattr(&stdin, OptionalActions::Now, &silent)?;
     eprint!("Value of {name}: ");
-    let read = stdin.read_line(&mut line);
-    // Discards further pasted lines, which the shell would run.
+    let read = stdin.read_line(&mut line).and_then(|_| {
+        // Consumes further pasted lines, which the shell would run.
+        silent.local_modes.remove(LocalModes::ICANON);
+        silent.special_codes[SpecialCodeIndex::VMIN] = 0;
+        silent.special_codes[SpecialCodeIndex::VTIME] = PAUSE;
+        tcsetattr(&stdin, OptionalActions::Now, &silent)?;
+        stdin.read_to_end(&mut rest)
+    });
     tcsetattr(&stdin, OptionalActions::Flush, &original)?;
     read?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    let line = line.trim_end_matches(['\r', '\n']);
+    if line.len() >= LINE_BUFFER || !rest.trim_ascii().is_empty() {
+        let error = anyhow::anyhow!(
+            "the prompt takes one line of less than {LINE_BUFFER} bytes; nothing was stored"
+        );
+        return Err(CommandError::from(error).hint(format!("run `hive secret set {name} < FILE`")));
+    }
+    Ok(line.to_owned())
 }

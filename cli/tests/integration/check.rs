@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use crate::site::{Site, assert_has, json};
 
 /// `SEVERITY FILE:LINE` of each finding.
-fn places(site: &Site) -> Vec<String> {
+pub fn places(site: &Site) -> Vec<String> {
     let report = json(&site.hive(&["check", "--json"]));
     let place = |finding: &serde_json::Value| {
         let text = |key: &str| finding[key].as_str().unwrap_or("none").to_owned();

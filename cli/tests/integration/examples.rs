@@ -21,7 +21,7 @@ fn every_example_has_a_plan_and_no_warnings() {
             "{}: {text}",
             folder.display()
         );
-        let text = Site::empty().hive(&["-r", folder.to_str().unwrap(), "check"]);
+        let text = Site::empty().hive(&["-r", folder.to_str().unwrap(), "check", "--strict"]);
         assert!(text.starts_with("exit 0\n"), "{}: {text}", folder.display());
         assert!(
             !folder.join(".hive").exists(),

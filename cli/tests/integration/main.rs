@@ -1,8 +1,10 @@
 //! Tests of the CLI that need no Docker engine.
 
 mod check;
+mod check_findings;
 mod examples;
 mod folders;
+mod git;
 mod init;
 mod input_files;
 mod inputs;
@@ -17,6 +19,7 @@ mod secret;
 mod seed;
 mod site;
 mod ssh;
+mod stack_config;
 mod test_copy;
 mod variables;
 mod vault;

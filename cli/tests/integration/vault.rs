@@ -198,3 +198,44 @@ fn password_sources_work_as_in_ansible() {
         );
     }
 }
+
+#[test]
+fn an_encrypted_file_of_a_secret_is_deployed_decrypted() {
+    let site = Site::sample();
+    site.write("key", FILE);
+    site.write(
+        "compose.yml",
+        "services: {a: {image: a}}\nsecrets: {key: {file: key}}",
+    );
+    site.services("secrets: {key: {file: key}}\nservices: {}\n");
+    site::assert_has(&site.hive(&["check"]), &["exit 0", "no vault password"]);
+    for command in [&["plan"][..], &["stack", "config", "compose.yml"]] {
+        site::assert_has(&site.hive(command), &["exit 1", "no vault password"]);
+    }
+    site.write("password", "test password");
+    site.hive(&["set", "vault_password_file", "password"]);
+    site::assert_has(&site.hive(&["stack", "config", "compose.yml"]), &["exit 0"]);
+    // With a stored key, the planned name follows only the content.
+    site.hive_reading(&["secret", "set", "other"], b"x");
+    let encrypted = site.hive(&["plan"]);
+    site::assert_has(&encrypted, &["create secret key-"]);
+    site.write("key", "file_secret: from-file\n");
+    assert_eq!(site.hive(&["plan"]), encrypted);
+}
+
+/// The two files end in `password:hunter2}` and `password: abc,hunter2}`.
+#[test]
+fn a_password_that_a_typo_made_a_key_is_not_quoted() {
+    let site = Site::sample();
+    site.write("password", "test password");
+    site.hive(&["set", "vault_password_file", "password"]);
+    for file in [
+        include_str!("../vault/no_space.yml"),
+        include_str!("../vault/comma.yml"),
+    ] {
+        site.write("inventory/group_vars/all.yml", file);
+        let output = site.hive(&["check"]);
+        site::assert_has(&output, &["exit 1", "unknown key `(hidden)`", "all.yml:2"]);
+        assert!(!output.contains("hunter"), "{output}");
+    }
+}

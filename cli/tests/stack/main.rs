@@ -154,6 +154,7 @@ fn a_stack_is_deployed_changed_listed_and_removed() {
     );
     write("shop/page.txt", "a page");
     refused_without_its_volume(&operator);
+    warns_of_local_data(&operator);
 
     // A file without the service: it stays until it is asked to go.
     write(
@@ -215,6 +216,40 @@ fn refused_without_its_volume(operator: &Operator) {
     assert!(err(&told).contains(missing), "{}", err(&told));
     assert_eq!(operator.versions(), before);
     operator.write_services(&services);
+}
+
+fn warns_of_local_data(operator: &Operator) {
+    let docker = operator.swarm.machines[0].as_ref().unwrap().docker();
+    let options = bollard::query_parameters::CreateImageOptionsBuilder::default()
+        .from_src("-")
+        .repo("database")
+        .changes(vec!["VOLUME /db/data /covered /tmp".into()])
+        .build();
+    let empty = bollard::body_full(vec![0; 1024].into());
+    let import = docker.create_image(Some(options), Some(empty), None);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime
+        .block_on(futures_util::TryStreamExt::try_collect::<Vec<_>>(import))
+        .unwrap();
+    let warnings = |labels: &str| {
+        let file = format!(
+            "services:\n  db: {{image: database, volumes: ['own:/db', 'typo:/covered'], deploy: {{labels: [{labels}]}}}}\n\
+             volumes: {{own: {{}}, typo: {{external: true}}}}\n"
+        );
+        fs::write(operator.path("shop/db.yml"), file).unwrap();
+        err(&operator.passes(&["stack", "deploy", "--plan", "shop/db.yml", "db"]))
+    };
+    let text = warnings("");
+    for warning in [
+        "declares the volume /db/data",
+        "the local volume db_own",
+        "no host has the external volume typo",
+    ] {
+        assert!(text.contains(warning), "{text}");
+    }
+    assert_eq!(text.matches("warning: ").count(), 3, "{text}");
+    let text = warnings("hive.local-data=true");
+    assert!(!text.contains("warning"), "{text}");
 }
 
 fn listed(operator: &Operator) {

@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_compose::Surroundings;
 use hive_operations::args::Global;
-use hive_operations::stack::sources::Sources;
+use hive_operations::stack::sources::{Selection, Sources};
 
 use super::files::Files;
 use crate::error::{Result, Usage};
@@ -20,6 +19,8 @@ pub struct Config {
     file: Option<String>,
     #[command(flatten)]
     files: Files,
+    #[command(flatten)]
+    selection: Selection,
     /// Merge only; do not substitute variables or validate values
     #[arg(long)]
     skip_interpolation: bool,
@@ -31,24 +32,24 @@ impl Config {
     /// # Errors
     /// A file is unreadable or invalid.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        let paths: Vec<String> = self
-            .file
-            .into_iter()
-            .chain(self.files.resolve(global).0)
-            .collect();
+        let (more, global) = self.files.resolve(global);
+        let paths: Vec<String> = self.file.into_iter().chain(more).collect();
         if paths.is_empty() {
             return Err(
                 Usage("no compose file given: use `hive stack config -c FILE`".into()).into(),
             );
         }
-        let sources = Sources::read(&[STACK_NAME.into()], &paths)?;
-        let variables = (!self.skip_interpolation).then_some::<&dyn Surroundings>(&sources.beside);
-        if let Some(variables) = variables {
-            for warning in hive_compose::map(STACK_NAME, &sources.files, variables, &[])?.warnings {
+        let Sources { files, beside, .. } =
+            Sources::select(&[STACK_NAME.into()], &paths, &self.selection, &global)?;
+        let text = if self.skip_interpolation {
+            hive_compose::config_without_interpolation(&files, &beside)?
+        } else {
+            for warning in hive_compose::map(STACK_NAME, &files, &beside, &[])?.warnings {
                 output::say(warning.to_string().trim_end());
             }
-        }
-        output::data(&hive_compose::config(&sources.files, variables)?)?;
+            hive_compose::config(&files, Some(&beside))?
+        };
+        output::data(&text)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -6,7 +6,7 @@ use hive_operations::args::Global;
 use hive_operations::deployment::reveal::Reveal;
 use hive_operations::deployment::waiting::Waiting;
 use hive_operations::stack::deploy::{Deployment, ResolveImage};
-use hive_operations::stack::sources::Sources;
+use hive_operations::stack::sources::{Selection, Sources};
 
 use super::files::Files;
 use crate::error::Result;
@@ -19,7 +19,7 @@ use crate::error::Result;
     mut_arg("with_registry_auth", docker_flag),
     override_usage = "hive stack deploy [OPTIONS] FILE [NAME]\n       hive stack deploy [OPTIONS] -f FILE [-f FILE] NAME",
     after_help = "NAME defaults to `name:` in the file, then to the name of its directory. The \
-     plan is printed, then applied. Variables are interpolated from the environment. Keys that \
+     plan is printed, then applied. Variables are interpolated from the environment and --env-file. Keys that \
      have no effect in a swarm produce a warning."
 )]
 pub struct Deploy {
@@ -28,6 +28,8 @@ pub struct Deploy {
     words: Vec<String>,
     #[command(flatten)]
     files: Files,
+    #[command(flatten)]
+    selection: Selection,
     /// Show the plan without applying it
     #[arg(short = 'C', long)]
     plan: bool,
@@ -77,7 +79,10 @@ impl Deploy {
             reveal: self.reveal,
             json: self.json,
         };
-        deployment.run(&global, &Sources::read(&self.words, &files)?)?;
+        deployment.run(
+            &global,
+            &Sources::select(&self.words, &files, &self.selection, &global)?,
+        )?;
         Ok(ExitCode::SUCCESS)
     }
 }

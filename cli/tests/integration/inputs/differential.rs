@@ -53,3 +53,10 @@ fn the_same_vault_passwords_work_as_with_ansible_vault() {
 fn curl_takes_the_same_route_with_the_variables_that_services_get() {
     compare("with_curl.py", &["curl"], &[]);
 }
+
+/// Needs version 5 of the standalone `docker-compose`, such as conda-forge's package.
+#[test]
+#[ignore = "suite inputs"]
+fn includes_extends_profiles_and_env_files_resolve_as_with_docker_compose() {
+    compare("with_compose.py", &["docker-compose"], &[]);
+}

@@ -1,6 +1,5 @@
 //! Delivers `hive_alerts` to the hosts that may send alerts.
 
-use anyhow::Context as _;
 use hive_inventory::seed::Member;
 use hive_repository::alerts::Settings;
 use hive_repository::request::Request;
@@ -23,14 +22,7 @@ pub fn of(context: &Context<'_>) -> Result<Option<Settings>> {
 }
 
 pub(super) fn read(variables: &Variables<'_>) -> Result<Option<Settings>> {
-    let settings = variables.value("hive_alerts")?.map(Settings::from_variable);
-    let settings = settings.transpose().map_err(|error| match error {
-        hive_repository::Error::Json(error) => {
-            anyhow::anyhow!(hive_site::redact::json_error(&error))
-        }
-        other => other.into(),
-    });
-    Ok(settings.context("the variable `hive_alerts` is invalid")?)
+    super::mapping::read(variables, "hive_alerts", Settings::from_variable)
 }
 
 /// The managers and the repository host.

@@ -14,6 +14,7 @@ use hive_site::service::{HiveWide, TlsLogging};
 use hive_site::{Host, Stage};
 use serde::de::DeserializeOwned;
 
+use super::restic::NAME as RESTIC;
 use super::unheeded::unheeded;
 use super::{Remote, RequestError, alerts, call_each, own_repository};
 use crate::dry_run::Network;
@@ -33,14 +34,13 @@ const RELAY_MARKER: &str = "log_relay_supported";
 const DEPLOYED_POLICY: &str = "backup-policy.json";
 /// Exists while the repository host has not accepted the last configuration.
 const UNDELIVERED: &str = "repository_undelivered";
-const RESTIC: &str = "hive_backup_restic";
 
 /// What the inventory requests for backups, logs and alerts.
 #[derive(Debug)]
 pub struct Desired {
-    config: Config,
+    pub(crate) config: Config,
     policy: Policy,
-    alerts: Option<Settings>,
+    pub(crate) alerts: Option<Settings>,
 }
 
 /// The stage's image settings, with restic if the stage has an off-site copy.
@@ -75,11 +75,8 @@ pub(super) fn setting<T: DeserializeOwned>(
     let number = value
         .as_str()
         .and_then(|text| text.trim().parse::<u64>().ok());
-    let parsed = serde_json::from_value(number.map_or(value, Into::into))
-        .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)));
-    Ok(Some(parsed.with_context(|| {
-        format!("the variable `{name}` is invalid")
-    })?))
+    serde_json::from_value(number.map_or(value, Into::into))
+        .map_err(|error| variables.invalid(name, &[], &super::mapping::explain(&error, "")))
 }
 
 fn script(script: &BackupScript) -> Script {
@@ -107,10 +104,9 @@ fn volumes(variables: &Variables<'_>, services: &Services) -> Result<BTreeSet<St
                 .filter(|(_, volume)| matches!(volume.kind, VolumeKind::Drbd { .. }));
             Ok(mirrored.map(|(name, _)| name.clone()).collect())
         }
-        Some(value) if !value.is_array() => Err(anyhow!(
-            "the variable `{NAME}` is {value}; write `all` or a list of mirrored volumes"
-        )
-        .into()),
+        Some(value) if !value.is_array() => {
+            Err(variables.invalid(NAME, &[], "write `all` or a list of mirrored volumes"))
+        }
         _ => Ok(setting(variables, NAME)?.unwrap_or_default()),
     }
 }
@@ -121,7 +117,7 @@ pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
     let variables = Variables::new(context, &evaluation);
     let mut config = Config {
         volumes: volumes(&variables, services)?,
-        restic: setting(&variables, RESTIC)?,
+        restic: super::restic::read(&variables)?,
         ..Config::default()
     };
     for (name, days) in [

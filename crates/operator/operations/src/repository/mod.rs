@@ -3,6 +3,8 @@
 pub mod alerts;
 pub mod config;
 pub mod kit;
+mod mapping;
+pub(crate) mod restic;
 mod unheeded;
 pub mod zabbix;
 

@@ -1,6 +1,6 @@
 //! Typed access to the inventory's variables, as one host sees them.
 
-use hive_site::Evaluation;
+use hive_site::{Diagnostic, Diagnostics, Evaluation, Excerpt, Location, Severity, redact};
 use serde_json::Value;
 
 use crate::error::{CommandError, Result};
@@ -33,6 +33,31 @@ impl<'e> Variables<'e> {
         };
         let value = serde_json::to_value(value?)?;
         Ok(Some(value).filter(|value| !value.is_null() && value != ""))
+    }
+
+    /// Where `keys` below a variable are written.
+    pub(crate) fn locate(&self, name: &str, keys: &[&str]) -> Option<Location> {
+        self.evaluation.locate(self.host, name, keys)
+    }
+
+    /// An error at the line of `keys` below a variable. The line is not quoted, since it may hold a password.
+    pub(crate) fn invalid(&self, name: &str, keys: &[&str], cause: &str) -> CommandError {
+        let excerpt = self
+            .locate(name, keys)
+            .map(|Location { path, line, .. }| Excerpt {
+                path,
+                line,
+                column: 1,
+                length: 1,
+                text: String::new(),
+            });
+        CommandError::from(Diagnostics(vec![Diagnostic {
+            severity: Severity::Error,
+            message: redact::values(&format!("the variable `{name}` is invalid: {cause}")),
+            excerpt,
+            notes: Vec::new(),
+            help: None,
+        }]))
     }
 
     /// A text or number.
@@ -72,6 +97,15 @@ impl<'e> Variables<'e> {
 }
 
 fn wrong(name: &str, value: &Value, wanted: &str) -> CommandError {
+    let value = match value {
+        Value::Array(_) => "a list".into(),
+        Value::Object(_) => "a mapping".into(),
+        // Only quoted values are masked whatever their length.
+        Value::Number(number) if redact::is_in_decrypted(&number.to_string()) => {
+            redact::HIDDEN.into()
+        }
+        other => other.to_string(),
+    };
     let error = anyhow::anyhow!("the variable `{name}` is {value}; expected {wanted}");
     CommandError::from(error).hint("correct it in group_vars/, host_vars/ or with `hive set`")
 }

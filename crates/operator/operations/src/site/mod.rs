@@ -10,4 +10,5 @@ pub mod random;
 pub mod secrets;
 pub mod service_names;
 pub mod site_folder;
+pub(crate) mod unread;
 pub mod vault;

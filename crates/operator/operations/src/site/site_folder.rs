@@ -17,9 +17,12 @@ use crate::variables::{Given, Variables, store};
 use crate::{output, outside};
 
 /// The folder with the definitions, inside the site folder.
-const INVENTORY: &str = "inventory";
+pub(super) const INVENTORY: &str = "inventory";
 /// Folders below it that are read to the bottom: files about groups and about hosts.
-const VARIABLES: [&str; 2] = ["group_vars", "host_vars"];
+pub(super) const VARIABLES: [&str; 2] = ["group_vars", "host_vars"];
+
+/// The size limit of a file in the inventory.
+const MAX_FILE_BYTES: u64 = 128 << 20;
 
 /// A site on disk.
 #[derive(Debug)]
@@ -254,6 +257,9 @@ fn read(root: &Path, inventory: &Path) -> Result<Vec<SourceFile>> {
     let mut visited = Vec::from_iter(fs::canonicalize(folder));
     for path in list(folder)? {
         let name = file_name(&path);
+        if is_inventory(&name) && only.is_none() {
+            require_target(&path)?;
+        }
         if path.is_dir() && VARIABLES.contains(&name.as_str()) {
             below(&path, is_about_variables, &mut paths)?;
         } else if path.is_dir() && only.is_none() {
@@ -266,7 +272,7 @@ fn read(root: &Path, inventory: &Path) -> Result<Vec<SourceFile>> {
         .into_iter()
         .map(|path| {
             let reading = || format!("reading {}", path.display());
-            let bytes = fs::read(&path).with_context(reading)?;
+            let bytes = read_file(&path)?;
             let text = match path.parent() == Some(folder) && !is_yaml(&file_name(&path)) {
                 // Not ours; it is only told of.
                 true => String::from_utf8_lossy(&bytes).into_owned(),
@@ -280,6 +286,31 @@ fn read(root: &Path, inventory: &Path) -> Result<Vec<SourceFile>> {
             Ok(SourceFile { path: shown, text })
         })
         .collect()
+}
+
+/// Reads a file of the inventory, unless it is too large.
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>> {
+    let reading = || format!("reading {}", path.display());
+    if path.metadata().with_context(reading)?.len() > MAX_FILE_BYTES {
+        let error = anyhow::anyhow!(
+            "{} exceeds the limit of {} MiB",
+            path.display(),
+            MAX_FILE_BYTES >> 20
+        );
+        return Err(CommandError::from(error).hint("move it out of the inventory, or split it"));
+    }
+    Ok(fs::read(path).with_context(reading)?)
+}
+
+/// Fails for a broken link, which would otherwise count as neither a file nor a directory.
+fn require_target(path: &Path) -> Result<()> {
+    path.metadata()
+        .with_context(|| format!("reading {}", path.display()))
+        .map(drop)
+        .map_err(|error| {
+            CommandError::from(error)
+                .hint("if it is a link, check that its target is checked out or mounted")
+        })
 }
 
 /// Collects the definitions in a subdirectory of the inventory. Like Ansible, this reads variable
@@ -297,11 +328,14 @@ fn nested_definitions(
     }
     visited.push(real);
     for path in list(directory)? {
+        if is_yaml(&file_name(&path)) {
+            require_target(&path)?;
+        }
         if path.is_dir() {
             nested_definitions(&path, visited, paths)?;
         } else if path.is_file() && is_yaml(&file_name(&path)) {
-            let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
-            let text = String::from_utf8_lossy(&bytes);
+            // Without the NULs, a definition in UTF-16 is recognized, and then refused.
+            let text = String::from_utf8_lossy(&read_file(&path)?).replace('\0', "");
             if text.contains("plugin") && text.contains("hive") {
                 paths.push(path);
             }
@@ -324,7 +358,7 @@ fn below(folder: &Path, counts: fn(&str) -> bool, paths: &mut Vec<PathBuf>) -> R
     Ok(())
 }
 
-fn list(folder: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn list(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(folder).with_context(|| format!("listing {}", folder.display()))?;
     let mut paths = Vec::new();
     for entry in entries {
@@ -340,7 +374,7 @@ fn list(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn file_name(path: &Path) -> String {
+pub(super) fn file_name(path: &Path) -> String {
     path.file_name()
         .unwrap_or_default()
         .to_string_lossy()
@@ -348,7 +382,7 @@ fn file_name(path: &Path) -> String {
 }
 
 /// Whether Ansible would take a file for an inventory. What is none of ours is told of.
-fn is_inventory(name: &str) -> bool {
+pub(super) fn is_inventory(name: &str) -> bool {
     let passed_over = [
         "pyc", "pyo", "swp", "bak", "rpm", "md", "txt", "rst", "orig", "ini", "cfg", "retry",
     ];
@@ -372,7 +406,7 @@ fn is_host(name: &str) -> bool {
     !name.ends_with('~') && !endings.iter().any(|ending| name.ends_with(ending))
 }
 
-fn is_yaml(name: &str) -> bool {
+pub(super) fn is_yaml(name: &str) -> bool {
     name.ends_with(".yml") || name.ends_with(".yaml")
 }
 

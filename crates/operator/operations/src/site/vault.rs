@@ -5,7 +5,7 @@
 //! bound to its name. From the same key follow the names of secrets in the swarm.
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
@@ -129,6 +129,15 @@ impl Vault {
         };
         let bound = format!("{kind} {name}");
         match fs::read_to_string(&path) {
+            Ok(text) if !text.is_empty() && !text.starts_with(HEAD) => {
+                let error = anyhow!(
+                    "{} was not written by hive: it does not begin with `{HEAD}`",
+                    path.display()
+                );
+                Err(CommandError::from(error).hint(
+                    "if it is your own file, move it or refer to it with `file:`; otherwise restore it from version control",
+                ))
+            }
             Ok(text) => {
                 let opened = self
                     .opened(&text, &bound)
@@ -251,12 +260,22 @@ pub fn stored_names(directory: &Path) -> Result<Vec<String>> {
             .strip_suffix(".new")
             .and_then(|stem| stem.rsplit_once('.'));
         let is_temporary = pid.is_some_and(|(_, pid)| pid.parse::<u32>().is_ok());
-        if !is_temporary && path.is_file() && fs::read(&path)?.starts_with(HEAD.as_bytes()) {
+        if !is_temporary && is_sealed(&path)? {
             names.push(name);
         }
     }
     names.sort();
     Ok(names)
+}
+
+fn is_sealed(path: &Path) -> std::io::Result<bool> {
+    let mut start = Vec::new();
+    if path.is_file() {
+        File::open(path)?
+            .take(HEAD.len() as u64)
+            .read_to_end(&mut start)?;
+    }
+    Ok(start == HEAD.as_bytes())
 }
 
 fn lost(key: &Path, kept: &Path) -> CommandError {
@@ -287,14 +306,14 @@ fn read_key(path: &Path) -> Result<Option<[u8; 32]>> {
     }
 }
 
-/// A file in the folder or one below it.
+/// An encrypted file in the folder or below it. The operator's own files need no key.
 fn any_file(folder: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).ok()?.flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     paths.sort();
     paths.into_iter().find_map(|path| match path.is_dir() {
         true => any_file(&path),
-        false => Some(path),
+        false => is_sealed(&path).unwrap_or(true).then_some(path),
     })
 }
 

@@ -97,7 +97,7 @@ impl Store {
     pub fn update<T>(root: &Path, change: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let folder = root.join(".hive");
         let doing = || format!("locking {}", folder.display());
-        fs::create_dir_all(&folder)
+        crate::context_folder::make_folder(&folder)
             .with_context(|| format!("creating the directory {}", folder.display()))?;
         let lock = File::open(&folder).with_context(doing)?;
         flock(&lock, FlockOperation::LockExclusive).with_context(doing)?;
@@ -231,7 +231,8 @@ mod tests {
             fs::metadata(&path).unwrap().permissions().mode() & 0o777,
             0o600
         );
-        assert_eq!(fs::read_dir(dir.path().join(".hive")).unwrap().count(), 1);
+        assert!(dir.path().join(".hive/.gitignore").exists());
+        assert_eq!(fs::read_dir(dir.path().join(".hive")).unwrap().count(), 2);
     }
 
     #[test]

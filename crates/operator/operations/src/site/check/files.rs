@@ -1,7 +1,7 @@
 //! Checks the files that all stages share: the lock, roles and test scripts.
 
 use std::fs;
-use std::io::Read as _;
+use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -26,36 +26,48 @@ pub fn check(root: &Path) -> Vec<Finding> {
             .into_owned()
     };
     let mut findings = Vec::from_iter(lock(root));
-    for role in entries(&root.join("roles")) {
-        for path in ROLE_DIRECTORIES
-            .iter()
-            .flat_map(|directory| entries(&role.join(directory)))
-        {
-            findings.extend(yaml(&path, name(&path)));
-        }
-    }
-    for path in entries(&root.join(scripts::DIRECTORY))
+    let mut list = |directory: PathBuf| {
+        entries(&directory).unwrap_or_else(|error| {
+            findings.push(
+                Finding::error(format!("cannot list the directory: {error}"))
+                    .at(&name(&directory), 1),
+            );
+            Vec::new()
+        })
+    };
+    let roles = list(root.join("roles"));
+    let directories = roles
         .iter()
-        .filter(|path| !path.is_dir())
-    {
+        .flat_map(|role| ROLE_DIRECTORIES.map(|directory| role.join(directory)));
+    let role_files = Vec::from_iter(directories.flat_map(&mut list));
+    let tests = list(root.join(scripts::DIRECTORY));
+    for path in role_files {
+        findings.extend(yaml(&path, name(&path)));
+    }
+    for path in tests.iter().filter(|path| !path.is_dir()) {
         findings.extend(script(path, &name(path)));
     }
     findings
 }
 
 /// The sorted entries of a directory that may be absent, without hidden files and backups.
-fn entries(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|entry| {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            !name.starts_with('.') && !name.ends_with('~')
-        });
-    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+pub(super) fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let listing = match fs::read_dir(directory) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(Vec::new());
+        }
+        listing => listing?,
+    };
+    let mut paths = Vec::new();
+    for entry in listing {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !name.starts_with('.') && !name.ends_with('~') {
+            paths.push(entry.path());
+        }
+    }
     paths.sort();
-    paths
+    Ok(paths)
 }
 
 /// The first number after `marker`.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use hive_site::{Diagnostic, Excerpt, Severity, StageName};
+use hive_site::{Diagnostic, Excerpt, Location, Severity, StageName, redact};
 use serde::{Serialize, Serializer};
 
 use crate::Phase;
@@ -35,7 +35,7 @@ impl Finding {
     pub(super) fn error(message: impl Into<String>) -> Self {
         Self::from(Diagnostic {
             severity: Severity::Error,
-            message: message.into(),
+            message: redact::values(&message.into()),
             excerpt: None,
             notes: Vec::new(),
             help: None,
@@ -60,8 +60,15 @@ impl Finding {
         self
     }
 
+    pub(super) fn located(self, location: Option<Location>) -> Self {
+        match location {
+            Some(location) => self.at(&location.path, location.line),
+            None => self,
+        }
+    }
+
     pub(super) fn help(mut self, help: impl Into<String>) -> Self {
-        self.diagnostic.help = Some(help.into());
+        self.diagnostic.help = Some(redact::values(&help.into()));
         self
     }
 

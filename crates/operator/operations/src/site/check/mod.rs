@@ -1,12 +1,17 @@
 //! Validates a site without using the network or writing a file.
 
+mod checkout;
+mod dockerfile;
 mod files;
 mod finding;
+mod services;
+mod settings;
 mod stage;
 
 use anyhow::anyhow;
 use hive_runner::copy::Settings;
-use hive_site::{Diagnostics, Severity, StageName};
+use hive_site::yaml::report::MAX_FINDINGS;
+use hive_site::{Diagnostic, Diagnostics, Severity, StageName};
 
 pub use finding::Finding;
 
@@ -33,7 +38,7 @@ pub fn site(global: &Global) -> Result<Vec<Finding>> {
             context_dir: global.context_dir.clone().filter(|_| is_selected),
             ..global.clone()
         };
-        for mut finding in stage::check(&global, stage::Scope::Everything, is_single) {
+        for mut finding in truncate(stage::check(&global, stage::Scope::Everything, is_single)) {
             match findings
                 .iter_mut()
                 .find(|known| known.diagnostic == finding.diagnostic)
@@ -48,7 +53,25 @@ pub fn site(global: &Global) -> Result<Vec<Finding>> {
         }
     }
     findings.extend(files::check(variables.root()));
-    Ok(findings)
+    findings.extend(checkout::site(&variables));
+    Ok(truncate(findings))
+}
+
+/// Keeps the first errors and the first warnings.
+fn truncate(mut findings: Vec<Finding>) -> Vec<Finding> {
+    for severity in [Severity::Warning, Severity::Error] {
+        let notice = Diagnostic::truncated(severity);
+        let (before, mut count) = (findings.len(), 0);
+        findings.retain(|finding| {
+            let diagnostic = &finding.diagnostic;
+            count += usize::from(diagnostic.severity == severity);
+            diagnostic.severity != severity || (count <= MAX_FINDINGS && *diagnostic != notice)
+        });
+        if findings.len() < before {
+            findings.push(notice.into());
+        }
+    }
+    findings
 }
 
 /// Fails if the selected stage has an error that would stop the phase `first` or a later one.

@@ -12,12 +12,13 @@ use hive_site::service::model::{Material, Services};
 use hive_site::service::{ImageBase, Reading};
 use hive_site::{Diagnostics, SourceFile};
 
-use super::Finding;
+use super::{Finding, checkout, dockerfile, services, settings};
 use crate::Phase;
 use crate::args::Global;
-use crate::desired::{self, Purpose};
+use crate::desired::{self, Purpose, contents};
 use crate::dry_run::Network;
 use crate::error::{CommandError, Result};
+use crate::hive_variables::Variables;
 use crate::phase_context::{Context, Options};
 use crate::site_folder::{self, SiteFolder};
 use crate::{baking, outside, repository, roles, service_names, zabbix};
@@ -30,7 +31,7 @@ const INITIALIZE: Phase = Phase::InitializeServices;
 pub enum Scope {
     /// What would stop a phase.
     Phases,
-    /// Also the host image, Dockerfiles and addon roles.
+    /// Also the host image, Dockerfiles, addon roles, and what only the hosts would reject.
     Everything,
 }
 
@@ -113,7 +114,7 @@ impl Checker {
         self.run(Some(Phase::SetupHosts), host_settings(&setup));
         let for_roles = self.run(Some(INITIALIZE), roles::selected(&context(INITIALIZE)?));
         let generated = Generated::of(&deploy)?;
-        self.services(&deploy, &generated);
+        self.services(&deploy, &generated, scope);
         let missing = folder
             .variables
             .dry_run()
@@ -130,6 +131,21 @@ impl Checker {
             if let Some((services, _)) = for_roles {
                 self.dockerfiles(&deploy, &services);
             }
+            let evaluation = outside::evaluation(&folder.site, &setup.variables)?;
+            self.findings.extend(settings::hosts(
+                &setup,
+                &Variables::new(&setup, &evaluation),
+            ));
+            let keys = ["id_ed25519", "id_rsa"].map(|name| setup.private.path(name));
+            let addon = setup
+                .stage
+                .image
+                .addon
+                .iter()
+                .map(|path| folder.root.join(path));
+            for path in addon.chain(keys) {
+                self.findings.extend(checkout::scripts(&folder.root, &path));
+            }
             self.addon_roles(&setup);
             let image = self.host_image(&setup);
             self.run(None, image);
@@ -137,7 +153,7 @@ impl Checker {
         Ok(())
     }
 
-    fn services(&mut self, context: &Context<'_>, generated: &Generated<'_>) {
+    fn services(&mut self, context: &Context<'_>, generated: &Generated<'_>, scope: Scope) {
         let Some((reading, evaluation, registry)) =
             self.run(Some(DEPLOY), desired::reading(context, Purpose::Look))
         else {
@@ -145,7 +161,7 @@ impl Checker {
         };
         self.findings
             .extend(reading.warnings.iter().cloned().map(Finding::from));
-        self.run(
+        let config = self.run(
             Some(DEPLOY),
             repository::config::of(context, &reading.services),
         );
@@ -171,16 +187,39 @@ impl Checker {
             self.findings
                 .extend(findings.into_iter().map(|finding| finding.at(path, *line)));
         }
+        if scope == Scope::Phases {
+            return;
+        }
+        let variables = Variables::new(context, &evaluation);
+        if let Some(config) = config {
+            self.findings.extend(settings::repository(
+                context,
+                &variables,
+                &config,
+                &reading.services,
+            ));
+        }
+        let stage = services::Stage {
+            context,
+            services: &reading.services,
+        };
+        for service in &wanted.desired.services {
+            self.findings.extend(stage.service(service));
+        }
+        self.findings.extend(stage.mirrored_volumes());
+        self.findings.extend(stage.networks());
+        let shares = self.run(None, stage.nfs_volumes(&variables));
+        self.findings.extend(shares.into_iter().flatten());
     }
 
-    /// Returns whether the files and environment variables of all secrets and configs exist.
+    /// Returns whether the files and environment variables of all secrets and configs are usable.
     fn contents(
         &mut self,
         context: &Context<'_>,
         reading: &Reading,
         generated: &Generated<'_>,
     ) -> bool {
-        let before = self.findings.len();
+        let mut is_usable = true;
         let services = &reading.services;
         for (kind, materials) in [("secret", &services.secrets), ("config", &services.configs)] {
             for (name, material) in materials {
@@ -198,8 +237,13 @@ impl Checker {
                             .help(format!("set {variable} when deploying"))
                             .stops(DEPLOY)
                     }
+                    Material::File(path) => match self.file(context, kind, name, path) {
+                        Some(finding) => finding,
+                        None => continue,
+                    },
                     _ => continue,
                 };
+                is_usable &= finding.stops.is_none() && !finding.is_deferred;
                 self.findings
                     .push(match reading.materials.get(&format!("{kind} {name}")) {
                         Some((path, line)) => finding.at(path, *line),
@@ -207,25 +251,59 @@ impl Checker {
                     });
             }
         }
-        self.findings.len() == before
+        is_usable
+    }
+
+    /// Checks the existing file of a secret or config.
+    fn file(&self, context: &Context<'_>, kind: &str, name: &str, path: &str) -> Option<Finding> {
+        let what = format!("{kind} `{name}`");
+        let describe = |error| Some(self.describe(&error).pop()?.stops(DEPLOY));
+        // Reading a pipe would wait for its writer.
+        let kind_of_file = context.folder.root.join(path).metadata().ok()?.file_type();
+        if !kind_of_file.is_file() && !kind_of_file.is_dir() {
+            return None;
+        }
+        let bytes = match contents::read_file(context, &what, path) {
+            // Without the vault password, the conversion gives a warning.
+            Ok(bytes) => contents::decrypt(context, &what, bytes).ok()?,
+            Err(error) => return describe(error),
+        };
+        if let Err(error) = contents::check_size(kind, &what, &bytes) {
+            return describe(error);
+        }
+        let damage = checkout::windows_damage(&bytes)?;
+        Some(Finding::warning(format!("the file of {what} is {damage}")).help(checkout::USE_LF))
     }
 
     fn dockerfiles(&mut self, context: &Context<'_>, services: &Services) {
+        let root = &context.folder.root;
         for (name, service) in &services.services {
-            if let Some(ImageBase::Dockerfile(directory)) = service
+            let base = service
                 .build_on(context.stage.name)
-                .map(|build| build.base())
-                && !["Dockerfile", "dockerfile"]
-                    .iter()
-                    .any(|file| context.folder.root.join(&directory).join(file).exists())
-            {
+                .map(|build| build.base());
+            let Some(ImageBase::Dockerfile(directory)) = base else {
+                continue;
+            };
+            let paths = ["Dockerfile", "dockerfile"].map(|file| Path::new(&directory).join(file));
+            let Some(path) = paths.iter().find(|path| root.join(path).exists()) else {
                 let finding = Finding::error(format!(
                     "the directory `{directory}` of service `{name}` has no Dockerfile"
                 ))
                 .help("create one, or correct the path, which is relative to the site directory");
                 self.findings
                     .push(finding.at(&service.defined.0, service.defined.1));
+                continue;
+            };
+            let text = self.run(None, site_folder::read_file(&root.join(path)));
+            for (line, message) in text
+                .iter()
+                .flat_map(|text| dockerfile::errors(&String::from_utf8_lossy(text)))
+            {
+                self.findings
+                    .push(Finding::error(message).at(&path.to_string_lossy(), line));
             }
+            self.findings
+                .extend(checkout::scripts(root, &root.join(&directory)));
         }
     }
 

@@ -72,6 +72,17 @@ pub fn resolve(context: &Context<'_>, wanted: &mut Wanted) -> Result<Vec<Share>>
     Ok(shares)
 }
 
+/// Whether the stage has a server for `nfs` volumes. Contacts nothing.
+pub(crate) fn has_server(context: &Context<'_>, variables: &Variables<'_>) -> Result<bool> {
+    match variables.text("hive_nfs_server")? {
+        Some(server) => Ok(on_server(&server, DEFAULT_OPTIONS, "").map(|_| true)?),
+        None => Ok(matches!(
+            context.stage.provider,
+            Provider::Aws | Provider::Azure | Provider::Gcp
+        )),
+    }
+}
+
 fn export(context: &Context<'_>, volume: &str) -> Result<Option<NfsExport>> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let variables = Variables::new(context, &evaluation);

@@ -68,6 +68,9 @@ impl Plan {
     pub fn create(global: &Global, options: Options) -> Result<Self> {
         let is_readable = check::require(global, Phase::BuildInfra)?;
         let (folder, _) = SiteFolder::open_dry(global, Network::Online)?;
+        if options.prune {
+            crate::site::unread::refuse_pruning(&folder)?;
+        }
         let context = |phase| Context::for_phase(global, &folder, phase, PhaseOptions::default());
         let mut setup = context(Phase::SetupHosts)?;
         setup.private = setup.private.for_preview();

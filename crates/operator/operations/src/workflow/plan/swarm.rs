@@ -10,7 +10,7 @@ use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::deployment::connected::Connected;
 use crate::deployment::missing::{self, Needs};
-use crate::deployment::{pulls, waiting};
+use crate::deployment::{local_data, pulls, waiting};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::mirrored::build::Mirrored;
@@ -28,6 +28,7 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let mut connected =
             Connected::to_all(&cluster, "its images and volumes are not compared").await;
         let images = pulls::survey(&mut connected, &wanted.desired.services, &[]).await?;
+        local_data::warn(local_data::of_images(&connected.engines, &wanted.desired.services).await);
         let actual = connected
             .actual(!wanted.services.volumes.is_empty())
             .await?;
@@ -179,6 +180,13 @@ fn add_services(
     images: &Images,
     options: Options,
 ) -> Result<plan::Plan> {
+    for service in &wanted.desired.services {
+        local_data::warn(local_data::of_site(
+            service,
+            &wanted.services,
+            context.stage,
+        ));
+    }
     add_steps(plan, &wanted, actual, images, &Request::networks(), options)?;
     let backup = repository::config::differences(
         context,

@@ -14,7 +14,7 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, plan_text, pulls};
+use super::{carrying_out, local_data, plan_text, pulls};
 use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
@@ -135,6 +135,14 @@ async fn in_swarm(
             account.is(State::Looking);
         }
         images = pulls::survey(&mut connected, &all, &pulled).await?;
+        for service in &picked {
+            local_data::warn(local_data::of_site(
+                service,
+                &wanted.services,
+                context.stage,
+            ));
+        }
+        local_data::warn(local_data::of_images(&connected.engines, picked.iter().copied()).await);
     }
     drop(picked);
     wanted.desired.services = all;

@@ -13,8 +13,8 @@ use crate::error::{CommandError, Result};
 use crate::phase_context::Context;
 use crate::vault::Vault;
 
-/// The most that docker takes of a secret, and of a config.
-const LARGEST: [usize; 2] = [500 * 1024, 1000 * 1024];
+/// Even encrypted by ansible-vault, which quadruples the size, no valid content is larger.
+const MAX_FILE_BYTES: u64 = 8 << 20;
 
 /// Reads or makes them all.
 ///
@@ -42,7 +42,7 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
         crate::secrets::directory(context),
         purpose == Purpose::Make,
     )?;
-    let all = |kind: &str, materials: &BTreeMap<String, Material>, largest| {
+    let all = |kind: &str, materials: &BTreeMap<String, Material>| {
         let mut contents = BTreeMap::new();
         for (name, material) in materials {
             let what = match reading.materials.get(&format!("{kind} {name}")) {
@@ -52,23 +52,51 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
             let Some(bytes) = content(context, &vault, kind, name, &what, material)? else {
                 continue;
             };
-            if bytes.is_empty() || bytes.len() >= largest {
-                let size = bytes.len();
-                let error = anyhow!(
-                    "{what} has {size} bytes; the swarm accepts 1 to {}",
-                    largest - 1
-                );
-                return Err(CommandError::from(error));
-            }
+            check_size(kind, &what, &bytes)?;
             contents.insert(name.clone(), bytes);
         }
-        Ok(contents)
+        Ok::<_, CommandError>(contents)
     };
     Ok(Contents {
         key: vault.name_key(),
-        secrets: all("secret", secrets, LARGEST[0])?,
-        configs: all("config", configs, LARGEST[1])?,
+        secrets: all("secret", secrets)?,
+        configs: all("config", configs)?,
     })
+}
+
+/// Fails if the swarm would refuse this content of a secret or config.
+pub fn check_size(kind: &str, what: &str, bytes: &[u8]) -> Result<()> {
+    let (size, largest) = (
+        bytes.len(),
+        if kind == "secret" { 500 } else { 1000 } * 1024 - 1,
+    );
+    match (1..=largest).contains(&size) {
+        true => Ok(()),
+        false => Err(anyhow!("{what} has {size} bytes; the swarm accepts 1 to {largest}").into()),
+    }
+}
+
+/// Reads the `file` of a secret or config.
+pub fn read_file(context: &Context<'_>, what: &str, path: &str) -> Result<Vec<u8>> {
+    let path = context.folder.root.join(path);
+    let read = match path
+        .metadata()
+        .is_ok_and(|file| file.len() > MAX_FILE_BYTES)
+    {
+        true => Err(std::io::Error::other("it is larger than the swarm accepts")),
+        false => fs::read(&path),
+    };
+    Ok(read.with_context(|| format!("reading the file of {what}: {}", path.display()))?)
+}
+
+/// Decrypts the content of such a file, if ansible-vault encrypted it.
+pub fn decrypt(context: &Context<'_>, what: &str, bytes: Vec<u8>) -> Result<Vec<u8>> {
+    let surroundings = crate::outside::of(&context.variables)?.surroundings;
+    hive_site::ansible_vault::content(&format!("the file of {what}"), bytes, surroundings.as_ref())
+        .map_err(|error| {
+            CommandError::from(anyhow!("{}", error.message()))
+                .hint(error.next_step().unwrap_or_default())
+        })
 }
 
 fn content(
@@ -82,13 +110,7 @@ fn content(
     match material {
         Material::External(_) => Ok(None),
         Material::Content(text) => Ok(Some(text.clone().into_bytes())),
-        Material::File(path) => {
-            let path = context.folder.root.join(path);
-            let read = fs::read(&path);
-            let read =
-                read.with_context(|| format!("reading the file of {what}: {}", path.display()));
-            Ok(Some(read?))
-        }
+        Material::File(path) => decrypt(context, what, read_file(context, what, path)?).map(Some),
         Material::Environment(variable) => match std::env::var_os(variable) {
             Some(value) => Ok(Some(value.into_encoded_bytes())),
             None => {

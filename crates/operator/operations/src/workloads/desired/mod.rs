@@ -1,7 +1,7 @@
 //! What a stage's files want of its swarm. Everything is read and judged here, before any host is
 //! asked for anything.
 
-mod contents;
+pub(crate) mod contents;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,7 +18,7 @@ use crate::deployment::account::{Account, State};
 use crate::deployment::connected::Connected;
 use crate::deployment::reveal::Reveal;
 use crate::deployment::waiting::{self, Waiting};
-use crate::deployment::{carrying_out, plan_text, pulls};
+use crate::deployment::{carrying_out, local_data, plan_text, pulls};
 use crate::error::{Result, Usage};
 use crate::phase_context::Context;
 use crate::site_folder::SiteFolder;
@@ -106,6 +106,12 @@ impl Deployment {
     pub fn run(&self, global: &Global, sources: &Sources) -> Result<()> {
         // Before the site is looked for: mistakes of the file need no site.
         let stack = map(sources, &[])?;
+        for warning in &stack.warnings {
+            output::say(warning.to_string().trim_end());
+        }
+        if self.prune {
+            sources.refuse_unknown_profiles()?;
+        }
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
         crate::deployment::reachability::check(&stack.desired.services, &context)?;
@@ -116,9 +122,6 @@ impl Deployment {
             warnings: stack.warnings.iter().map(ToString::to_string).collect(),
             ..Report::default()
         };
-        for warning in &stack.warnings {
-            output::say(warning.to_string().trim_end());
-        }
         let logins = match self.with_registry_auth {
             true => logins(&context)?,
             false => BTreeMap::new(),
@@ -175,8 +178,22 @@ impl Deployment {
             account.is(State::Looking);
         }
         let images = pulls::survey(&mut connected, &resolved, &pulled).await?;
-        let actual = connected.actual(false).await?;
+        let external = &stack.external_volumes;
+        let actual = connected.actual(external.len() > mirrored.len()).await?;
         volumes::refuse_missing(&mirrored, &actual)?;
+        let mut risks = local_data::of_images(&connected.engines, &desired.services).await;
+        for service in &desired.services {
+            risks.extend(local_data::of_stack(
+                service,
+                external,
+                &actual,
+                context.stage,
+            ));
+        }
+        report
+            .warnings
+            .extend(risks.iter().map(|risk| format!("warning: {risk}\n")));
+        local_data::warn(risks);
         volumes::complete(&mut desired, &actual, desired::reach(context.stage));
         let mut request = Request::everything();
         if self.prune {

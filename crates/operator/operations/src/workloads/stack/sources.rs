@@ -1,7 +1,7 @@
 //! The files of a stack: which they are, what the stack is called, and what they may refer to.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -9,10 +9,42 @@ use std::{env, fs};
 use anyhow::{Context as _, anyhow};
 use hive_compose::{SourceFile, Surroundings};
 
+use hive_site::{OnDisk, ansible_vault};
+
+use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
+use crate::{outside, site_folder};
 
 /// The word for standard input.
 const STDIN: &str = "-";
+
+/// The variable in an `--env-file` that stands for `--profile`.
+const PROFILES: &str = "COMPOSE_PROFILES";
+
+/// Options that select the services and variables of Compose files.
+#[derive(Debug, Default, clap::Args)]
+pub struct Selection {
+    /// Select only the services of this profile and those without one; repeatable [default: all services]
+    #[arg(long = "profile", value_name = "NAME")]
+    profiles: Vec<String>,
+    /// Read variables for interpolation from a file such as .env; repeatable
+    #[arg(long = "env-file", value_name = "FILE")]
+    env_files: Vec<PathBuf>,
+}
+
+impl Selection {
+    /// The variables of all `--env-file` options, if there is one.
+    fn variables(&self) -> Result<Option<BTreeMap<String, String>>> {
+        let mut variables = BTreeMap::new();
+        for path in &self.env_files {
+            let reading = || format!("reading {}", path.display());
+            let text = fs::read_to_string(path).with_context(reading)?;
+            hive_compose::read_dotenv(&text, &|name| env::var(name).ok(), &mut variables)
+                .with_context(reading)?;
+        }
+        Ok((!self.env_files.is_empty()).then_some(variables))
+    }
+}
 
 /// Files and name of a stack.
 #[derive(Debug)]
@@ -29,13 +61,53 @@ pub struct Sources {
 #[derive(Debug)]
 pub struct Beside {
     folder: PathBuf,
+    /// The variables of `--env-file`.
+    variables: Option<BTreeMap<String, String>>,
+    profiles: Vec<String>,
+    /// Selects the site that has the vault password.
+    global: Global,
     /// What was read: the files of a stack are mapped twice, and a pipe tells its content once.
     read: RefCell<HashMap<PathBuf, Vec<u8>>>,
 }
 
 impl Surroundings for Beside {
     fn variable(&self, name: &str) -> Option<String> {
-        env::var(name).ok()
+        env::var(name)
+            .ok()
+            .or_else(|| self.variables.as_ref()?.get(name).cloned())
+    }
+
+    fn profiles(&self) -> Option<Vec<String>> {
+        if !self.profiles.is_empty() {
+            return Some(self.profiles.clone());
+        }
+        self.variables.as_ref()?.get(PROFILES)?;
+        Some(
+            self.variable(PROFILES)?
+                .split(',')
+                .map(|name| name.trim().to_owned())
+                .collect(),
+        )
+    }
+
+    fn has_env_files(&self) -> bool {
+        self.variables.is_some()
+    }
+
+    fn decrypt(&self, content: Vec<u8>) -> io::Result<Vec<u8>> {
+        // Without a site, the password can still come from the environment.
+        let disk = match site_folder::variables(&self.global) {
+            Ok(site) => OnDisk::new(site.root())
+                .with_vault_password_file(outside::vault_password_file(&site).as_deref()),
+            Err(_) => OnDisk::new(Path::new(".")),
+        };
+        ansible_vault::content("the file", content, &disk).map_err(|error| {
+            io::Error::other(format!(
+                "{}; {}",
+                error.message(),
+                error.next_step().unwrap_or_default()
+            ))
+        })
     }
 
     fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -66,6 +138,19 @@ impl Sources {
     /// # Errors
     /// No file is named, one can't be read, or the stack has no name.
     pub fn read(words: &[String], more: &[String]) -> Result<Self> {
+        Self::select(words, more, &Selection::default(), &Global::default())
+    }
+
+    /// Like [`Self::read`], with profiles, files of variables and the site's vault password.
+    ///
+    /// # Errors
+    /// As [`Self::read`], or a file of variables is invalid.
+    pub fn select(
+        words: &[String],
+        more: &[String],
+        selection: &Selection,
+        global: &Global,
+    ) -> Result<Self> {
         let (paths, name) = meant(words, more)?;
         let mut files = Vec::new();
         for path in &paths {
@@ -86,6 +171,9 @@ impl Sources {
         let folder: PathBuf = folder.components().collect();
         let beside = Beside {
             folder,
+            variables: selection.variables()?,
+            profiles: selection.profiles.clone(),
+            global: global.clone(),
             read: RefCell::default(),
         };
         let name = match name.or_else(|| hive_compose::name_of(&files, &beside)) {
@@ -100,6 +188,17 @@ impl Sources {
             files,
             beside,
         })
+    }
+
+    /// A misspelled profile would make pruning remove the services of the intended one.
+    pub(super) fn refuse_unknown_profiles(&self) -> Result<()> {
+        match hive_compose::unknown_profiles(&self.files, &self.beside).first() {
+            Some(name) => Err(anyhow!(
+                "--prune is refused, because no service has the profile `{name}`"
+            )
+            .into()),
+            None => Ok(()),
+        }
     }
 }
 

@@ -1,0 +1,401 @@
+//! What `hive check` finds before it would lose data, be ignored, or fail in a later phase.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::fs;
+
+use crate::check::places;
+use crate::site::{Site, assert_has};
+
+const ALL: &str = "inventory/group_vars/all.yml";
+const SERVICES: &str = "inventory/services.yml";
+
+/// Three nodes, of which the last is also the repository host.
+fn site() -> Site {
+    let site = Site::empty();
+    site.write(
+        "inventory/hive.yml",
+        "plugin: hive_inventory\nname: example\nstages:\n  private:\n    provider: qemu\n    cidr: 192.0.2.0/24\n    \
+         internal_cidr: 172.31.0.0/22\n    number_of_hosts: 3\n    separate_repository: false\n    \
+         memory_size: 2048\n    mirrored_disk_size: 20\n",
+    );
+    site
+}
+
+/// Asserts that the only finding is `SEVERITY:LINE:TEXT` in `file`, or that there is none.
+#[track_caller]
+fn assert_finding(site: &Site, file: &str, expected: &str) {
+    let output = site.hive(&["check"]);
+    match Vec::from_iter(expected.splitn(3, ':'))[..] {
+        [severity, line, text] => {
+            let total = if severity == "error" {
+                "\n1 error, 0 warnings"
+            } else {
+                "\n0 errors, 1 warning\n"
+            };
+            assert_has(&output, &[&format!("--> {file}:{line}:"), text, total]);
+        }
+        _ => assert_has(&output, &["\n0 errors, 0 warnings"]),
+    }
+}
+
+#[test]
+fn settings_are_checked_where_they_are_written() {
+    let restic = |address: &str, more: &str| {
+        format!("hive_backup_restic:\n  repository: '{address}'\n  password: x\n  {more}")
+    };
+    let alerts = |more: &str| format!("hive_alerts:\n  webhook: https://example.com/a\n  {more}");
+    let key = format!(
+        "ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAAAgH81{}",
+        "NTU1".repeat(42)
+    );
+    for (text, expected) in [
+        (
+            restic("b2:a:b", "environment: {ID: 0012}\n  keep_daily: '30'"),
+            "",
+        ),
+        (restic("s3://storage.example.com/a", ""), ""),
+        (restic("", ""), "error:2:`repository` is empty"),
+        (restic("example.com/a", ""), "error:2:relative path"),
+        (
+            restic("https://example.com/a", ""),
+            "error:2:unknown back end",
+        ),
+        (
+            restic("b2:a", "").replace("d: x", "d: ''"),
+            "error:3:`password` is empty",
+        ),
+        (
+            restic("b2:a", "").replace("d: x", "d: 0123"),
+            "error:3:`password` must be a string",
+        ),
+        (
+            restic("b2:a", "keep_weekly: 4"),
+            "error:4:unknown key `keep_weekly`",
+        ),
+        (restic("s3://bucket/a", ""), "warning:2:host name"),
+        (restic("/mnt/a", ""), "warning:2:lost with that host"),
+        (restic("rclone:a:b", ""), "warning:2:image.packages"),
+        (alerts("headers: {Priority: 5}\n  delay_seconds: '60'"), ""),
+        (
+            alerts("delay_seconds: 5m"),
+            "error:3:`delay_seconds` must be a whole number of seconds",
+        ),
+        (
+            alerts("mail:\n    server: smtp://a\n    from: a@b\n    to: 7"),
+            "error:6:`mail.to` must be a list",
+        ),
+        (
+            alerts("heartbeat: nowhere"),
+            "error:3:`heartbeat` must be a URL",
+        ),
+        (
+            alerts("mail: {server: 'smtp://a:465', from: a@b, to: a@b}"),
+            "warning:3:smtps://",
+        ),
+        (
+            "hive_alerts: https://hooks.slack.com/services/A".into(),
+            "warning:1:format: slack",
+        ),
+        (
+            "hive_alerts: {webhook: 'https://discord.com/api/webhooks/1/a', format: slack}".into(),
+            "warning:1:/slack",
+        ),
+        (
+            "hive_backup_volumes:\n- db_data".into(),
+            "warning:2:not a mirrored volume",
+        ),
+        ("hive_timezone: Asia/Tokyo".into(), ""),
+        (
+            "hive_timezone: Asia/Tokio".into(),
+            "error:1:did you mean `Asia/Tokyo`",
+        ),
+        (
+            "hive_timezone: europe/berlin".into(),
+            "error:1:did you mean `Europe/Berlin`",
+        ),
+        (
+            format!(
+                "hive_user_groups: {{a: {{gid: 2000}}}}\nhive_users:\n  a: {{uid: 2001, group: a, id_rsa_pub: {key}}}"
+            ),
+            "error:3:1023 bits",
+        ),
+        (
+            "hive_alert: x".into(),
+            "warning:1:did you mean `hive_alerts`",
+        ),
+        (
+            "hive_backups_restic: x".into(),
+            "warning:1:did you mean `hive_backup_restic`",
+        ),
+        (
+            "hive_enviroment: {}\nhive_user: a".into(),
+            "warning:1:did you mean `hive_environment`",
+        ),
+        (
+            "hive_restic: x".into(),
+            "warning:1:did you mean `hive_backup_restic`",
+        ),
+        (
+            "hive_alert: x\nown: '{{ hive_alert }}'\nhive_shop_url: x".into(),
+            "",
+        ),
+    ] {
+        let site = site();
+        site.write(ALL, &text);
+        assert_finding(&site, ALL, expected);
+    }
+}
+
+#[test]
+fn a_setting_in_a_file_where_it_has_no_effect_gets_the_right_place() {
+    for (file, expected) in [
+        ("inventory/group_vars/private.yml", ""),
+        ("inventory/group_vars/production.yml", ""),
+        (
+            "inventory/group_vars/repository.yml",
+            "warning:1:inventory/group_vars/all.yml",
+        ),
+        (
+            "inventory/group_vars/services.yml",
+            "warning:1:inventory/group_vars/all.yml",
+        ),
+        (
+            "inventory/group_vars/backup.yml",
+            "warning:1:there is no group",
+        ),
+        (
+            "inventory/host_vars/p-hive2.example.yml",
+            "warning:1:inventory/group_vars/all.yml",
+        ),
+        (
+            "inventory/host_vars/p-hive0.yml",
+            "warning:1:p-hive0.example.yml",
+        ),
+        (
+            "inventory/more/group_vars/all.yml",
+            "warning:1:move it to inventory/group_vars",
+        ),
+        (
+            "group_vars/all.yml",
+            "warning:1:move it to inventory/group_vars",
+        ),
+    ] {
+        let site = site();
+        site.write(file, "hive_alerts: https://example.com/a");
+        assert_finding(&site, file, expected);
+    }
+}
+
+#[test]
+fn services_are_checked_for_local_data_and_later_errors() {
+    let volume = |more: &str| {
+        format!("volumes:\n    - {{source: data, target: /data, type: volume, {more}}}")
+    };
+    let local = |more: &str| format!("{}\n    {more}", volume(""));
+    for (text, expected) in [
+        (
+            volume(""),
+            "warning:6:the local volume data at /data stays on its node",
+        ),
+        (volume("driver: local"), "warning:6:hive.local-data: /data"),
+        (
+            "volumes: [{source: /srv, target: /data}]".into(),
+            "warning:5:the bind mount /srv",
+        ),
+        (
+            "volumes: [{target: /data, type: volume}]".into(),
+            "warning:5:has no name",
+        ),
+        (
+            local("placement: {constraints: [node.hostname != p-hive0]}"),
+            "warning:6:stays on its node",
+        ),
+        (
+            local("labels: {hive.local-data: /other}"),
+            "warning:6:stays on its node",
+        ),
+        (local("labels: {hive.local-data: '/other, /data/'}"), ""),
+        (local("labels: {hive.local-data: true}"), ""),
+        (
+            local("placement: {constraints: [node.hostname == p-hive0]}"),
+            "",
+        ),
+        (local("mode: global"), ""),
+        (local("replicas: 0"), ""),
+        (volume("readonly: true"), ""),
+        (
+            volume("driver: local, driver_opts: {type: nfs, device: ':/a'}"),
+            "",
+        ),
+        (volume("drbd: {fstype: xfs, size: 1G}"), ""),
+        (
+            "volumes: [{source: /var/run/docker.sock, target: /socket}]".into(),
+            "",
+        ),
+        (volume("nfs: {size: 1G}"), "warning:6:hive_nfs_server"),
+        (
+            volume("drbd: {fstype: xfs, size: 500G}"),
+            "error:6:has only 20 GiB",
+        ),
+        (
+            volume("").replace("data,", "d,"),
+            "error:6:at least two characters",
+        ),
+        (
+            "monitor_error:\n    - (a|b)+\n    - (unclosed".into(),
+            "error:7:not a POSIX extended regular expression",
+        ),
+        (
+            "environment: {A: !unsafe '{{ .Extension }}'}".into(),
+            "error:5:unknown placeholder",
+        ),
+        ("environment: {A: !unsafe '{{.Task.Slot}}'}".into(), ""),
+        (
+            "labels: {HIVE_VIP: 192.0.2.4}".into(),
+            "error:5:the address of p-hive0",
+        ),
+        (
+            "reservations: {memory: 3G}".into(),
+            "error:5:more `memory` than any node",
+        ),
+        (
+            "\nnetworks:\n  lan: {ipam: {config: [{subnet: 192.0.2.0/25}]}}".into(),
+            "warning:7:the hosts' network",
+        ),
+        (
+            "\nnetworks:\n  lan: {ipam: {config: [{subnet: 172.31.1.0/24}]}}".into(),
+            "error:7:the ingress network",
+        ),
+    ] {
+        let site = site();
+        site.services(&format!("services:\n  app:\n    image: app\n    {text}\n"));
+        assert_finding(&site, SERVICES, expected);
+    }
+}
+
+#[test]
+fn plan_warns_of_local_data_and_a_single_node_has_none() {
+    let site = site();
+    site.services("services:\n  app: {image: app, volumes: [{source: /srv, target: /data}]}\n");
+    assert_has(
+        &site.hive(&["plan"]),
+        &["exit 100", "warning: service app: the bind mount"],
+    );
+    site.edit("number_of_hosts: 3", "number_of_hosts: 1");
+    assert_finding(&site, SERVICES, "");
+}
+
+#[test]
+fn a_mirrored_volume_needs_a_disk() {
+    let site = site();
+    site.edit("    mirrored_disk_size: 20\n", "");
+    site.services("services:\n  a: {image: a, volumes: [{source: db, target: /d, type: volume, drbd: {fstype: xfs, size: 1G}}]}");
+    assert_finding(&site, SERVICES, "error:3:set `mirrored_disk_size`");
+}
+
+#[test]
+fn files_of_secrets_and_images_are_examined() {
+    let large = "x".repeat(500 * 1024);
+    for (file, text, place, expected) in [
+        ("key", "", SERVICES, "error:2:has 0 bytes"),
+        ("key", &large, SERVICES, "error:2:has 512000 bytes"),
+        (
+            "key",
+            "-----BEGIN OPENSSH PRIVATE KEY-----\r\n",
+            SERVICES,
+            "warning:2:OpenSSH rejects",
+        ),
+        (
+            "app/Dockerfile",
+            "FROM a\nCOPY --chmod=755 a /",
+            "",
+            "error:2:`COPY --chmod` needs BuildKit",
+        ),
+        ("app/Dockerfile", "", "", "error:1:no `FROM`"),
+        ("app/bin/start", "#!/bin/sh\r\n", "", "warning:1:CRLF"),
+        (
+            "roles/a/files/start",
+            "\u{feff}#!/bin/sh\n",
+            "",
+            "warning:1:byte order mark",
+        ),
+    ] {
+        let site = site();
+        site.services("secrets: {key: {file: key}}\nservices:\n  app: {image: {build: app}}\n");
+        site.write("key", "x");
+        site.write("app/Dockerfile", "FROM a\r\n");
+        site.write(file, text);
+        assert_finding(&site, if place.is_empty() { file } else { place }, expected);
+    }
+}
+
+#[test]
+fn a_file_that_cannot_be_read_is_an_error() {
+    for name in ["services.yml", "group_vars", "more/services.yml"] {
+        let site = site();
+        fs::create_dir(site.path("inventory/more")).unwrap();
+        std::os::unix::fs::symlink("absent", site.path("inventory").join(name)).unwrap();
+        assert_has(
+            &site.hive(&["check"]),
+            &["exit 1", &format!("reading [SITE]/inventory/{name}")],
+        );
+    }
+    let site = site();
+    fs::File::create(site.path("inventory/dump.sql"))
+        .unwrap()
+        .set_len(3 << 30)
+        .unwrap();
+    assert_has(
+        &site.hive(&["check"]),
+        &["exit 1", "exceeds the limit of 128 MiB"],
+    );
+}
+
+#[test]
+fn pruning_is_refused_while_a_definition_is_not_read() {
+    let definition = "plugin: hive_services\nservices: {a: {image: a}}\n";
+    for (file, text, is_refused) in [
+        ("more.yml", definition, false),
+        ("more.yml.bak", definition, false),
+        ("stacks/compose.yml", "services: {a: {image: a}}\n", false),
+        ("more.ylm", definition, true),
+        ("more.yml", "services: {a: {image: a}}\n", true),
+        ("more.yml", "", true),
+        (
+            "team/more.yml",
+            &definition.replace("hive_services", "services"),
+            true,
+        ),
+    ] {
+        let site = site();
+        site.write(&format!("inventory/{file}"), text);
+        let output = site.hive(&["plan", "--prune"]);
+        assert_has(
+            &output,
+            if is_refused {
+                &["exit 1\n", "--prune is refused"]
+            } else {
+                &["exit 100", "change"]
+            },
+        );
+    }
+    let site = site();
+    site.services("services: {a: {image: a}}\n");
+    assert_has(
+        &site.hive(&["-i", "inventory/hive.yml", "plan", "--prune"]),
+        &["--prune is refused", SERVICES],
+    );
+}
+
+#[test]
+fn thousands_of_errors_are_cut_off() {
+    let site = site();
+    let services = String::from_iter((0..3000).map(|n| format!("  s{n}: {{imge: a}}\n")));
+    site.services(&format!("services:\n{services}"));
+    assert_eq!(places(&site).len(), 201);
+    assert_has(
+        &site.hive(&["check"]),
+        &["exit 1", "only the first 200 are shown"],
+    );
+}
