@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bollard::models::VolumeCreateRequest;
+use bollard::models::{EventMessage, VolumeCreateRequest};
 use bollard::query_parameters::{EventsOptions, RemoveVolumeOptions};
 use futures_util::StreamExt;
 use hive_volumes::upkeep::DockerVolume;
@@ -74,15 +74,24 @@ impl Engine {
     /// # Errors
     /// Why it ended; what happened since is unknown.
     pub async fn watch_configs(&self, news: impl Fn()) -> Result<(), String> {
+        self.watch(&["config"], |_| news()).await
+    }
+
+    /// The same for Docker's events of any types.
+    pub(crate) async fn watch(
+        &self,
+        types: &[&str],
+        on_event: impl Fn(EventMessage),
+    ) -> Result<(), String> {
         let docker = self.connect().map_err(|e| e.to_string())?;
-        let kinds = HashMap::from([("type".to_owned(), vec!["config".to_owned()])]);
+        let types = types.iter().map(|name| (*name).to_owned());
+        let kinds = HashMap::from([("type".to_owned(), types.collect())]);
         let mut events = Box::pin(docker.events(Some(EventsOptions {
             filters: Some(kinds),
             ..EventsOptions::default()
         })));
         while let Some(event) = events.next().await {
-            event.map_err(|e| format!("following Docker's events: {e}"))?;
-            news();
+            on_event(event.map_err(|e| format!("following Docker's events: {e}"))?);
         }
         Ok(())
     }

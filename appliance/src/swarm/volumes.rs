@@ -9,6 +9,7 @@ use bollard::errors::Error;
 use bollard::models::{Node, NodeSpecAvailabilityEnum};
 use bollard::query_parameters::ListNodesOptions;
 use hive_volumes::relocation::Policy;
+use hive_volumes::sets::Cluster;
 use hive_volumes::{Identity, Record, State};
 
 pub use hive_records::{Records, Written};
@@ -83,6 +84,19 @@ impl Engine {
     pub async fn volume_policy(&self) -> Result<Policy, String> {
         let read = |docker: Docker| async move { hive_records::policy(&docker).await };
         self.raft("reading the policy of volumes", read).await
+    }
+
+    /// The nodes and services that the placement of `records` depends on.
+    pub(crate) async fn volume_cluster(
+        &self,
+        records: &Records,
+        epoch: u64,
+        needs_tasks: impl FnOnce(&Cluster) -> bool,
+    ) -> Result<Cluster, String> {
+        let read = |docker: Docker| async move {
+            hive_records::placement::cluster(&docker, records, epoch, needs_tasks).await
+        };
+        self.raft("listing the services with volumes", read).await
     }
 
     /// Whether a rollout is unfinished, or a host of the seed is drained or paused.

@@ -1,5 +1,8 @@
 //! The errors of operations that span records, DRBD and storage.
 
+use std::io;
+use std::path::PathBuf;
+
 use hive_volumes::{VolumeName, lease};
 
 use super::{drbd, records, storage};
@@ -38,6 +41,8 @@ pub(crate) enum Error {
     NotFormattable(VolumeName),
     #[error("another host took over creating the file system of volume {0}")]
     FormatTakenOver(VolumeName),
+    #[error("writing {}: {source}", path.display())]
+    Readiness { path: PathBuf, source: io::Error },
     #[error("this release does not support {0}")]
     Unsupported(String),
 }

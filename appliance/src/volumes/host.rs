@@ -16,6 +16,7 @@ use tokio::sync::{Notify, watch};
 use super::drbd::Drbd;
 use super::error::Result;
 use super::executor::Executor;
+use super::label_requests::Labeler;
 use super::locks::{Held, Locks, locked};
 use super::records::{Access, Store, short};
 use super::storage::{FileSystems, Lvm, UserLists};
@@ -40,6 +41,7 @@ pub struct Host {
     pub(super) report: watch::Sender<Option<VolumesReport>>,
     /// The hosts that are being evicted, whose labels are not reconciled.
     pub(super) evicted: Mutex<BTreeSet<String>>,
+    pub(super) labeler: Labeler,
     /// Wakes reconciliation, for the volumes in `due` or else for new records.
     pub(super) wake: Notify,
     due: Mutex<BTreeSet<String>>,
@@ -72,6 +74,7 @@ impl Host {
             executor,
             report: watch::channel(None).0,
             evicted: Mutex::default(),
+            labeler: Labeler::default(),
             wake: Notify::new(),
             due: Mutex::default(),
             locks: Locks::default(),

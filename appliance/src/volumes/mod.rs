@@ -4,7 +4,7 @@
 //!
 //! | Part | Job |
 //! |---|---|
-//! | `executor`, `coalesce`, `locks` | Programs with timeouts, shared observations, one lock per volume |
+//! | `executor`, `coalesce`, `locks`, `label_requests` | Programs with timeouts, shared observations, locks and wake-ups |
 //! | `records` | Volume records in Swarm's Raft store, locally or through a manager; requests to peers |
 //! | `storage` | LVM, file systems and mounts |
 //! | `drbd` | DRBD's state, commands, resource files and handlers |
@@ -21,6 +21,7 @@ mod error;
 mod executor;
 mod failover;
 mod host;
+mod label_requests;
 mod locks;
 pub mod plugin;
 mod reconcile;
@@ -68,5 +69,6 @@ pub fn host(
 /// Reconciles this host's volumes until the process exits.
 pub async fn run(host: Arc<Host>) {
     tokio::spawn(failover::replacement::run(Arc::clone(&host)));
+    tokio::spawn(failover::labels::run(Arc::clone(&host)));
     reconcile::run(host).await;
 }

@@ -8,7 +8,7 @@ use hive_operations::mirrored::reports;
 use hive_operations::phases::Context;
 use hive_operations::roles;
 use hive_operations::site_folder::SiteFolder;
-use hive_operations::site_status::{self, HostStatus, services};
+use hive_operations::site_status::{self, HostStatus, failover, services};
 use hive_operations::upgrade::outdated::Notices;
 use hive_site::Stage;
 use hive_storage::status as volumes;
@@ -27,7 +27,7 @@ const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Exits with status 1 if a host is not ready or unreachable, or if the nodes are not in one swarm. \
-     Services that lack replicas are listed as problems, and do not change the exit status."
+     Services that lack replicas or cannot fail over are listed as problems, and do not change the exit status."
 )]
 pub struct Status {
     /// Print the status as JSON
@@ -50,7 +50,7 @@ impl Status {
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
         let mut outdated = Notices::default();
-        let mut checked: Option<(Instant, services::Report)> = None;
+        let mut checked: Option<(Instant, (services::Report, failover::Report))> = None;
         loop {
             let mut hosts = match &mut following {
                 Some(following) => following.hosts(),
@@ -64,16 +64,17 @@ impl Status {
                 site_status::remember_swarm(&context, stage, &hosts)?;
             }
             checked.take_if(|(time, _)| time.elapsed() > SERVICES_MAX_AGE);
-            let (_, services) = checked.get_or_insert_with(|| {
-                let report = services::Report::query(&context, &hosts);
+            let (_, (services, failover)) = checked.get_or_insert_with(|| {
+                let report = services::Report::query_with_failover(&context, &hosts);
                 (Instant::now(), report)
             });
             let text = match self.json {
                 true => output::json_members([
                     ("hosts", serde_json::to_value(site_status::reports(&hosts))?),
                     ("services", serde_json::to_value(&*services)?),
+                    ("failover", serde_json::to_value(&*failover)?),
                 ])?,
-                false => overview(stage, &hosts, services),
+                false => overview(stage, &hosts, services, failover),
             };
             let Some(following) = &mut following else {
                 output::data(&text)?;
@@ -91,7 +92,12 @@ impl Status {
 }
 
 /// Table and notes, and in one line whether the stage is what it is to be.
-fn overview(stage: &Stage, hosts: &[HostStatus], services: &services::Report) -> String {
+fn overview(
+    stage: &Stage,
+    hosts: &[HostStatus],
+    services: &services::Report,
+    failover: &failover::Report,
+) -> String {
     let mut text = site_status::text(hosts);
     let vips = site_status::vips_text(&site_status::vips(hosts));
     if !vips.is_empty() {
@@ -102,7 +108,10 @@ fn overview(stage: &Stage, hosts: &[HostStatus], services: &services::Report) ->
     if !volumes.is_empty() {
         text.push_str(&format!("\n{volumes}"));
     }
-    let problems = services.text();
+    let mut problems = services.text();
+    if services.error.is_none() {
+        problems.push_str(&failover.text());
+    }
     if !problems.is_empty() {
         text.push_str(&format!("\n{problems}"));
     }

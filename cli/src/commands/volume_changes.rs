@@ -37,7 +37,7 @@ struct Confirmation {
 /// Arguments of `hive volumes move`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "For DRBD 8.4. The other replica must be current, and is the only one until the resync ends. \
+    after_help = "For DRBD 8.4. Volumes that services use together with this one move too. The other replica must be current, and is the only one until the resync ends. \
      The old replica is deleted after that; if its host is down, it is kept as a snapshot."
 )]
 pub struct Move {
@@ -61,7 +61,8 @@ pub struct Move {
 /// Arguments of `hive volumes accept`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "For a DRBD 8.4 volume that is unusable because its other host is lost. Shows what is known \
+    after_help = "For a DRBD 8.4 volume that is unusable because its other host is lost, and for those that are \
+     used with it. Shows what is known \
      about the data and what may be lost, then asks for confirmation. If the other host returns, its replica \
      is kept as a snapshot and never overwrites the accepted data."
 )]

@@ -133,6 +133,7 @@ impl Evictor {
             tokio::join!(gossip::set_silent(address, true), self.handle_outage(&peer));
             locked(&self.host.evicted).remove(&peer);
             self.host.wake.notify_one();
+            self.host.labeler.wake();
             while !self.silence(&peer).is_zero() {
                 sleep(PROBE).await;
             }
@@ -154,6 +155,7 @@ impl Evictor {
                     Ok(Some((node, _))) if is_evicted(&node) => {
                         // This host may become the leader.
                         locked(&self.host.evicted).insert(peer.to_owned());
+                        self.host.labeler.wake();
                         Ok(())
                     }
                     Ok(Some((node, _))) => self.evict(node).await,
@@ -208,6 +210,8 @@ impl Evictor {
             .act(&Action::Label { node, labels })
             .await
             .map_err(Deferred::Docker)?;
+        // A shared set needs a new primary.
+        host.labeler.wake();
         let message = format!(
             "has been unreachable for {silence:?}; moving its services with mirrored volumes or virtual IPs"
         );

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hive_volumes::inspection::Inspections;
-use hive_volumes::relocation::{self, Outage};
+use hive_volumes::relocation::Outage;
 use hive_volumes::replicas;
+use hive_volumes::sets::moves;
 use tokio::time::{Instant, sleep};
 
 use crate::swarm::Written;
@@ -37,7 +38,7 @@ pub async fn run(host: Arc<Host>) {
             absent.entry(name).or_insert_with(Instant::now);
         }
         if absent.keys().any(|name| holders.contains(name)) {
-            let error = replace_one(&host, &absent).await.err();
+            let error = replace_set(&host, &absent).await.err();
             let error = error.map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                 eprintln!("<5>hived: checking for replicas to replace: {error}");
@@ -56,7 +57,7 @@ fn holders(host: &Host) -> BTreeSet<String> {
     hosts.map(str::to_owned).collect()
 }
 
-async fn replace_one(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<()> {
+async fn replace_set(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<()> {
     let Some((me, true)) = host.access().node() else {
         return Ok(());
     };
@@ -88,6 +89,8 @@ async fn replace_one(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<
         return Ok(());
     };
     let records = &host.store.read(Instant::now()).await?.records;
+    let read = (host.engine).volume_cluster(records, host.access().epoch()?, |_| true);
+    let cluster = read.await.map_err(Error::Docker)?;
     let others = seeded.iter().filter(|name| *name != lost);
     let inspections = join_all(others.map(async |name| {
         let inspection = match name == host.me() {
@@ -97,14 +100,22 @@ async fn replace_one(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<
         Some((name.clone(), inspection?))
     }));
     let hosts: Inspections = inspections.await.into_iter().flatten().collect();
-    let next = relocation::replacement(records.volumes.values(), lost, &hosts, &policy);
-    let Some((record, planned)) = next else {
+    let Some(batch) = moves::replacement(&cluster, lost, &hosts) else {
         // `hive doctor volumes` explains why.
         sleep(BLOCKED_INTERVAL).await;
         return Ok(());
     };
-    if host.store.write(record, &planned.state).await? == Written::Done {
-        let (name, to) = (&record.identity.name, &planned.to);
+    for (name, planned) in &batch {
+        // The next check plans the rest of an interrupted batch.
+        if host
+            .store
+            .write(&cluster.records[name], &planned.state)
+            .await?
+            != Written::Done
+        {
+            break;
+        }
+        let to = &planned.to;
         eprintln!(
             "<4>hived: volume {name}: {lost} is still down, so {to} takes over its replica. EVENT=replaced VOLUME={name}"
         );

@@ -25,7 +25,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::drbd::{events, require_module};
-use super::failover::labels;
 use super::host::Host;
 use super::records::Snapshot;
 use pass::Outcome;
@@ -45,7 +44,6 @@ enum Event {
     HostChecked {
         pool: Option<PoolReport>,
         faults: Vec<String>,
-        labels: labels::Reconciled,
     },
     PassEnded(String, Backoff, Outcome),
 }
@@ -56,14 +54,12 @@ pub(super) async fn run(host: Arc<Host>) {
     watch_disks(&host);
     let (sender, mut events) = mpsc::channel(QUEUE_LENGTH);
     let mut schedule = Schedule::default();
-    let mut labels = labels::Reconciled::default();
     let (mut read_at, mut is_reading, mut has_records) = (Some(Instant::now()), false, false);
     loop {
         let now = Instant::now();
         if !is_reading && read_at.is_some_and(|at| at <= now) {
             (read_at, is_reading) = (None, true);
-            let labels = std::mem::take(&mut labels);
-            tokio::spawn(check_host(Arc::clone(&host), labels, sender.clone()));
+            tokio::spawn(check_host(Arc::clone(&host), sender.clone()));
         }
         if require_module().is_ok() && !host.is_stopping() {
             for mut due in schedule.start_due(now) {
@@ -88,9 +84,9 @@ pub(super) async fn run(host: Arc<Host>) {
                         report::update(&host, |report| report.volumes.retain(|name, _| schedule.contains(name)));
                     }
                 }
-                Event::HostChecked { pool, faults, labels: reconciled } => {
+                Event::HostChecked { pool, faults } => {
                     report::update(&host, |report| (report.pool, report.faults) = (pool, faults));
-                    (is_reading, labels) = (false, reconciled);
+                    is_reading = false;
                     let is_idle = has_records && schedule.is_reconciled();
                     read_at.get_or_insert(Instant::now() + if is_idle { IDLE_INTERVAL } else { BUSY_INTERVAL });
                 }
@@ -150,7 +146,7 @@ fn watch_disks(host: &Arc<Host>) {
 }
 
 /// Reads the records, then does the work that concerns the whole host.
-async fn check_host(host: Arc<Host>, mut labels: labels::Reconciled, events: mpsc::Sender<Event>) {
+async fn check_host(host: Arc<Host>, events: mpsc::Sender<Event>) {
     let started = Instant::now();
     let result = host.store.read(started).await;
     let _ = (events.send(Event::Records(started, result.clone().ok()))).await;
@@ -168,9 +164,8 @@ async fn check_host(host: Arc<Host>, mut labels: labels::Reconciled, events: mps
                 }
             }
             faults.extend(message(host.store.persist(&snapshot).await));
-            faults.extend(message(
-                labels::reconcile(&host, records, &mut labels).await,
-            ));
+            host.labeler.notice(records);
+            faults.extend(host.labeler.error());
         }
         Err(error) => {
             faults.push(error.into());
@@ -184,11 +179,7 @@ async fn check_host(host: Arc<Host>, mut labels: labels::Reconciled, events: mps
         faults.push(error.into());
         None
     });
-    let checked = Event::HostChecked {
-        pool,
-        faults,
-        labels,
-    };
+    let checked = Event::HostChecked { pool, faults };
     let _ = events.send(checked).await;
 }
 

@@ -3,6 +3,7 @@
 //! The `hive` command makes and changes them, `hived` changes and removes them. How long an answer is
 //! waited for, and what is done without one, is the caller's business.
 
+pub mod placement;
 mod policy;
 mod read;
 mod secret;

@@ -30,6 +30,8 @@ metrics! {
     RUNNING "hive_service_running_replicas" ["service"] "Running tasks";
     DESIRED "hive_service_desired_replicas" ["service"] "Desired tasks";
     MISSING "hive_service_missing_replicas" ["service"] "Desired tasks that are not running";
+    USABLE_HOSTS "hive_service_usable_hosts" ["service"] "Hosts that can run a service with mirrored volumes now";
+    FAILOVER_BLOCKED "hive_service_failover_blocked" ["service", "host", "cause"] "Why a service with fewer than two usable hosts cannot run on this one";
     DRBD_HEALTHY "hive_drbd_healthy" ["volume", "host"] "Whether the DRBD resource is connected and up to date";
     OUT_OF_SYNC "hive_drbd_out_of_sync_bytes" ["volume", "host"] "Out-of-sync data";
     VOLUME_USED "hive_volume_used_ratio" ["volume"] "File system usage";
@@ -173,6 +175,16 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         *samples.at(RUNNING, &[name]) = running as f64;
         *samples.at(DESIRED, &[name]) = replicas.desired_tasks as f64;
         *samples.at(MISSING, &[name]) = replicas.desired_tasks.saturating_sub(running) as f64;
+    }
+    for service in stage.failover() {
+        *samples.at(USABLE_HOSTS, &[&service.service]) = service.usable.len() as f64;
+        for (host, obstacle) in service
+            .obstacles
+            .iter()
+            .filter(|_| !service.can_fail_over())
+        {
+            *samples.at(FAILOVER_BLOCKED, &[&service.service, host, obstacle.name()]) = 1.0;
+        }
     }
     for (peer, report) in stage.reports() {
         let (host, status) = (short_name(peer), report.status.as_ref());

@@ -7,16 +7,19 @@ use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
 use hive_system::docker_http;
+use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, fail};
-use crate::host::{DOCKER_SOCKET, Host, is_repository};
+use crate::host::{DOCKER_SOCKET, Host, is_repository, short_name};
 use crate::machine::Machine;
 use crate::{agent, backup, files, logs};
 
 /// A manager without quorum blocks requests for much longer.
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(8);
+/// The leader rewrites its file every 15 s.
+const FAILOVER_MAX_AGE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -32,6 +35,10 @@ pub struct Report {
     /// The targets of unfinished restores.
     pub restores: Vec<String>,
     pub log_port: Option<u16>,
+    /// The IDs, tags and digests of the host's images; `None` if they are unknown.
+    pub images: Option<Vec<String>>,
+    /// The services with mirrored volumes. Only the leader reports them.
+    pub failover: Option<Vec<Readiness>>,
 }
 
 /// A running container of a service.
@@ -61,6 +68,8 @@ impl Report {
         if host.me.member.is_some() {
             report.tasks = tasks(host).unwrap_or_default();
             report.services = services(host).ok();
+            report.images = images(host).ok();
+            report.failover = report.services.as_ref().and_then(|_| failover(host));
         }
         if is_repository(&host.me) {
             report.backups = backup::health(&host.root);
@@ -117,6 +126,21 @@ impl Stage {
     pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {
         self.reports()
             .find_map(|(_, report)| report.services.as_ref())
+    }
+
+    /// The services with mirrored volumes, and the hosts that can run them.
+    pub fn failover(&self) -> Vec<Readiness> {
+        let lacks_image = |host: &str, image: &str| {
+            let report = self.reports().find(|(peer, _)| short_name(peer) == host);
+            let images = report.and_then(|(_, report)| report.images.as_ref());
+            images.is_some_and(|local| !has_image(image, local))
+        };
+        let reported = self
+            .reports()
+            .find_map(|(_, report)| report.failover.clone());
+        let mut services = reported.unwrap_or_default();
+        (services.iter_mut()).for_each(|service| service.check_images(lacks_image));
+        services
     }
 
     /// The host and container of a running task, counted from 0 in slot order.
@@ -194,6 +218,34 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
     Ok(long_running
         .map(|service| (service.spec.name, service.service_status))
         .collect())
+}
+
+fn images(host: &Host) -> Result<Vec<String>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Image {
+        id: String,
+        repo_tags: Option<Vec<String>>,
+        repo_digests: Option<Vec<String>>,
+    }
+    let images: Vec<Image> = docker_get(host, "/images/json")?;
+    let lists = (images.into_iter())
+        .flat_map(|image| [Some(vec![image.id]), image.repo_tags, image.repo_digests]);
+    Ok(lists.flatten().flatten().collect())
+}
+
+fn failover(host: &Host) -> Option<Vec<Readiness>> {
+    let path = host.path(RUN_STATUS).with_file_name(readiness::FILE_NAME);
+    let age = path
+        .metadata()
+        .ok()?
+        .modified()
+        .ok()?
+        .elapsed()
+        .unwrap_or_default();
+    files::read_json(&path)
+        .ok()?
+        .filter(|_| age < FAILOVER_MAX_AGE)
 }
 
 fn docker_get<T: DeserializeOwned>(host: &Host, path: &str) -> Result<T> {

@@ -22,6 +22,10 @@ pub struct Candidate {
 }
 
 impl Candidate {
+    fn is_replica_on(&self, host: &str) -> bool {
+        self.host == host && self.snapshot.is_none()
+    }
+
     /// The command that accepts it.
     pub fn command<'a>(&'a self, volume: &'a str) -> Vec<String> {
         let words = ["hive", "volumes", "accept", volume, "--on", &self.host];
@@ -34,8 +38,46 @@ impl Candidate {
     }
 }
 
-/// What the responding hosts have, most likely to be the newest first.
+/// What the responding hosts have. The replica on the host that is best for the volume's set comes first, and then
+/// whatever is most likely to be the newest.
 pub fn candidates(observation: &Observation, record: &Record) -> Vec<Candidate> {
+    let set = unusable_set(observation, record).into_iter();
+    let all = Vec::from_iter(set.map(|record| ranked(observation, record)));
+    let best_host = observation
+        .reports
+        .keys()
+        .chain(observation.inspections.keys())
+        .max_by_key(|&host| {
+            let is_replica = |found: &Candidate| found.is_replica_on(host);
+            let has = all.iter().filter(|list| list.iter().any(is_replica));
+            let is_best = all
+                .iter()
+                .filter(|list| list.first().is_some_and(is_replica));
+            (has.count(), is_best.count(), Reverse(host))
+        });
+    let mut candidates = ranked(observation, record);
+    if let Some(host) = best_host.filter(|_| all.len() > 1) {
+        candidates.sort_by_key(|found| !found.is_replica_on(host));
+    }
+    candidates
+}
+
+fn is_unusable(observation: &Observation, record: &Record) -> bool {
+    observation.usable_on(record).is_none() && !observation.is_converging(record)
+}
+
+/// The unusable volumes in the set of `record`.
+fn unusable_set<'a>(observation: &'a Observation, record: &Record) -> Vec<&'a Record> {
+    let set = observation.cluster().set_of(record.identity.name.as_str());
+    let records = observation.pairs();
+    let records = records.filter(|record| set.volumes.contains(record.identity.name.as_str()));
+    records
+        .filter(|record| is_unusable(observation, record))
+        .collect()
+}
+
+/// The candidates of one volume, most likely to be the newest first.
+fn ranked(observation: &Observation, record: &Record) -> Vec<Candidate> {
     let lease = &record.state.lease;
     let mut found = Vec::new();
     let responding = record.state.copies().filter(|h| observation.responds(h));
@@ -85,7 +127,8 @@ pub fn candidates(observation: &Observation, record: &Record) -> Vec<Candidate> 
     candidates.collect()
 }
 
-/// Plans to accept the replica or a snapshot on `host`, or the best candidate.
+/// Plans to accept the replica or a snapshot on `host`, or the best candidate. With a replica, the other unusable
+/// volumes of its set are accepted on the same host.
 ///
 /// # Errors
 /// The volume is usable without that, or there is no such data.
@@ -125,7 +168,20 @@ pub fn plan(
     let cause =
         "no responding host has such a consistent replica or snapshot; see `hive doctor volumes`";
     let chosen = chosen.ok_or_else(|| Error::refused(record, cause))?;
-    accept(observation, record, chosen, &all)
+    let mut plan = accept(observation, record, chosen, &all)?;
+    let others = unusable_set(observation, record).into_iter();
+    for other in others.filter(|other| other.identity.name != record.identity.name) {
+        let all = ranked(observation, other);
+        let same = all.iter().find(|found| found.is_replica_on(&chosen.host));
+        match same.filter(|_| chosen.snapshot.is_none()) {
+            Some(same) => plan.extend(accept(observation, other, same, &all)?),
+            None => plan.summary.push(format!(
+                "volume {} is used with it and stays unusable; see `hive doctor volumes`",
+                other.identity.name
+            )),
+        }
+    }
+    Ok(plan)
 }
 
 /// Plans to accept what is left of the volumes that are unusable without the `lost` hosts.
@@ -140,9 +196,10 @@ pub fn without(
     let mut plan = Plan::default();
     for record in observation.pairs() {
         let is_affected = record.state.copies().any(|host| lost.contains(host));
-        let is_usable =
-            observation.usable_on(record).is_some() || observation.is_converging(record);
-        if !is_affected || is_usable || !is_selected(record.identity.name.as_str()) {
+        if !is_affected
+            || !is_unusable(observation, record)
+            || !is_selected(record.identity.name.as_str())
+        {
             continue;
         }
         let all = candidates(observation, record);

@@ -7,6 +7,7 @@ use hive_records::Records;
 use hive_volumes::inspection::{Inspections, Replica};
 use hive_volumes::relocation::Policy;
 use hive_volumes::seen::DiskState;
+use hive_volumes::sets::{Cluster, Node, Service, Set};
 use hive_volumes::storage::{Group, Snapshot};
 use hive_volumes::{Record, repair, replicas};
 
@@ -26,6 +27,12 @@ pub struct Observation {
     pub policy: Policy,
     /// The services that mount each volume.
     pub services: BTreeMap<String, BTreeSet<String>>,
+    /// The services with mirrored volumes.
+    pub stateful: Vec<Service>,
+    /// The swarm's nodes.
+    pub nodes: Vec<Node>,
+    /// The IDs, tags and digests of the images of the hosts that were asked for them.
+    pub images: BTreeMap<String, Vec<String>>,
     /// The hosts' periodic reports.
     pub reports: Reports,
     /// The hosts' disks, observed after the records were read.
@@ -41,6 +48,22 @@ pub struct Observation {
 }
 
 impl Observation {
+    /// What the placement of volumes depends on.
+    pub(crate) fn cluster(&self) -> Cluster {
+        Cluster {
+            records: self.records.clone().unwrap_or_default().volumes,
+            services: self.stateful.clone(),
+            nodes: self.nodes.clone(),
+            policy: self.policy.clone(),
+            epoch: self.epoch,
+        }
+    }
+
+    /// The formatted DRBD 8.4 volumes of a set.
+    pub(crate) fn pairs_of<'a>(&'a self, set: &'a Set) -> impl Iterator<Item = &'a Record> {
+        (self.pairs()).filter(|record| set.volumes.contains(record.identity.name.as_str()))
+    }
+
     /// The record of a volume.
     ///
     /// # Errors

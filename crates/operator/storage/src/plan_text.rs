@@ -4,7 +4,10 @@ use std::fmt::Write as _;
 
 use hive_volumes::PartKind;
 use hive_volumes::plan::{Action, Line, Plan};
+use hive_volumes::sets::moves::Step;
 use serde_json::{Value, json};
+
+use crate::relocate::Convergence;
 
 /// The plan, with what stays as it is in one line. `quiet`: nothing else is shown beside it.
 pub fn text(plan: &Plan, quiet: bool) -> String {
@@ -24,6 +27,15 @@ pub fn text(plan: &Plan, quiet: bool) -> String {
         ),
     };
     text
+}
+
+/// The moves that bring placement sets together, and why some must wait.
+pub fn moves_text(convergence: &Convergence) -> String {
+    let steps = convergence.steps.iter().map(|Step { volume, from, to }| {
+        format!("~ volume {volume}: the replica on {from} moves to {to}\n")
+    });
+    let blocked = convergence.blocked.iter().map(|line| format!("  {line}\n"));
+    steps.chain(blocked).collect()
 }
 
 /// Records that no definition stands for any more.

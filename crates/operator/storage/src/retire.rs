@@ -1,6 +1,8 @@
 //! The checks of `hive retire`.
 
-use hive_volumes::relocation::{self, Refusal};
+use hive_volumes::relocation;
+use hive_volumes::sets::Availability;
+use hive_volumes::sets::moves::{self, Refusal};
 
 use crate::{Error, Observation};
 
@@ -27,24 +29,32 @@ pub fn can_spare(nodes: &[Node], host: &str) -> bool {
 /// # Errors
 /// One of them cannot.
 pub fn volumes(observation: &Observation, host: &str) -> Result<Vec<String>, Error> {
-    let on_host = observation.pairs().filter(|r| r.state.part(host).is_some());
-    let movable = on_host.map(|record| {
-        let mut drained = record.clone();
-        drained.state.lease.holder = None;
-        let (hosts, policy) = (&observation.inspections, &observation.policy);
-        match relocation::plan(&drained, host, None, hosts, policy) {
-            Ok(_) => Ok(record.identity.name.to_string()),
-            Err(refusal @ Refusal::NoTarget(_)) => Err(Error::refused(
-                record,
-                format!("{refusal}; add a host or free space first"),
-            )),
-            Err(refusal) => Err(Error::refused(
-                record,
-                format!("{refusal}; see `hive doctor volumes`"),
-            )),
-        }
-    });
-    movable.collect()
+    let mut drained = observation.cluster();
+    for record in drained.records.values_mut() {
+        record.state.lease.holder.take_if(|holder| holder == host);
+    }
+    for node in drained.nodes.iter_mut().filter(|node| node.host == host) {
+        node.availability = Availability::Drained;
+    }
+    let mut volumes = Vec::new();
+    for set in drained.sets() {
+        let batch = moves::evacuate(&drained, &set, host, None, &observation.inspections);
+        let batch = batch.map_err(|refusal| {
+            let next = match refusal {
+                Refusal::NoPair(_) | Refusal::Volume(_, relocation::Refusal::NoTarget(_)) => {
+                    "add a host or free space first"
+                }
+                _ => "see `hive doctor volumes`",
+            };
+            let (volume, cause) = match refusal {
+                Refusal::Volume(volume, refusal) => (volume, format!("{refusal}; {next}")),
+                _ => (set.names(), format!("{refusal}; {next}")),
+            };
+            Error::Refused { volume, cause }
+        })?;
+        volumes.extend(batch.into_keys());
+    }
+    Ok(volumes)
 }
 
 #[cfg(test)]

@@ -36,6 +36,7 @@ const RULES: &[Rule] = rules! {
     HiveQuorumLost QUORUM Is(0.0), None, "the swarm has no quorum";
     HiveQuorumAtRisk QUORUM_AT_RISK Is(1.0), None, "the swarm loses quorum if another manager fails";
     HiveServiceShort MISSING Above(0.0), Some("service"), "service {} is short of replicas";
+    HiveServiceCannotFailOver USABLE_HOSTS Below(2.0), Some("service"), "service {} cannot fail over";
     HiveVirtualIpMisplaced VIP_HOLDERS IsNot(1.0), Some("address"), "virtual IP {} is not on exactly one host";
     HiveLogErrors LOG_ERRORS Above(0.0), Some("service"), "service {} logged errors in the last 8 hours";
     HiveVolumeDegraded DRBD_HEALTHY Is(0.0), Some("volume"), "volume {} is degraded";
@@ -86,6 +87,13 @@ pub fn evaluate(samples: &Samples) -> BTreeMap<String, Problem> {
                 });
                 problem.series.insert(rule.metric.series(labels));
             }
+        }
+    }
+    for (labels, _) in samples.of(&metrics::FAILOVER_BLOCKED) {
+        if let [service, host, cause] = &labels[..]
+            && let Some(problem) = problems.get_mut(&format!("HiveServiceCannotFailOver {service}"))
+        {
+            problem.summary += &format!("; {host}: {}", cause.replace('_', " "));
         }
     }
     problems

@@ -61,6 +61,11 @@ pub(super) fn is_mark(constraint: &str, nodes: &[Node]) -> bool {
 }
 
 impl Node {
+    /// Whether the node satisfies all `constraints`, or would once a mark moves to it.
+    pub fn may_satisfy(&self, constraints: &[String], nodes: &[Self]) -> bool {
+        (constraints.iter()).all(|text| self.satisfies(text) || is_mark(text, nodes))
+    }
+
     /// Whether the node satisfies a placement constraint. A missing label is empty, and values ignore case.
     pub fn satisfies(&self, constraint: &str) -> bool {
         let Some((key, is_equal, wanted)) = parse(constraint) else {

@@ -8,6 +8,24 @@ use serde::{Deserialize, Serialize};
 use super::node::is_mark;
 use super::{Availability, Cluster, Set};
 
+/// The file beside a node's status in which the leader publishes each service's [`Readiness`].
+pub const FILE_NAME: &str = "failover.json";
+
+/// Whether Docker finds `image` among the IDs, tags and digests of a host's images. A digest outranks the tag.
+pub fn has_image(image: &str, local: &[String]) -> bool {
+    if let Some((_, digest)) = image.split_once('@') {
+        return local.iter().any(|reference| reference.ends_with(digest));
+    }
+    // Docker lists the images of its default registry without these prefixes.
+    let name = image.strip_prefix("docker.io/").unwrap_or(image);
+    let name = name.strip_prefix("library/").unwrap_or(name);
+    let is_id = |reference: &str| {
+        (reference.strip_prefix("sha256:"))
+            .is_some_and(|id| name.len() >= 12 && id.starts_with(name))
+    };
+    (local.iter()).any(|own| own == name || own.strip_suffix(":latest") == Some(name) || is_id(own))
+}
+
 /// Why a host cannot run a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "cause", rename_all = "snake_case")]
@@ -171,4 +189,31 @@ fn obstacle(cluster: &Cluster, set: &Set, host: &str) -> Option<Obstacle> {
     })?;
     let volume = stale.identity.name.to_string();
     Some(Obstacle::StaleReplica { volume })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_image;
+
+    #[test]
+    fn images_are_found_as_docker_finds_them() {
+        let local = [
+            "web:latest",
+            "r:5000/db:1",
+            "r:5000/db@sha256:aa",
+            "sha256:0123456789abcdef",
+        ]
+        .map(String::from);
+        for image in [
+            "web",
+            "docker.io/library/web:latest",
+            "r:5000/db:2@sha256:aa",
+            "0123456789ab",
+        ] {
+            assert!(has_image(image, &local), "{image}");
+        }
+        for image in ["web:1", "db:1", "r:5000/db", "r:5000/db:1@sha256:bb", "0"] {
+            assert!(!has_image(image, &local), "{image}");
+        }
+    }
 }

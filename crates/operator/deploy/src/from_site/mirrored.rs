@@ -33,9 +33,7 @@ pub fn complete(desired: &mut Desired, is_mirrored: impl Fn(&str) -> bool, reach
             continue;
         };
         let mounted = name_driver(task, &is_mirrored);
-        if reach == Reach::WithCopies {
-            lead(task, &mounted);
-        }
+        constrain(task, &mounted, reach);
     }
 }
 
@@ -61,8 +59,9 @@ fn name_driver(task: &mut TaskSpec, is_mirrored: &impl Fn(&str) -> bool) -> BTre
     mounted
 }
 
-/// To the hosts with copies.
-fn lead(task: &mut TaskSpec, volumes: &BTreeSet<String>) {
+/// Keeps tasks on the hosts that `hived` has labelled as usable. With DRBD 9, it only excludes the hosts other than
+/// the primary of a shared set, so a node that has no label yet is usable.
+fn constrain(task: &mut TaskSpec, volumes: &BTreeSet<String>, reach: Reach) {
     if volumes.is_empty() {
         return;
     }
@@ -71,7 +70,11 @@ fn lead(task: &mut TaskSpec, volumes: &BTreeSet<String>) {
         .get_or_insert_with(TaskSpecPlacement::default);
     let constraints = placement.constraints.get_or_insert_default();
     let labels = volumes.iter().map(|name| label(name));
-    constraints.extend(labels.map(|label| format!("node.labels.{label} == true")));
+    let test = match reach {
+        Reach::WithCopies => "== true",
+        Reach::Everywhere => "!= standby",
+    };
+    constraints.extend(labels.map(|label| format!("node.labels.{label} {test}")));
 }
 
 #[cfg(test)]
@@ -111,7 +114,10 @@ mod tests {
         let constraints = |task: &serde_json::Value| task["Placement"]["Constraints"].clone();
         assert_eq!(
             constraints(&task),
-            serde_json::json!(["node.role == manager"])
+            serde_json::json!([
+                "node.role == manager",
+                "node.labels.hive.volume.data != standby"
+            ])
         );
         let led = [
             "node.role == manager",

@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow};
 use crate::Phase;
 use crate::args::Global;
 use crate::deployment::waiting::Waiting;
-use crate::deployment::{networks, services};
+use crate::deployment::{missing_images, networks, services};
 use crate::desired::{self, Purpose};
 use crate::error::{CommandError, Interrupted, Result};
 use crate::pending::Pending;
@@ -142,6 +142,25 @@ impl Apply<'_> {
         }
         if deploys {
             self.verify_backup_settings()?;
+        }
+        let context = Context::for_phase(
+            self.global,
+            self.folder,
+            Phase::DeployServices,
+            Options::default(),
+        )?;
+        if needs(&[Kind::Volume]) {
+            crate::mirrored::sets::finish(&context)?;
+        }
+        if needs(&[Kind::ServiceImage]) {
+            let errors = missing_images::pull(&context)?;
+            if !errors.is_empty() {
+                let error =
+                    anyhow!(errors.join("\n")).context("some hosts cannot run all services");
+                return Err(CommandError::from(error).hint(
+                    "make the registry reachable, or load the images with `hive ssh -t HOST -- docker load < FILE`",
+                ));
+            }
         }
         Ok(())
     }

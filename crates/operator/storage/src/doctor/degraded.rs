@@ -1,7 +1,8 @@
 //! Replicas whose host is unreachable, and former replicas.
 
+use hive_volumes::Module;
+use hive_volumes::sets::moves::{self, Refusal};
 use hive_volumes::storage::Kind;
-use hive_volumes::{Module, relocation};
 
 use super::Case;
 use super::findings::{Finding, Situation, Step};
@@ -34,16 +35,21 @@ pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
         format!("degraded: {current} of {total} replicas are up to date; unreachable: {names}");
     let finding = Finding::of(Situation::Degraded, case.name, &hosts, what);
     let first = format!("start or reinstall {names}, and it resyncs automatically");
-    let Some(record) = pair else {
+    if pair.is_none() {
         let lost = hosts.join(",");
         return Some(finding.advice(format!(
             "{first}. `hive build-volumes --lost {lost}` gives it up"
         )));
-    };
+    }
+    let cluster = case.observation.cluster();
+    let set = cluster.set_of(case.name);
     let (inspections, policy) = (&case.observation.inspections, &case.observation.policy);
     Some(
-        match relocation::plan(record, hosts[0], None, inspections, policy) {
-            Ok(planned) => {
+        match moves::evacuate(&cluster, &set, hosts[0], None, inspections)
+            .map(|mut batch| batch.remove(case.name))
+        {
+            Ok(None) => finding.advice(first),
+            Ok(Some(planned)) => {
                 let delay = policy.replace_after.map(|seconds| {
                 format!(
                     ", which hive does after {} min unless another host is down, a node is drained or a rollout is unfinished",
@@ -57,7 +63,10 @@ pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
                     delay.unwrap_or_default()
                 ))
             }
-            Err(refusal) => finding.advice(format!("{first}. The replica cannot move: {refusal}")),
+            Err(Refusal::Volume(name, refusal)) if name == case.name => {
+                finding.advice(format!("{first}. The replica cannot move: {refusal}"))
+            }
+            Err(refusal) => finding.advice(format!("{first}. Its set cannot move: {refusal}")),
         },
     )
 }

@@ -31,6 +31,8 @@ pub enum Situation {
     HalfConnected,
     /// Blocks are marked as different, and nothing is being filled.
     Marked,
+    /// A service has no second usable host.
+    NoFailover,
     /// A volume is nearly full.
     VolumeNearlyFull,
     /// A former replica takes space until the operator deletes it.
@@ -154,7 +156,10 @@ pub fn text(findings: &[Finding]) -> String {
         for step in &finding.steps {
             let sign = match finding.situation {
                 _ if finding.safe => "safe",
-                Situation::Degraded | Situation::Unknown | Situation::VolumeNearlyFull => "next",
+                Situation::Degraded
+                | Situation::NoFailover
+                | Situation::Unknown
+                | Situation::VolumeNearlyFull => "next",
                 _ => "risky",
             };
             text.push_str(&format!("  {sign:<5} {}\n", step.command()));

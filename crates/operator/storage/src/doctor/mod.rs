@@ -6,6 +6,7 @@
 //! | `copies.rs` | copies that are all old, that failed, that are not up |
 //! | `unusable.rs` | volumes that no host can mount, and replicas without a record |
 //! | `degraded.rs` | replicas whose host is unreachable, and former replicas |
+//! | `failover.rs` | services without a second usable host |
 //! | `marks.rs` | blocks that are marked as different though all copies are up to date |
 //! | `room.rs` | full pools and volumes |
 //! | `words.rs` | what hived says in words: damaged file systems, and all else |
@@ -14,6 +15,7 @@
 mod connections;
 mod copies;
 mod degraded;
+mod failover;
 pub mod findings;
 mod marks;
 mod room;
@@ -108,6 +110,7 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
         findings.extend(room::pool(host, report, observation));
         findings.extend(words::faults(host, report));
     }
+    findings.extend(failover::findings(observation));
     findings.sort_by_key(|finding| finding.situation);
     findings
 }

@@ -6,6 +6,7 @@ mod wireguard;
 use std::time::{Duration, Instant};
 
 use self::delivery::Delivery;
+use crate::deployment::missing_images;
 use crate::error::{CommandError, Result, Usage};
 use crate::phase_context::Context;
 use crate::repository::{self, alerts};
@@ -62,6 +63,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             crate::images::registry::set_up(context)?;
             crate::roles::hosts::apply(context, &hosts)?;
             set_up_repository(context)?;
+            pull_images(context, &hosts);
             return match json {
                 true => output::json("hosts", &site_status::reports(&hosts)),
                 false => output::data(&site_status::text(&hosts)),
@@ -84,6 +86,21 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         told = lines;
         following.wait(PAUSE);
     }
+}
+
+/// Gives new and reinstalled hosts the images of the deployed services, so that a failover needs no registry.
+fn pull_images(context: &Context<'_>, hosts: &[HostStatus]) {
+    let options = &context.options;
+    if options.check || !options.tags.is_empty() || !hosts.iter().any(site_status::has_quorum) {
+        return;
+    }
+    let errors = missing_images::pull(context).unwrap_or_else(|error| {
+        vec![format!(
+            "the hosts' images were not checked: {}",
+            error.last_cause()
+        )]
+    });
+    errors.iter().for_each(|error| output::warn(error));
 }
 
 /// What a new or reinstalled host needs for backups and monitoring.

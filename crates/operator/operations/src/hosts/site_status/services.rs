@@ -7,11 +7,11 @@ use anyhow::Context as _;
 use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEnum, TaskState};
 use serde::Serialize;
 
-use super::{HostStatus, has_quorum};
+use super::{HostStatus, failover, has_quorum};
 use crate::cluster::tasks::{Running, is_current, service_name, state};
 use crate::cluster::{Link, rows};
 use crate::context_folder::ContextFolder;
-use crate::error::Result;
+use crate::error::{CommandError, Result};
 use crate::ssh_files;
 
 /// A manager that has just lost quorum blocks requests for much longer.
@@ -51,13 +51,41 @@ pub struct Report {
 impl Report {
     /// Queries the first host that reports itself as a manager with quorum.
     pub fn query(context: &ContextFolder, hosts: &[HostStatus]) -> Self {
-        let running = match hosts.iter().find(|host| has_quorum(host)) {
-            Some(manager) => read(context, &manager.host).map_err(|error| error.last_cause()),
+        Self::query_with_failover(context, hosts).0
+    }
+
+    /// The same, and which services cannot fail over.
+    pub fn query_with_failover(
+        context: &ContextFolder,
+        hosts: &[HostStatus],
+    ) -> (Self, failover::Report) {
+        let read = match hosts.iter().find(|host| has_quorum(host)) {
+            Some(manager) => {
+                read(context, &manager.host, hosts).map_err(|error| error.last_cause())
+            }
             None => Err("no manager with quorum is reachable".to_owned()),
         };
-        Self {
-            problems: running.as_ref().map(problems).unwrap_or_default(),
-            error: running.err(),
+        match read {
+            Ok((running, failover)) => (
+                Self {
+                    problems: problems(&running),
+                    error: None,
+                },
+                failover,
+            ),
+            Err(error) => {
+                let failover = failover::Report {
+                    problems: Vec::new(),
+                    error: Some(error.clone()),
+                };
+                (
+                    Self {
+                        problems: Vec::new(),
+                        error: Some(error),
+                    },
+                    failover,
+                )
+            }
         }
     }
 
@@ -78,7 +106,11 @@ impl Report {
 }
 
 /// Installs no signal handlers, so that Ctrl-C still ends `hive status --watch`.
-fn read(context: &ContextFolder, manager: &str) -> Result<Running> {
+fn read(
+    context: &ContextFolder,
+    manager: &str,
+    hosts: &[HostStatus],
+) -> Result<(Running, failover::Report)> {
     let sockets = tempfile::tempdir()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -86,7 +118,13 @@ fn read(context: &ContextFolder, manager: &str) -> Result<Running> {
     let work = async {
         let config = ssh_files::config_file(context);
         let link = Link::open(&config, manager, sockets.path().join("docker")).await?;
-        Running::read(&link).await
+        let failover = failover::problems(&link, &config, sockets.path(), hosts);
+        let (running, failover) = tokio::join!(Running::read(&link), failover);
+        let failover = failover::Report {
+            error: failover.as_ref().err().map(CommandError::last_cause),
+            problems: failover.unwrap_or_default(),
+        };
+        Ok((running?, failover))
     };
     runtime
         .block_on(async { tokio::time::timeout(TIMEOUT, work).await.ok() })

@@ -4,6 +4,7 @@ mod checkout;
 mod dockerfile;
 mod files;
 mod finding;
+mod mirrored;
 mod services;
 mod settings;
 mod stage;

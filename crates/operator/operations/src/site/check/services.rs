@@ -6,16 +6,12 @@ use hive_site::service::DEFAULT_NETWORK;
 use hive_site::service::model::{Service, Services, VolumeKind};
 use hive_site::service::validate::{SWARM_TEMPLATE_HELP, swarm_template};
 use hive_site::{Host, Location};
-use hive_volumes::plan::{self as volumes, Request, There};
 use ipnet::IpNet;
 
 use super::Finding;
 use crate::deployment::local_data;
 use crate::error::Result;
 use crate::hive_variables::Variables;
-use crate::machines;
-use crate::mirrored::reports::Reports;
-use crate::mirrored::wanted;
 use crate::phase_context::Context;
 use crate::volumes::nfs;
 
@@ -26,7 +22,7 @@ pub struct Stage<'a> {
 }
 
 impl Stage<'_> {
-    fn locate(&self, service: &Service, keys: &[&str]) -> Option<Location> {
+    pub(super) fn locate(&self, service: &Service, keys: &[&str]) -> Option<Location> {
         self.context
             .folder
             .site
@@ -181,32 +177,6 @@ impl Stage<'_> {
             .into_iter()
             .filter(|(_, exceeds)| *exceeds)
             .map(error)
-            .collect()
-    }
-
-    /// Plans each mirrored volume as `hive build-volumes` would on new hosts.
-    pub fn mirrored_volumes(&self) -> Vec<Finding> {
-        let Context { stage, private, .. } = self.context;
-        let site = wanted::site(stage, machines::are_here(private, stage), &Reports::new());
-        let error = |volume: volumes::Wanted| {
-            let (path, line) = &self.services.volumes[&volume.name].defined;
-            let refused = volumes::plan(
-                &[volume],
-                &site,
-                &There::default(),
-                &Request::default(),
-                || "0".repeat(16),
-            )
-            .err()?;
-            let finding = Finding::error(refused.to_string()).at(path, *line);
-            Some(match site.hosts.values().all(|host| host.disk.is_none()) {
-                true => finding.help("set `mirrored_disk_size` in the stage"),
-                false => finding,
-            })
-        };
-        wanted::volumes(self.services)
-            .into_iter()
-            .filter_map(error)
             .collect()
     }
 

@@ -206,7 +206,8 @@ impl Checker {
         for service in &wanted.desired.services {
             self.findings.extend(stage.service(service));
         }
-        self.findings.extend(stage.mirrored_volumes());
+        self.findings
+            .extend(stage.mirrored_volumes(&wanted.desired));
         self.findings.extend(stage.networks());
         let shares = self.run(None, stage.nfs_volumes(&variables));
         self.findings.extend(shares.into_iter().flatten());

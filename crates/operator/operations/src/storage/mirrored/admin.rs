@@ -16,6 +16,7 @@ use super::{there, writing};
 use crate::cluster::Cluster;
 use crate::context_folder::ContextFolder;
 use crate::deployment::connected::{Connected, told};
+use crate::deployment::missing_images;
 use crate::error::{CommandError, Result, Usage};
 use crate::{confirmation, output};
 
@@ -75,21 +76,34 @@ impl<'a> Admin<'a> {
         Ok(observation)
     }
 
-    /// The same without requiring the swarm. Also returns why it could not be read.
+    /// The same with the hosts' images, and without requiring the swarm. Also returns why it could not be read.
     pub async fn observe_any(&self) -> (Observation, Option<CommandError>) {
         let mut observation = Observation::default();
         let error = self.read_swarm(&mut observation).await.err();
-        self.query_hosts(&mut observation).await;
+        let has_services = !observation.stateful.is_empty();
+        let images = async {
+            let everyone = self
+                .cluster
+                .as_ref()
+                .ok()
+                .filter(|_| has_services)?
+                .everyone()
+                .await;
+            Some(missing_images::references(&everyone.engines()).await)
+        };
+        let (images, ()) = tokio::join!(images, self.query_hosts(&mut observation));
+        observation.images = images.unwrap_or_default();
         (observation, error)
     }
 
     async fn read_swarm(&self, observation: &mut Observation) -> Result<()> {
         let swarm = &mut Connected::to_swarm(self.cluster()?).await.swarm;
+        let records = &there::all_records(swarm).await?;
         let read = |docker: Docker| async move {
-            let services = docker.list_services(None::<ListServicesOptions>).await?;
-            Ok((services, hive_records::policy(&docker).await?))
+            let cluster = hive_records::placement::cluster(&docker, records, 0, |_| true);
+            tokio::try_join!(docker.list_services(None::<ListServicesOptions>), cluster)
         };
-        let (services, policy) = swarm.ask("listing services", read).await.map_err(told)?;
+        let (services, cluster) = swarm.ask("listing services", read).await.map_err(told)?;
         for spec in services.into_iter().filter_map(|service| service.spec) {
             let container = spec.task_template.and_then(|task| task.container_spec);
             let mounts = container.and_then(|container| container.mounts);
@@ -102,8 +116,10 @@ impl<'a> Admin<'a> {
                 users.extend(spec.name.clone());
             }
         }
-        observation.policy = policy;
-        observation.records = Some(there::all_records(swarm).await?);
+        observation.policy = cluster.policy;
+        observation.stateful = cluster.services;
+        observation.nodes = cluster.nodes;
+        observation.records = Some(records.clone());
         Ok(())
     }
 

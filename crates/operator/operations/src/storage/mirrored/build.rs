@@ -12,6 +12,7 @@ use hive_volumes::inspection::Inspections;
 use hive_volumes::plan::{self, Line, Plan, Request, There};
 use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::relocation::Policy;
+use hive_volumes::sets::pair::Placement;
 
 use crate::deployment::account::{Account, State};
 use crate::deployment::connected::{Connected, told};
@@ -20,6 +21,7 @@ use crate::error::{CommandError, Result, Usage};
 use crate::mirrored::admin::Admin;
 use crate::mirrored::progress::Goal;
 use crate::mirrored::reports::{Asker, Reports};
+use crate::mirrored::sets::{self, Sets};
 use crate::mirrored::{there, waiting, wanted, writing};
 use crate::phases::Context;
 use crate::{machines, output, random};
@@ -44,6 +46,8 @@ struct Ask {
     /// Docker's other volumes; the records in it are read anew each time.
     there: There,
     request: Request,
+    /// Where the new replicas of each placement set may be.
+    placements: Vec<Placement>,
     /// The hosts' disks, if the plan places replicas.
     inspections: Inspections,
 }
@@ -103,12 +107,34 @@ impl Mirrored {
         wanted: &Wanted,
         lost: &[String],
     ) -> Result<Self> {
-        let volumes = wanted::volumes(&wanted.services);
+        let declared = sets::services(&wanted.services, &wanted.desired);
+        let sets = Sets::read(connected, &declared).await?;
+        let all = wanted::volumes(&wanted.services);
+        Self::plan_sets(context, connected, actual, wanted, lost, (&sets, &all)).await
+    }
+
+    /// The same with known sets, and all volumes of the inventory, of which `wanted` may have only some.
+    pub(crate) async fn plan_sets(
+        context: &Context<'_>,
+        connected: &mut Connected<'_>,
+        actual: &Actual,
+        wanted: &Wanted,
+        lost: &[String],
+        (sets, all): (&Sets, &[plan::Wanted]),
+    ) -> Result<Self> {
+        let (stage, volumes) = (context.stage, wanted::volumes(&wanted.services));
+        let site = wanted::site(
+            stage,
+            machines::are_here(&context.private, stage),
+            &Reports::new(),
+        );
+        let placement = |set| sets::placement(set, &sets.cluster.nodes, stage, &site, all);
+        let placements = sets.all.iter().map(placement).collect();
         let request = Request {
             lost: short_names(lost),
             ..Request::default()
         };
-        Self::of(context, connected, actual, volumes, request).await
+        Self::of(context, connected, actual, volumes, placements, request).await
     }
 
     /// Plans the removal of these, which may have no definition any more.
@@ -127,7 +153,7 @@ impl Mirrored {
             lost: short_names(lost),
             ..Request::default()
         };
-        Self::of(context, connected, actual, volumes, request).await
+        Self::of(context, connected, actual, volumes, Vec::new(), request).await
     }
 
     async fn of(
@@ -135,6 +161,7 @@ impl Mirrored {
         connected: &mut Connected<'_>,
         actual: &Actual,
         volumes: Vec<plan::Wanted>,
+        placements: Vec<Placement>,
         request: Request,
     ) -> Result<Self> {
         let asker = Asker::of(&context.private, context.stage)?;
@@ -175,6 +202,7 @@ impl Mirrored {
         site.hosts.retain(|host, _| !request.lost.contains(host));
         let mut ask = Ask {
             site,
+            placements,
             inspections: Inspections::new(),
             pools: wanted::pools(context.stage),
             wanted: volumes,
@@ -287,15 +315,21 @@ impl Ask {
             ..self.there.clone()
         };
         let next = || birthmarks.pop().unwrap_or_default();
-        let mut plan = plan::plan(&self.wanted, &self.site, &there, &self.request, next).map_err(
-            |refused| {
-                let what = match self.request.remove {
-                    true => "volumes are in use; nothing was removed",
-                    false => "cannot create these mirrored volumes; nothing was changed",
-                };
-                CommandError::from(anyhow!(refused.to_string()).context(what))
-            },
-        )?;
+        let mut plan = plan::plan_sets(
+            &self.wanted,
+            &self.placements,
+            &self.site,
+            &there,
+            &self.request,
+            next,
+        )
+        .map_err(|refused| {
+            let what = match self.request.remove {
+                true => "volumes are in use; nothing was removed",
+                false => "cannot create these mirrored volumes; nothing was changed",
+            };
+            CommandError::from(anyhow!(refused.to_string()).context(what))
+        })?;
         relocate::add_generations(&mut plan, &self.inspections);
         let on_disks = adopt::on_disks(&self.inspections);
         for line in &mut plan.lines {
@@ -362,6 +396,7 @@ mod tests {
                 pools: wanted::pools(&stage),
                 there: There::default(),
                 request: Request::default(),
+                placements: Vec::new(),
                 inspections: Inspections::new(),
             };
             let plan::Action::Create(record) = ask

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`build`] | `hive build-volumes`, from [`wanted`] and [`there`] through [`writing`] to [`waiting`] |
+//! | `sets` | the placement sets of the inventory, and their moves |
 //! | [`reports`] | queries the hosts over ssh |
 //! | [`admin`] | observes, carries out a plan and waits for its goals |
 //! | [`comparing`] | `hive volumes verify` |
@@ -11,6 +12,7 @@ pub mod admin;
 pub mod build;
 pub mod comparing;
 pub mod reports;
+pub(crate) mod sets;
 pub mod there;
 pub mod waiting;
 pub mod wanted;

@@ -4,12 +4,15 @@ pub(crate) mod nfs;
 mod removal;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use hive_deploy::apply::Inputs;
 use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Action, Images, Plan, Request};
+use hive_storage::relocate::Convergence;
 use hive_volumes::plan::Line;
+use hive_volumes::sets::moves::Step;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, session};
@@ -19,6 +22,7 @@ use crate::deployment::reveal::Reveal;
 use crate::deployment::{carrying_out, missing, plan_text};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{CommandError, Result, Usage};
+use crate::mirrored::sets::{self, Inventory, Sets, WhenBlocked};
 use crate::mirrored::waiting::Waiting;
 use crate::mirrored::{build as mirrored, plan_text as mirrored_text, wanted as files};
 use crate::phase_context::Context;
@@ -67,14 +71,14 @@ pub fn build(context: &Context<'_>, how: &How) -> Result<()> {
         }
         return Ok(());
     }
-    let policy = files::policy(context.stage, &files::volumes(&wanted.services));
+    let inventory = Inventory::of(&wanted);
     if let Some(only) = desired::limited(context, "volume", wanted.services.volumes.keys())? {
         wanted.limit_volumes(|name| only.contains(name));
     }
     if wanted.services.volumes.is_empty() {
         output::say("No volumes to create: nothing to do.");
         return match how.json {
-            true => output::json("plan", &as_json(&Plan::default(), &[])?),
+            true => output::json("plan", &as_json(&Plan::default(), &[], &[])?),
             false => Ok(()),
         };
     }
@@ -86,11 +90,8 @@ pub fn build(context: &Context<'_>, how: &How) -> Result<()> {
             mirrored::accept_survivors(context, &wanted, &how.lost, how.yes).await?;
         }
         let cluster = Cluster::connect(&context.private, context.stage).await?;
-        let mut connected = Connected::to_all(&cluster, "skipping its volumes").await;
-        if !options.check && !files::volumes(&wanted.services).is_empty() {
-            mirrored::store_policy(&mut connected, &policy).await?;
-        }
-        make(context, connected, &wanted, how, &account).await
+        let connected = Connected::to_all(&cluster, "skipping its volumes").await;
+        make(context, connected, &wanted, &inventory, how, &account).await
     };
     session::run_part(work, || account.words())
 }
@@ -99,6 +100,7 @@ async fn make(
     context: &Context<'_>,
     mut connected: Connected<'_>,
     wanted: &Wanted,
+    inventory: &Inventory,
     how: &How,
     account: &Account,
 ) -> Result<()> {
@@ -113,9 +115,20 @@ async fn make(
             step.action = Action::Unchanged;
         }
     }
+    let sets = Sets::read(&mut connected, &inventory.services).await?;
+    let known = (&sets, &inventory.volumes[..]);
     let mut mirrored =
-        mirrored::Mirrored::plan(context, &mut connected, &actual, wanted, &how.lost).await?;
-    show(&plan, &mirrored, how)?;
+        mirrored::Mirrored::plan_sets(context, &mut connected, &actual, wanted, &how.lost, known)
+            .await?;
+    let is_selected = |name: &String| wanted.services.volumes.contains_key(name);
+    // The replicas of lost hosts move with the records.
+    let misplaced = sets.misplaced(|name| is_selected(name) && how.lost.is_empty());
+    show(
+        &plan,
+        &mirrored,
+        &sets::preview(context, &misplaced).await?,
+        how,
+    )?;
     carrying_out::refuse_blocked(&plan)?;
     if context.options.check {
         return missing_shares(wanted, &actual);
@@ -139,6 +152,15 @@ async fn make(
     };
     let done = &mut Vec::new();
     carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
+    let has_mirrored = !files::volumes(&wanted.services).is_empty();
+    if has_mirrored {
+        // Sets that an edit joins get one primary only once they have a common host.
+        let mut policy = inventory.policy(context, &sets);
+        if !misplaced.is_empty() {
+            policy.shared.clone_from(&sets.cluster.policy.shared);
+        }
+        mirrored::store_policy(&mut connected, &policy).await?;
+    }
     mirrored.write(&mut connected, account).await?;
     missing_shares(wanted, &actual)?;
     if how.waiting.detach {
@@ -150,6 +172,25 @@ async fn make(
         mirrored
             .wait(&mut connected, how.waiting.timeout, account)
             .await?;
+    }
+    if has_mirrored {
+        let timeout = (!how.waiting.detach).then(|| Duration::from_secs(how.waiting.timeout));
+        let sets = Sets::read(&mut connected, &inventory.services).await?;
+        let left = sets::converge(
+            context,
+            &sets.misplaced(is_selected),
+            timeout,
+            WhenBlocked::Return,
+        )
+        .await?;
+        if timeout.is_some() || left.is_empty() {
+            mirrored::store_policy(&mut connected, &inventory.policy(context, &sets)).await?;
+        }
+        for line in left {
+            output::warn(&format!(
+                "{line}; `hive apply` makes the remaining moves after deploying the services"
+            ));
+        }
     }
     let is_excused = |host: &hive_site::Host| {
         let is_lost = |name: &String| context.stage.host(name) == Some(host);
@@ -163,19 +204,21 @@ async fn make(
     Ok(())
 }
 
-fn show(plan: &Plan, mirrored: &mirrored::Mirrored, how: &How) -> Result<()> {
+fn show(plan: &Plan, mirrored: &mirrored::Mirrored, moves: &Convergence, how: &How) -> Result<()> {
     if how.json {
-        return output::json("plan", &as_json(plan, &mirrored.plan.lines)?);
+        return output::json("plan", &as_json(plan, &mirrored.plan.lines, &moves.steps)?);
     }
     let mut text = plan_text::text(plan);
     text.push_str(&mirrored_text::text(&mirrored.plan, plan.is_empty()));
+    text.push_str(&mirrored_text::moves_text(moves));
     text.push_str(&mirrored_text::leftovers_text(&mirrored.leftovers));
     output::data(&text)
 }
 
-fn as_json(plan: &Plan, mirrored: &[Line]) -> Result<Value> {
+fn as_json(plan: &Plan, mirrored: &[Line], moves: &[Step]) -> Result<Value> {
     let mut value = serde_json::to_value(Reveal::default().plan(plan))?;
     value["mirrored"] = mirrored_text::value(mirrored);
+    value["moves"] = serde_json::to_value(moves)?;
     Ok(value)
 }
 

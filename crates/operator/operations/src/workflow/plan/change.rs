@@ -24,6 +24,8 @@ pub enum Kind {
     Secret,
     Config,
     Service,
+    /// The image of a deployed service, on one host.
+    ServiceImage,
 }
 
 /// What applying the plan does about it.
@@ -42,6 +44,7 @@ pub enum Action {
     Initialize,
     /// A conflict that needs manual action. Nothing is applied until it is resolved.
     Blocked,
+    Pull,
 }
 
 /// One difference.
@@ -122,6 +125,7 @@ impl fmt::Display for Change {
             Action::Upgrade => "~ upgrade",
             Action::Wait => "~ wait for",
             Action::Initialize => "+ initialize",
+            Action::Pull => "+ pull",
             Action::Blocked => "! blocked",
         };
         let kind = match self.kind {
@@ -136,6 +140,7 @@ impl fmt::Display for Change {
             Kind::Secret => "secret",
             Kind::Config => "config",
             Kind::Service => "service",
+            Kind::ServiceImage => "image of service",
         };
         let host = self.host.as_ref().map(|host| format!(" on {host}"));
         writeln!(

@@ -4,16 +4,19 @@ use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Images, Request};
+use hive_storage::relocate::Convergence;
+use hive_volumes::sets::moves::Step;
 
 use super::{Action, Change, Kind, Options, Plan};
 use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::deployment::connected::Connected;
 use crate::deployment::missing::{self, Needs};
-use crate::deployment::{local_data, pulls, waiting};
+use crate::deployment::{local_data, missing_images, pulls, waiting};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::mirrored::build::Mirrored;
+use crate::mirrored::sets::{self, Inventory, Sets};
 use crate::pending::Pending;
 use crate::phase_context::Context;
 use crate::volumes::nfs;
@@ -41,8 +44,24 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             options,
         )?;
         add_unavailable_shares(plan, &wanted, &actual);
-        let mirrored = Mirrored::plan(context, &mut connected, &actual, &wanted, &[]).await?;
+        let inventory = Inventory::of(&wanted);
+        let sets = Sets::read(&mut connected, &inventory.services).await?;
+        let known = (&sets, &inventory.volumes[..]);
+        let mirrored =
+            Mirrored::plan_sets(context, &mut connected, &actual, &wanted, &[], known).await?;
         add_mirrored(plan, &mirrored.plan, &mirrored.leftovers);
+        if !inventory.volumes.is_empty() {
+            let misplaced = sets.misplaced(|name| wanted.services.volumes.contains_key(name));
+            add_moves(plan, &sets::preview(context, &misplaced).await?);
+            if !plan.has(&[Kind::Volume]) && inventory.policy(context, &sets) != sets.cluster.policy
+            {
+                let detail =
+                    "`replace_after`, `diskless`, the zones or the shared volumes have changed";
+                plan.changes.push(
+                    Change::new(Action::Update, Kind::Volume, "(placement policy)").with([detail]),
+                );
+            }
+        }
         let services = add_services(plan, context, wanted, &actual, &images, options)?;
 
         let mut awaited = waiting::awaited(&services, &actual);
@@ -64,6 +83,18 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
                 plan.facts.pull.insert(name.clone());
                 plan.changes
                     .push(Change::new(Action::Wait, Kind::Service, name).with([detail]));
+            }
+        }
+        for missing in missing_images::find(&mut connected).await? {
+            let is_removed = |change: &Change| {
+                (change.action, change.kind, &change.name)
+                    == (Action::Remove, Kind::Service, &missing.service)
+            };
+            if !plan.facts.pull.contains(&missing.service) && !plan.changes.iter().any(is_removed) {
+                plan.changes.push(Change {
+                    host: Some(missing.host),
+                    ..Change::new(Action::Pull, Kind::ServiceImage, missing.service)
+                });
             }
         }
         plan.facts.swarm_compared = true;
@@ -169,6 +200,19 @@ fn add_mirrored(plan: &mut Plan, mirrored: &hive_volumes::plan::Plan, leftovers:
     }
     let kept = |name| format!("volume {name} is no longer in the inventory and is kept");
     plan.notes.extend(leftovers.iter().map(kept));
+}
+
+fn add_moves(plan: &mut Plan, moves: &Convergence) {
+    for Step { volume, from, to } in &moves.steps {
+        let detail =
+            format!("mirrored: the replica on {from} moves to {to}, the pair of its placement set");
+        plan.changes
+            .push(Change::new(Action::Update, Kind::Volume, volume).with([detail]));
+    }
+    if !moves.blocked.is_empty() {
+        plan.changes
+            .push(Change::new(Action::Wait, Kind::Volume, "(placement)").with(&moves.blocked));
+    }
 }
 
 /// Adds networks, backup settings and services, and returns the steps of the services.

@@ -1,6 +1,7 @@
 //! Tasks as lines: what each is to do, what it does, and what is wrong in words. Pure.
 
 use bollard::models::{NodeState, Service, Task, TaskState};
+use hive_deploy::from_site::mirrored::DRIVER;
 use serde::Serialize;
 
 use crate::cluster::tasks::{Running, is_current, service_name, state};
@@ -97,12 +98,25 @@ fn problem(running: &Running, task: &Task) -> Option<String> {
         .unwrap_or_default();
     let own = match state(task) {
         TaskState::RUNNING | TaskState::COMPLETE => return None,
+        _ if error.contains("constraints not satisfied") && has_mirrored_volume(task) => {
+            Some(format!(
+                "{error}: no available host has current replicas of all its volumes and satisfies its constraints; see `hive doctor volumes`"
+            ))
+        }
         _ if !error.is_empty() => Some(explained(error, host)),
         TaskState::ORPHANED => Some(format!("{host} was down for too long")),
         _ => None,
     };
     // A task that is only beginning: why the one before it ended is what a person wants to know.
     own.or_else(|| Some(format!("restarted after: {}", before(running, task)?)))
+}
+
+fn has_mirrored_volume(task: &Task) -> bool {
+    let containers = task.spec.iter().flat_map(|spec| &spec.container_spec);
+    let mounts = containers.flat_map(|container| container.mounts.iter().flatten());
+    let mut drivers =
+        mounts.filter_map(|mount| mount.volume_options.as_ref()?.driver_config.as_ref());
+    drivers.any(|driver| driver.name.as_deref() == Some(DRIVER))
 }
 
 /// The error of the last task in the same place.
@@ -231,6 +245,19 @@ web.2: restarted after: task: non-zero exit (3): the process exited; see `hive l
 web.3: no suitable node (scheduling constraints not satisfied on 2 nodes): no host satisfies `placement_constraints`
 with.dot.1: No such image: nope:1: the image is not on p-hive0 and could not be pulled; check its name and that the registry is reachable
 "
+        );
+    }
+
+    #[test]
+    fn a_pending_task_with_a_mirrored_volume_points_to_the_doctor() {
+        let mut running = running();
+        let mount = serde_json::json!({"VolumeOptions": {"DriverConfig": {"Name": DRIVER}}});
+        let spec = serde_json::json!({"ContainerSpec": {"Mounts": [mount]}});
+        running.tasks[3].spec = serde_json::from_value(spec).unwrap();
+        let text = text(&rows(&running, false), 0);
+        assert!(
+            text.contains("see `hive doctor volumes`") && !text.contains("placement_constraints"),
+            "{text}"
         );
     }
 

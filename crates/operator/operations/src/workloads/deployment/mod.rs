@@ -18,6 +18,7 @@ pub mod carrying_out;
 pub mod connected;
 pub(crate) mod local_data;
 pub mod missing;
+pub(crate) mod missing_images;
 pub mod networks;
 pub mod plan_text;
 pub mod pulls;

@@ -70,6 +70,22 @@ pub async fn pull(
     Ok(pulls)
 }
 
+/// Pulls images on one host.
+pub(super) async fn on_host(
+    host: &str,
+    docker: &Docker,
+    images: &BTreeSet<String>,
+    credentials: &BTreeMap<String, DockerCredentials>,
+) -> Vec<Pull> {
+    let engines = BTreeMap::from([(host.to_owned(), docker.clone())]);
+    let mut pulls = Vec::new();
+    for registry in BTreeSet::from_iter(images.iter().map(|image| registry_of(image))) {
+        let own = images.iter().filter(|image| registry_of(image) == registry);
+        pulls.extend(from_registry(&engines, &own.cloned().collect(), credentials, &|_| ()).await);
+    }
+    pulls
+}
+
 /// What is behind the references of services, after these pulls.
 ///
 /// # Errors

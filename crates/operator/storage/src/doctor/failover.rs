@@ -1,0 +1,53 @@
+//! Services that have no second usable host.
+
+use hive_volumes::sets::readiness::{self, Obstacle, Readiness, has_image};
+
+use super::findings::{Finding, Situation, Step};
+use crate::Observation;
+
+/// A finding for each such service.
+pub(super) fn findings(observation: &Observation) -> Vec<Finding> {
+    let cluster = observation.cluster();
+    let lacks_image = |host: &str, image: &str| {
+        (observation.images.get(host)).is_some_and(|local| !has_image(image, local))
+    };
+    let finding = |mut service: Readiness| {
+        service.check_images(lacks_image);
+        let deployed = cluster.services.iter().find(|s| s.name == service.service);
+        let volume = deployed?.volumes.first()?;
+        (!service.can_fail_over()).then(|| explain(observation, volume, &service))
+    };
+    let services = readiness::of(&cluster).into_iter();
+    services.filter_map(finding).collect()
+}
+
+fn explain(observation: &Observation, volume: &str, service: &Readiness) -> Finding {
+    let (mut steps, mut advice) = (Vec::new(), Vec::new());
+    for (host, obstacle) in &service.obstacles {
+        let apply = || Some(Step::here(&["hive", "apply"]));
+        let (step, text) = match obstacle {
+            Obstacle::SplitSet { .. } => (apply(), "move its replicas to one pair of hosts".into()),
+            Obstacle::MissingImage => (apply(), "pull the image".into()),
+            Obstacle::Constraint { .. } => (
+                apply(),
+                "make sure that the constraints admit two hosts, then move its replicas to them"
+                    .into(),
+            ),
+            Obstacle::Drain => {
+                let words = ["docker", "node", "update", "--availability", "active", host];
+                let step = Step::on(observation.manager(), &words);
+                (Some(step), format!("activate {host} after its maintenance"))
+            }
+            Obstacle::Down => (None, format!("start {host}, or move its replicas")),
+            _ => (None, format!("wait until {host} has resynced")),
+        };
+        steps.extend(step.filter(|step| !steps.contains(step)));
+        if !advice.contains(&text) {
+            advice.push(text);
+        }
+    }
+    let hosts = Vec::from_iter(service.obstacles.keys().map(String::as_str));
+    let what = format!("service {} {service}", service.service);
+    let finding = Finding::of(Situation::NoFailover, volume, &hosts, what);
+    finding.steps(steps).advice(advice.join("; "))
+}
