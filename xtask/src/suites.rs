@@ -113,6 +113,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance three_engines").only("recovery::"),
         all("tests rollout").only("recovery::").cluster(),
     ]),
+    ("sets", "daemons in namespaces, then three VMs: services with several or shared volumes start and fail over", &[
+        all("appliance follow_engines").only("sets::"),
+        all("tests rollout").only("sets::").cluster(),
+    ]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
     ]),

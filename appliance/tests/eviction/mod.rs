@@ -4,6 +4,8 @@
 #[path = "../../src/volumes/sample.rs"]
 mod volumes;
 
+mod sets;
+
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 

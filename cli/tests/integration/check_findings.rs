@@ -287,6 +287,46 @@ fn plan_warns_of_local_data_and_a_single_node_has_none() {
 }
 
 #[test]
+fn placement_sets_and_overlapping_tasks_are_checked() {
+    let volume = |name: &str, more: &str| {
+        format!(
+            "{{source: {name}, target: /{name}, type: volume, drbd: {{fstype: xfs, size: 1G, {more}}}}}"
+        )
+    };
+    let one = |keys: &str| format!("a: {{image: a, {keys}, volumes: [{}]}}", volume("db", ""));
+    let pin = |host: &str| format!("placement: {{constraints: [node.hostname == {host}]}}");
+    let two = |first: &str, second: &str| {
+        let (db, log) = (volume("db", first), volume("log", second));
+        format!("a: {{image: a, volumes: [{db}, {log}]}}")
+    };
+    let sharing = |host: &str| {
+        let second = one(&pin(host)).replacen("a:", "b:", 1);
+        format!("{}\n  {second}", one(&pin("p-hive0")))
+    };
+    let overlapping = "warning:3:can run several tasks at once";
+    for (services, expected) in [
+        (one("replicas: 3"), overlapping),
+        (one("mode: global"), overlapping),
+        (one("update_config: {order: start-first}"), overlapping),
+        (one(&format!("replicas: 3, {}", pin("p-hive1"))), ""),
+        (two("diskless: [p-hive0]", ""), ""),
+        (
+            two("diskless: [p-hive0]", "diskless: [p-hive1]"),
+            "error:3:their volume groups leave only p-hive2",
+        ),
+        (sharing("p-hive0"), ""),
+        (
+            sharing("p-hive1"),
+            "error:3:no host that can use these volumes",
+        ),
+    ] {
+        let site = site();
+        site.services(&format!("services:\n  {services}\n"));
+        assert_finding(&site, SERVICES, expected);
+    }
+}
+
+#[test]
 fn a_mirrored_volume_needs_a_disk() {
     let site = site();
     site.edit("    mirrored_disk_size: 20\n", "");

@@ -243,6 +243,12 @@ fn manual_changes(stage: &Stage) {
     sh(&stage.node, "docker service rm db");
     converge(stage, &["create service db"]);
     exec(stage, "db", "ls /data/kept");
+
+    // A replaced host has no images.
+    let remove = "docker service scale -d web=0; until [ -z \"$(docker ps -q -f name=web)\" ]; do sleep 1; done; \
+        docker container prune -f; docker image prune -af";
+    sh(&stage.node, remove);
+    converge(stage, &["update service web", "pull service_image web"]);
 }
 
 /// Stops `apply` after it has created a service, and before it initializes it.

@@ -4,6 +4,7 @@
 
 mod keys;
 mod recovery;
+mod sets;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -40,11 +41,11 @@ fn run(program: impl AsRef<Path>, directory: &Path, arguments: &[&str]) {
 }
 
 /// The CLI that `HIVE_RELEASED` names, or one built from git.
-fn released_cli() -> PathBuf {
+fn released_cli(release: &str) -> PathBuf {
     if let Some(path) = std::env::var_os("HIVE_RELEASED") {
         return fs::canonicalize(path).unwrap();
     }
-    let source = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE);
+    let source = Path::new(env!("CARGO_TARGET_TMPDIR")).join(release);
     let cli = source.join("target/release/hive");
     if !cli.exists() {
         fs::create_dir_all(&source).unwrap();
@@ -56,7 +57,7 @@ fn released_cli() -> PathBuf {
                 "archive",
                 "-o",
                 source.join("source.tar").to_str().unwrap(),
-                RELEASE,
+                release,
             ],
         );
         run("tar", &source, &["-xf", "source.tar"]);
@@ -104,7 +105,7 @@ fn verify_by(cluster: &Cluster, listener: &Listener, manager: &str) -> String {
 #[test]
 #[ignore = "suite rollout"]
 fn released_hosts_upgrade_without_losing_a_record() {
-    let (old, new, site) = (released_cli(), hive_program(), Site::new());
+    let (old, new, site) = (released_cli(RELEASE), hive_program(), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     run(&old, &root, &["init", "released"]);
     fs::remove_dir_all(site.path("inventory")).unwrap();

@@ -11,4 +11,5 @@ mod failure_table;
 mod hived;
 mod operator;
 mod random;
+mod sets;
 mod world;
