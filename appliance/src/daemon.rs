@@ -96,6 +96,13 @@ async fn work(paths: Paths) -> io::Result<()> {
     let service_images = image_cleanup::answers(paths.docker.clone());
     questions.insert(image_cleanup::PATH, service_images);
     tokio::spawn(image_cleanup::run(paths.clone()));
+    if let Some((seed, list)) = known.zip(known.and_then(crate::operators::list)) {
+        questions.insert(
+            crate::peers::OPERATORS_PATH,
+            crate::operators::answers(&list),
+        );
+        tokio::spawn(crate::operators::run(paths.clone(), seed.clone()));
+    }
     crate::disk_growth::start(paths.clone());
     tokio::spawn(crate::host_ports::run(paths.clone()));
     let member = member::run(seed, paths.clone(), decided, view, questions);

@@ -38,6 +38,7 @@ pub mod mirrored_disk;
 pub mod mount_table;
 pub mod notify;
 pub mod observe;
+mod operators;
 pub mod paths;
 pub mod peers;
 pub mod swarm;

@@ -1,6 +1,7 @@
 //! The words of the command line. Help, completion and the reference come from here.
 
 use clap::{Parser, Subcommand};
+use hive_operations::access::guard;
 use hive_operations::args::Global;
 
 use crate::commands;
@@ -30,6 +31,9 @@ pub struct Args {
     /// What all commands take.
     #[command(flatten)]
     pub global: Global,
+    /// The stage lock and the check of the checkout.
+    #[command(flatten)]
+    pub guard: guard::Options,
     /// The command.
     #[command(subcommand)]
     pub command: Command,
@@ -46,9 +50,14 @@ pub enum Command {
     Plan(commands::plan::Plan),
     /// Make the running stage match the site
     Apply(commands::apply::Apply),
+    /// Show who changed the stage, and what
+    History(commands::history::History),
     /// Store, list or delete encrypted secret values
     #[command(subcommand)]
     Secret(commands::secret::Secret),
+    /// List the people and pipelines of a stage, or update their access
+    #[command(subcommand)]
+    Operators(commands::operators::Operators),
     /// Resolve the image's packages and pin them in hive.lock
     Lock(commands::lock::Lock),
     /// Build the read-only host image of a stage
@@ -116,6 +125,8 @@ pub enum Command {
     Recover(commands::decisions::Recover),
     /// Allow a removed host to join the swarm again
     Rejoin(commands::decisions::Rejoin),
+    /// Change the image tag of running services
+    Deploy(commands::deploy::Deploy),
     /// Deploy, list and remove Compose stacks
     Stack(commands::stack::Stack),
     /// Manage container images in the site registry
@@ -139,6 +150,8 @@ pub enum Command {
     Rollback(commands::rollback::Rollback),
     /// Spread tasks evenly across hosts
     Rebalance(commands::rebalance::Rebalance),
+    /// Run the local Docker CLI against the stage
+    Docker(commands::docker::Docker),
     /// Serve a live web dashboard of the swarm
     Ui(commands::ui::Ui),
     /// Run the site's tests on a temporary copy of a stage in QEMU

@@ -2,22 +2,43 @@
 
 use std::process::ExitCode;
 
+use hive_operations::access::guard::Guard;
+use hive_operations::args::Global;
+
 use crate::command_line::{Args, Command};
 use crate::commands::proxy;
 use crate::error::Result;
+use crate::policy::Subcommand;
 use crate::{output, reference};
 
 /// Runs the command.
-pub fn run(args: Args) -> Result<ExitCode> {
-    let Args { global, command } = args;
+pub fn run(args: Args, subcommand: &Subcommand) -> Result<ExitCode> {
+    let Args {
+        global,
+        guard,
+        command,
+    } = args;
     if global.playbooks_dir.is_some() {
         output::warn("-P has no effect: hive has no playbooks");
     }
+    let guard = Guard {
+        global: &global,
+        options: &guard,
+        command: &subcommand.name,
+        effect: subcommand.effect(),
+        need: subcommand.need(),
+        phase_options: subcommand.phase_options(),
+    };
+    guard.run(|| call(command, global.clone(), guard.options.lock_timeout))
+}
+
+fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode> {
     match command {
         Command::Init(init) => init.run(&global),
         Command::Check(check) => check.run(&global),
         Command::Plan(plan) => plan.run(&global),
         Command::Apply(apply) => apply.run(&global),
+        Command::History(history) => history.run(&global),
         Command::Secret(secret) => secret.run(&global),
         Command::Lock(lock) => lock.run(&global),
         Command::Bake(bake) => bake.run(&global),
@@ -44,6 +65,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::BuildVolumes(volumes) => volumes.run(&global),
         Command::BuildNetworks(networks) => networks.run(&global),
         Command::DeployServices(services) => services.run(&global),
+        Command::Deploy(deploy) => deploy.run(&global, lock_timeout),
+        Command::Operators(operators) => operators.run(&global),
         Command::Rollback(rollback) => rollback.run(&global),
         Command::InitializeServices(services) => services.run(&global),
         Command::InstallCollection(install) => install.run(&global),
@@ -60,6 +83,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Cp(cp) => cp.run(&global),
         Command::Rebalance(rebalance) => rebalance.run(&global),
         Command::Stack(stack) => stack.run(&global),
+        Command::Docker(docker) => docker.run(&global),
         Command::Ui(ui) => ui.run(&global),
         Command::Test(test) => test.run(&global),
         Command::Fault(fault) => fault.run(&global),

@@ -3,10 +3,11 @@
 use clap::{Command, CommandFactory, FromArgMatches};
 
 use crate::command_line::Args;
+use crate::policy::Subcommand;
 
 /// Headings with the names of their subcommands. Any other subcommand is listed under [`OTHER`].
 const GROUPS: [(&str, &str); 9] = [
-    ("Site", "init check plan apply secret"),
+    ("Site", "init check plan apply history secret operators"),
     (
         "Images and media",
         "lock bake seed flash publish images bundle",
@@ -20,7 +21,10 @@ const GROUPS: [(&str, &str); 9] = [
         "Hosts",
         "run ssh status upgrade reboot retire keys volumes vips ui addons proxy",
     ),
-    ("Services", "stack ps logs exec cp rollback rebalance"),
+    (
+        "Services",
+        "deploy stack ps logs exec cp rollback rebalance docker",
+    ),
     (
         "Recovery",
         "doctor support alerts backup found recover rejoin",
@@ -36,10 +40,12 @@ const GROUPS: [(&str, &str); 9] = [
 const OTHER: &str = "Other commands";
 
 /// Parses the command line; prints help or a usage error and exits where clap would.
-pub fn parse() -> Args {
+pub fn parse() -> (Args, Subcommand) {
     let mut command = grouped(Args::command());
-    Args::from_arg_matches(&command.get_matches_mut())
-        .unwrap_or_else(|error| error.format(&mut command).exit())
+    let matches = command.get_matches_mut();
+    let args =
+        Args::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
+    (args, Subcommand::of(&matches))
 }
 
 fn grouped(root: Command) -> Command {

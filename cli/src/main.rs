@@ -6,6 +6,7 @@ mod dispatch;
 #[cfg(test)]
 mod docs_tests;
 mod help;
+mod policy;
 mod reference;
 
 use std::process::ExitCode;
@@ -29,7 +30,8 @@ fn main() -> ExitCode {
         .var(commands::completion::ASKS)
         .complete();
     error::report_panics_as_bugs();
-    match dispatch::run(help::parse()) {
+    let (args, subcommand) = help::parse();
+    match dispatch::run(args, &subcommand) {
         Ok(code) => code,
         Err(error) => error.report(),
     }

@@ -43,6 +43,7 @@ hived handover begin | end
                          drain this node for a reboot, or reactivate it (hive-handover.service)
 hived health serve | stop
                          respond to a load balancer's health checks, or fail them (hive-health.service)
+hived access …           the forced ssh command of viewers and deployers
 hived repository …       run backups, log collection and monitoring
 hived fence-peer         fence the other replica (DRBD's fence-peer handler)
 ";
@@ -58,6 +59,9 @@ fn main() -> ExitCode {
     }
     if let ["repository", args @ ..] = words.as_slice() {
         return hive_repository::command::run(&root, args);
+    }
+    if let ["access", args @ ..] = words.as_slice() {
+        return hive_access::gate::run(&root, args);
     }
     let paths = Paths::below(&root);
     if words.as_slice() == ["fence-peer"] {

@@ -15,14 +15,14 @@ use std::time::Duration;
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::node::{PeerStatus, SwarmStatus};
-use hive_inventory::seed::Seed;
+use hive_inventory::seed::{Peer, Seed};
 use hive_membership::{Order, OrderError};
 use tokio::sync::{mpsc, oneshot, watch as channel};
 use tokio::time::sleep;
 
 use crate::calendar;
 use crate::paths::Paths;
-use crate::peers::{Peers, Questions, Site};
+use crate::peers::{OPERATORS_PATH, Peers, Questions, Site};
 use crate::swarm::Engine;
 
 pub use record::RecordError;
@@ -90,14 +90,19 @@ pub async fn run(
     match site::place(seed.as_ref()) {
         Place::Outside { why } | Place::Unproved { why } => refuse(decisions, why).await,
         Place::Hive(hive) => {
-            let started = Peers::start(&Site {
+            let hosts = seed.iter().flat_map(|seed| &seed.peers);
+            let is_guest =
+                |peer: &&Peer| peer.member.is_none() && questions.contains_key(OPERATORS_PATH);
+            let guests = Vec::from_iter(hosts.filter(is_guest).cloned());
+            let site = Site {
                 me: &hive.config.me,
                 hives: &hive.hives,
                 identity: &hive.identity,
                 port: HIVED_PORT,
                 clock: calendar::now,
                 questions,
-            });
+            };
+            let started = Peers::start_with_guests(&site, &guests);
             let (peers, heard) = match started {
                 Ok(started) => started,
                 Err(fault) => {

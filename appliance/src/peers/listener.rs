@@ -1,6 +1,6 @@
 //! Takes messages from the other hives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::error::Error;
 use std::io;
@@ -24,7 +24,9 @@ use super::inbox::Slot;
 use super::strangers::Strangers;
 use super::tls::{Tls, TlsError};
 use super::trust::Stranger;
-use super::{Answers, CONNECTION, HANDSHAKE, LONGEST_MESSAGE, MESSAGE_PATH, Questions, plain};
+use super::{
+    Answers, CONNECTION, HANDSHAKE, LONGEST_MESSAGE, MESSAGE_PATH, OPERATORS_PATH, Questions, plain,
+};
 
 /// Connections at once. The packet filter lets so few strangers come this far that most places are left to the stage's
 /// hosts, which may all start at once.
@@ -36,12 +38,14 @@ const PAUSE: Duration = Duration::from_secs(5);
 pub async fn run(
     own: SocketAddr,
     hives: BTreeMap<String, IpAddr>,
+    guests: BTreeSet<String>,
     tls: Tls,
     inbox: Slot,
     questions: Arc<Questions>,
     strangers: Arc<Strangers>,
 ) {
     let (places, hives) = (Arc::new(Semaphore::new(CONNECTIONS)), Arc::new(hives));
+    let guests = Arc::new(guests);
     let listener = loop {
         match bind(own).await {
             Ok(listener) => break listener,
@@ -67,11 +71,12 @@ pub async fn run(
         let taken = Instant::now();
         let (tls, inbox, strangers) = (tls.clone(), inbox.clone(), Arc::clone(&strangers));
         let served = (inbox, Arc::clone(&questions));
-        let hives = Arc::clone(&hives);
+        let (hives, guests) = (Arc::clone(&hives), Arc::clone(&guests));
         tokio::spawn(async move {
             let from = plain(from.ip());
             if let Some((name, stream)) = accept(stream, from, &hives, &tls, &strangers).await {
-                serve(stream, taken, name, &served).await;
+                let is_guest = guests.contains(&name);
+                serve(stream, taken, name, is_guest, &served).await;
             }
             drop(place);
         });
@@ -130,12 +135,16 @@ async fn serve(
     stream: TlsStream<TcpStream>,
     taken: Instant,
     name: String,
+    is_guest: bool,
     (inbox, questions): &(Slot, Arc<Questions>),
 ) {
     let service = service_fn(|request| {
         let name = name.clone();
         async move {
             let (status, text) = match questions.get(request.uri().path()) {
+                _ if is_guest && request.uri().path() != OPERATORS_PATH => {
+                    (StatusCode::FORBIDDEN, Vec::new())
+                }
                 Some(answers) => answer(request, name, answers).await,
                 None => (take(request, name, taken, inbox).await, Vec::new()),
             };

@@ -46,6 +46,8 @@ const LONGEST_ANSWER: usize = 4 << 20;
 pub const FOLLOW_PATH: &str = "/v1/follow";
 /// Where questions about mirrored volumes go.
 pub const VOLUMES_PATH: &str = "/v1/volumes";
+/// Where the list of operators is served. A host outside the swarm may use no other path.
+pub(crate) const OPERATORS_PATH: &str = "/v1/operators";
 /// Where messages go.
 const MESSAGE_PATH: &str = "/v1/message";
 /// A message waits so long at most before it is sent, and so long before it is handled.
@@ -95,7 +97,16 @@ impl Peers {
     /// # Errors
     /// The identity can't be used, in words.
     pub fn start(site: &Site<'_>) -> Result<(Self, Inbox), String> {
-        let names: BTreeSet<String> = site.hives.iter().map(|h| h.host.clone()).collect();
+        Self::start_with_guests(site, &[])
+    }
+
+    /// Also lets `guests`, the stage's hosts outside the swarm, query [`OPERATORS_PATH`].
+    pub(crate) fn start_with_guests(
+        site: &Site<'_>,
+        guests: &[Peer],
+    ) -> Result<(Self, Inbox), String> {
+        let hosts = site.hives.iter().chain(guests);
+        let names: BTreeSet<String> = hosts.clone().map(|h| h.host.clone()).collect();
         let tls = Tls::new(site.me, names, site.identity, site.clock)?;
         let strangers = Arc::new(Strangers::default());
         let own = site.hives.iter().find(|hive| hive.host == site.me);
@@ -104,11 +115,13 @@ impl Peers {
         if let Some(own) = own {
             let (tls, strangers) = (tls.clone(), Arc::clone(&strangers));
             let questions = Arc::new(site.questions.clone());
-            let hives = site.hives.iter();
-            let hives = hives
+            let guests = guests.iter().map(|guest| guest.host.clone()).collect();
+            let hives = hosts
                 .map(|hive| (hive.host.clone(), hive.address))
                 .collect();
-            tokio::spawn(listener::run(own, hives, tls, inbox, questions, strangers));
+            tokio::spawn(listener::run(
+                own, hives, guests, tls, inbox, questions, strangers,
+            ));
         }
         let from = own.map(|own| own.ip());
         let others = site.hives.iter().filter(|hive| hive.host != site.me);

@@ -14,7 +14,7 @@ use hive_site::Stage;
 use hive_storage::status as volumes;
 
 use crate::error::Result;
-use crate::output;
+use crate::{output, ssh_files};
 
 /// How long `--watch` listens before it judges again though no host said anything.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -57,8 +57,11 @@ impl Status {
                 None => site_status::ask(&context, stage)?,
             };
             let site = Context::outside_phase(global, &folder)?;
-            roles::hosts::note_pending(&site, &mut hosts);
-            outdated.add_to(&site, &mut hosts);
+            // These compare the hosts with settings and keys that only administrators have.
+            if !ssh_files::is_restricted(&ssh_files::config_file(&context)) {
+                roles::hosts::note_pending(&site, &mut hosts);
+                outdated.add_to(&site, &mut hosts);
+            }
             let content = site_status::missing(stage, &hosts).is_empty();
             if content {
                 site_status::remember_swarm(&context, stage, &hosts)?;

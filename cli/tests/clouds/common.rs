@@ -237,6 +237,12 @@ pub fn inventory_changes_never_delete_data(site: &Site<'_>) {
     );
 
     fs::remove_dir_all(site.path(".hive")).unwrap();
+    for command in ["plan", "apply --yes", "build-infra"] {
+        site.fails(command, "their keys are not in");
+        assert!(!site.path(".hive/private/id_ed25519").exists(), "{command}");
+    }
+    // Keys that this clone creates are not those of the instances.
+    site.ok("seed p-hive0");
     site.fails("build-infra", "their keys are not in");
     site.edit("192.168.0.0", "192.168.9.0");
     site.fails("build-infra", "cannot be changed in place");

@@ -226,10 +226,7 @@ fn two_at_once(operator: &Operator) {
     let other = operator.spawn(&["deploy-services"]);
     for child in [one, other] {
         let output = child.wait_with_output().unwrap();
-        let told = err(&output);
-        let clear = output.status.success()
-            || (output.status.code() == Some(1) && told.contains("changed by another client"));
-        assert!(clear, "{:?} {told}", output.status.code());
+        assert!(output.status.success(), "{}", err(&output));
     }
     operator.passes(&["deploy-services"]);
     operator.is_unchanged();

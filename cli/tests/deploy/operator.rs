@@ -273,7 +273,10 @@ impl Operator {
             let index = config.version.unwrap().index.unwrap();
             (config.spec.unwrap().name.unwrap(), index)
         };
-        listed.into_iter().map(version).collect()
+        let configs = listed.into_iter().map(version);
+        configs
+            .filter(|(name, _)| !name.starts_with("hive.history."))
+            .collect()
     }
 
     /// What the hosts would do at the end of a removal.

@@ -4,6 +4,7 @@ mod check;
 mod check_findings;
 mod examples;
 mod folders;
+mod fresh_clone;
 mod git;
 mod init;
 mod input_files;

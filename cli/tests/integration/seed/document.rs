@@ -11,7 +11,9 @@ fn seeds_are_written_for_their_owner_alone_and_say_where() {
     let site = Site::sample();
     let text = site.hive(&["seed", "p-hive1"]);
     let name = ".hive/private/seeds/p-hive1.hive.example.seed.json";
-    assert_eq!(text, format!("exit 0\n--- out\n[SITE]/{name}\n--- err\n"));
+    let start =
+        format!("exit 0\n--- out\n[SITE]/{name}\n--- err\ncreating the keys of stage private");
+    assert!(text.starts_with(&start), "{text}");
     let file = site.path(name);
     assert_eq!(
         fs::metadata(&file).unwrap().permissions().mode() & 0o777,

@@ -16,6 +16,7 @@ pub struct ContextFolder {
     dir: PathBuf,
     needs_rsa: bool,
     is_preview: bool,
+    secrets: Option<PathBuf>,
 }
 
 impl ContextFolder {
@@ -30,6 +31,7 @@ impl ContextFolder {
             dir,
             needs_rsa: false,
             is_preview: false,
+            secrets: None,
         }
     }
 
@@ -41,6 +43,19 @@ impl ContextFolder {
     /// See [`Self::with_rsa`].
     pub fn needs_rsa(&self) -> bool {
         self.needs_rsa
+    }
+
+    /// Names the stage's committed secrets, which show whether it has keys on another machine.
+    pub fn with_secrets(self, directory: PathBuf) -> Self {
+        Self {
+            secrets: Some(directory),
+            ..self
+        }
+    }
+
+    /// See [`Self::with_secrets`].
+    pub fn secrets(&self) -> Option<&Path> {
+        self.secrets.as_deref()
     }
 
     /// Keeps hosts' new certificates and their keys from being stored, so that a plan can compute a seed.

@@ -27,3 +27,4 @@ pub mod rollback;
 mod shape;
 
 pub use error::Error;
+pub use shape::split_image;

@@ -69,6 +69,7 @@ impl AdminKey {
         if let Some(found) = Self::find(context)? {
             return Ok(found);
         }
+        crate::first_keys::permit(context)?;
         let file = context.path(NAMES[1]);
         let pair = host_key::generate(comment)?;
         pair.save(&file)?;

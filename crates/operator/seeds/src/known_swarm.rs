@@ -55,7 +55,7 @@ pub fn save(context: &ContextFolder, known: &KnownSwarm) -> Result<()> {
                 old.cluster
             );
             return Err(CommandError::from(error).hint(format!(
-                "if you reinstalled all hosts on purpose, remove {}",
+                "check that the stage directory and the hosts' addresses belong to this stage; if you reinstalled all hosts on purpose, remove {}",
                 file(context).display()
             )));
         }

@@ -100,7 +100,7 @@ fn read(path: &Path) -> Result<Option<String>> {
     }
 }
 
-/// The number of rotations that have been started.
+/// The number of rotations that have been started, and of changes to the operators.
 ///
 /// # Errors
 /// Its file is damaged.
@@ -108,6 +108,14 @@ pub fn revision(context: &ContextFolder) -> Result<u64> {
     let path = context.path(REVISION);
     let number = read(&path)?.map_or(Ok(0), |text| text.trim().parse());
     Ok(number.with_context(|| format!("reading {} as a number", path.display()))?)
+}
+
+pub(crate) fn set_revision(context: &ContextFolder, revision: u64) -> Result<()> {
+    write(
+        &context.path(REVISION),
+        0o644,
+        format!("{revision}\n").as_bytes(),
+    )
 }
 
 pub(crate) fn revoked_admin_keys(context: &ContextFolder) -> Result<Vec<String>> {
@@ -248,7 +256,7 @@ impl Rotation {
                 ];
             }
         }
-        write(&context.path(REVISION), 0o644, &line(&revision.to_string()))?;
+        set_revision(context, revision)?;
         rotation.enter(context, stage, rotation.step)?;
         Ok(rotation)
     }
@@ -311,6 +319,11 @@ impl Rotation {
             }
         }
         Ok(())
+    }
+
+    /// The content that the rotation gives to a file of the stage directory.
+    pub(crate) fn new_file(&self, name: &str) -> Option<&[u8]> {
+        self.files.get(Path::new(name)).map(Vec::as_slice)
     }
 
     /// The new private key of the admin.

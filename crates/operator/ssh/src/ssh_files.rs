@@ -24,6 +24,8 @@ const HOST_KEYS: &str = "ssh_host_keys";
 const OLD_ADMIN_KEY: &str = "old_admin_key";
 /// In the stage's directory: the destination through which its hosts are reached.
 const JUMP_HOST: &str = "jump_host";
+/// Beside `ssh_config`: exists if its key is that of a viewer or deployer.
+const RESTRICTED: &str = "restricted";
 
 /// How one host is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -263,6 +265,46 @@ pub fn hosts(context: &ContextFolder) -> Result<Vec<String>> {
         other => other.with_context(|| format!("reading {}", path.display()))?,
     };
     Ok(host_names(&text))
+}
+
+/// The user and the logins that [`save`] wrote.
+pub fn load(context: &ContextFolder) -> Option<(String, Vec<Login>)> {
+    let config = fs::read_to_string(config_file(context)).ok()?;
+    let known = fs::read_to_string(context.path(KNOWN)).ok()?;
+    let value = |text: &str, key: &str| {
+        let mut lines = text.lines().filter_map(|line| line.trim().split_once(' '));
+        Some(lines.find(|(name, _)| *name == key)?.1.to_owned())
+    };
+    let login = |block: &str| {
+        let (host, short_name) = block.lines().next()?.split_once(' ')?;
+        Some(Login {
+            host: host.to_owned(),
+            short_name: short_name.to_owned(),
+            address: value(block, "HostName")?,
+            port: value(block, "Port")?.parse().ok()?,
+            host_key: value(&known, host)?,
+        })
+    };
+    let logins: Option<_> = config.split("\nHost ").skip(1).map(login).collect();
+    value(&config, "User").zip(logins)
+}
+
+/// Records whether the hosts give this operator only the forced command of viewers and deployers.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn set_restricted(context: &ContextFolder, is_restricted: bool) -> Result<()> {
+    let path = context.path(RESTRICTED);
+    match (is_restricted, path.exists()) {
+        (true, false) => write(&path, 0o600, b""),
+        (false, true) => Ok(fs::remove_file(path)?),
+        _ => Ok(()),
+    }
+}
+
+/// See [`set_restricted`]. `config` is the stage's `ssh_config`.
+pub fn is_restricted(config: &Path) -> bool {
+    config.with_file_name(RESTRICTED).exists()
 }
 
 fn host_names(config: &str) -> Vec<String> {

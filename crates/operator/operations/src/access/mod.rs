@@ -1,4 +1,14 @@
-//! Keys and logins.
+//! Keys and logins, and what keeps operators from undoing each other's work. Start at [`guard`].
 
+mod checkout;
+pub(crate) mod claim;
 pub mod credentials;
+pub mod guard;
+pub mod history;
 pub mod keys;
+mod manager;
+mod numbers;
+pub mod operators;
+pub mod release;
+mod stage_lock;
+mod team;

@@ -169,11 +169,13 @@ impl SiteFolder {
     }
 }
 
-fn context(variables: &Variables) -> ContextFolder {
-    match variables.directory("context_dir") {
+pub(crate) fn context(variables: &Variables) -> ContextFolder {
+    let (root, stage) = (variables.root(), variables.stage());
+    let context = match variables.directory("context_dir") {
         Some(dir) => ContextFolder::at(dir),
-        None => ContextFolder::of(variables.root(), variables.stage()),
-    }
+        None => ContextFolder::of(root, stage),
+    };
+    context.with_secrets(root.join("secrets").join(stage.name()))
 }
 
 /// The variables of the site that the options mean, from its `.hive` folder; its inventory is not read.

@@ -49,7 +49,7 @@ impl Vault {
             Some(key) => key,
             None => {
                 if let Some(kept) = any_file(&folder) {
-                    return Err(lost(&path, &kept));
+                    return Err(lost(&path, &kept, &folder));
                 }
                 let mut key = [0; 32];
                 random::fill(&mut key)?;
@@ -278,16 +278,18 @@ fn is_sealed(path: &Path) -> std::io::Result<bool> {
     Ok(start == HEAD.as_bytes())
 }
 
-fn lost(key: &Path, kept: &Path) -> CommandError {
+fn lost(key: &Path, kept: &Path, store: &Path) -> CommandError {
     let error = anyhow!(
         "the key of the generated secrets is missing: {}; {} and the other secrets cannot be decrypted",
         key.display(),
         kept.display()
     );
-    CommandError::from(error).hint(
-        "restore the key from a backup; if it is permanently lost, delete these files to \
+    let stage = store.file_name().unwrap_or_default().display();
+    CommandError::from(error).hint(format!(
+        "{}, or restore the key from a backup; if it is permanently lost, delete these files to \
          generate new secrets, then update everything that used the old ones",
-    )
+        hive_seeds::first_keys::advice(stage)
+    ))
 }
 
 fn read_key(path: &Path) -> Result<Option<[u8; 32]>> {

@@ -199,6 +199,7 @@ impl Apply<'_> {
         }
         if self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
             upgrade::image::install_everywhere(self.global)?;
+            crate::access::history::note("host image upgraded".into());
             // The new image may support settings that the old one ignored.
             set_up()?;
             sets_up = true;

@@ -45,6 +45,10 @@ pub fn run_in(
 ) -> Result<()> {
     let name = Phase::named(name)?;
     let context = Context::for_phase(global, folder, name, options)?;
+    // An earlier phase may have created or started the swarm.
+    if name as usize > Phase::SetupHosts as usize {
+        crate::access::claim::complete(&context, Some(name))?;
+    }
     output::say(&format!(
         "=== PHASE {name} START at {} ===",
         calendar::now()
@@ -64,6 +68,7 @@ pub fn run_in(
         ));
         return Err(error);
     }
+    crate::access::history::note(format!("phase {name} completed"));
     if context.options.is_whole() {
         context
             .variables

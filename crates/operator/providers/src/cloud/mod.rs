@@ -227,9 +227,11 @@ impl<'a> Cloud<'a> {
     }
 
     /// New keys would lock the operator out of existing hosts, and those would reject new hosts.
+    /// A key alone proves nothing, because `hive bake` creates one in a fresh clone.
     fn check_keys(&self, observed: &Observed) -> Result<()> {
+        let context = self.local.context;
         if observed.all(Kind::Instance).next().is_none()
-            || AdminKey::find(self.local.context)?.is_some()
+            || !is_new(context, self.spec.stage) && AdminKey::find(context)?.is_some()
         {
             return Ok(());
         }
@@ -237,8 +239,7 @@ impl<'a> Cloud<'a> {
             "the stage has instances, but their keys are not in {}",
             self.local.context.path("").display()
         );
-        Err(CommandError::from(error)
-            .hint("copy that directory from the machine that created them"))
+        Err(CommandError::from(error).hint(hive_seeds::first_keys::advice(self.spec.stage.name)))
     }
 
     /// Seeds that name a swarm can only join it, so it is forgotten with its last member.
@@ -306,6 +307,9 @@ fn instances(changes: &[Change]) -> impl Iterator<Item = &str> {
 impl Provider for Cloud<'_> {
     fn plan(&self, goal: Goal, hosts: &Selection) -> Result<Plan> {
         let (observed, changes) = self.prepare(goal, hosts)?;
+        if goal == Goal::Running {
+            self.check_keys(&observed)?;
+        }
         let mut lines = match changes.iter().any(Change::creates_instance) {
             true => self.plan_publish(false)?.changes,
             false => Vec::new(),

@@ -47,7 +47,7 @@ fn system(facts: &Facts, bytes: u64) -> Vec<String> {
         ),
         (
             facts.text("hived").is_empty(),
-            "it already runs hive with other keys; reinstall it from media",
+            "it already runs hive with other keys; check its address and the stage, and copy the stage directory from another operator if it belongs to this stage; otherwise reinstall it from media",
         ),
         (
             !facts.text("uefi").is_empty(),

@@ -6,6 +6,7 @@ use hive_site::Stage;
 
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
+use crate::roster;
 use crate::rotation::{self, Key, Rotation, Step};
 use crate::site_keys::{SiteKeys, host_certificate, recovery_keys, wireguard};
 
@@ -25,7 +26,7 @@ pub(super) fn add(
         Ok(Rotation::load(context, &key)?.filter(|rotation| rotation.step < Step::Drop))
     };
     let mut policy = KeyPolicy::default();
-    policy.revision = rotation::revision(context)?;
+    policy.revision = roster::revision(context, stage)?;
     policy.revoked_admin_keys = rotation::revoked_admin_keys(context)?;
     for host in stage.hosts() {
         let accepted = policy.peers.0.entry(host.name.clone()).or_default();
@@ -53,6 +54,8 @@ pub(super) fn add(
     if let Some(rotation) = overlapping(Key::Admin)? {
         seed.admin_keys = vec![rotation.old, rotation.new];
     }
+    seed.admin_keys
+        .extend(roster::authorized_keys(context, stage, &keys.seed)?);
     if let Some(rotation) = overlapping(Key::Ca)? {
         // Running containers trust only the CA that they started with.
         if identity.authority == rotation.new {

@@ -122,6 +122,7 @@ impl Authority {
             .hint("restore it from a backup: existing hosts trust this certificate")),
             (Some(signer), None) => Self::found(context, site, signer),
             (None, None) => {
+                crate::first_keys::permit(context)?;
                 let (signer, text) = match context.needs_rsa() {
                     true => Signer::generate_rsa()?,
                     false => Signer::generate()?,

@@ -77,6 +77,7 @@ pub fn find_or_make(context: &ContextFolder) -> Result<SigningKey> {
             )));
         }
         (None, None) => {
+            crate::first_keys::permit(context)?;
             let (key, document) = SigningKey::generate()?;
             write(&context.path(PRIVATE), 0o600, &document)?;
             key

@@ -138,6 +138,10 @@ pub struct Stage {
     pub(crate) retired: Vec<Host>,
     /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
     pub replace_after: Option<std::time::Duration>,
+    /// The people and pipelines that have their own ssh keys; empty if the stage directory is shared instead.
+    pub operators: Vec<hive_access::operators::Operator>,
+    /// The services whose image tag a deployment leaves as it is.
+    pub keep_running_tag: Vec<String>,
     /// By host index.
     pub(crate) installs: Vec<hive_inventory::install::HostInstall>,
 }

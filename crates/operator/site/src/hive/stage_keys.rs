@@ -59,4 +59,6 @@ pub(crate) const KEYS: &[&str] = &[
     "encryption",
     "data_path_port",
     "machines",
+    "operators",
+    "keep_running_tag",
 ];

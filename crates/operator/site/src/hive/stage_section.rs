@@ -93,6 +93,8 @@ pub(crate) fn read(
         _ => KernelFlavour::Cloud,
     };
     let mut options = super::host_options::read([around.top, &fields], cidr, report);
+    let operators = super::operators::read(&fields, report);
+    let keep_running_tag = super::operators::service_names(&fields, "keep_running_tag", report);
     let replace_after = super::host_options::replace_after([around.top, &fields], report);
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
@@ -189,6 +191,8 @@ pub(crate) fn read(
         hosts,
         retired,
         replace_after,
+        operators,
+        keep_running_tag,
         installs,
     };
     Some((stage, waiting))

@@ -43,6 +43,8 @@ stage:
   failover: ["'fast' or 'slow'", "Failover timers; default slow on clouds, otherwise fast"]
   firewall: [firewall, Host firewall]
   encryption: [encryption, Encryption by the hosts themselves]
+  operators: [map of operator, "People and pipelines with their own ssh keys, by name"]
+  keep_running_tag: [string or list of string, "Services that keep their running image tag, as set by `hive deploy`"]
   nameservers: [string or list of string, DNS servers (kickstart)]
   kickstart_config: [kickstart, Install media and static networks (kickstart)]
   region: [string, Cloud region]
@@ -123,6 +125,11 @@ image:
   archives: [list of archive, Extra apt archives]
   locale: [string, System locale; default C.UTF-8]
   addon: [string, Directory of programs to run as root in the image]
+
+operator:
+  role: ["'admin' or 'deployer' or 'viewer'", Required. What the operator may do]
+  keys: [string or list of string, Required. ssh public keys]
+  services: [string or list of string, The services that a deployer may release]
 
 encryption:
   disks: ["boolean or 'secure-boot'", "Encrypt /var and mirrored volumes, unlocked by the TPM; secure-boot also binds to the Secure Boot state"]

@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use bollard::{Docker, errors};
+use hive_access::gate;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::timeout;
 
-use crate::remote;
+use super::relay::Relay;
+use crate::{remote, ssh_files};
 
 /// Where docker listens on every host.
 const DOCKER: &str = "/run/docker.sock";
@@ -41,6 +43,8 @@ pub struct Link {
     /// Held open: its end is the end of the connection.
     _stdin: Option<ChildStdin>,
     said: Arc<Mutex<String>>,
+    /// Stands in for the forwarded socket of an operator who is not an administrator.
+    _relay: Option<Relay>,
 }
 
 impl Link {
@@ -53,12 +57,20 @@ impl Link {
         let program = remote::ssh(config)
             .args(["-T", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR"])
             .args(["-o", &format!("ConnectTimeout={CONNECT}")])
-            .args(["-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"])
-            .args(["-o", "ControlMaster=no", "-o", "ControlPath=none"])
-            .args(["-o", "ExitOnForwardFailure=yes"])
-            .args(["-o", "StreamLocalBindMask=0177"])
-            .args(["-L", &forward, host])
-            .arg(format!("echo '{OPEN}' && exec cat >/dev/null"));
+            .args(["-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"]);
+        let control = ssh_files::is_restricted(config).then(|| socket.with_extension("m"));
+        let program = match &control {
+            Some(control) => program
+                .args(["-M", "-o", "ControlPersist=no", "-S"])
+                .arg(control)
+                .args([host, gate::HOLD]),
+            None => program
+                .args(["-o", "ControlMaster=no", "-o", "ControlPath=none"])
+                .args(["-o", "ExitOnForwardFailure=yes"])
+                .args(["-o", "StreamLocalBindMask=0177"])
+                .args(["-L", &forward, host])
+                .arg(format!("echo '{OPEN}' && exec cat >/dev/null")),
+        };
         // Ctrl-C is not for ssh: this command may still have a question to ask.
         let mut ssh = Command::from(remote::kept(&program))
             .kill_on_drop(true)
@@ -73,7 +85,7 @@ impl Link {
         let opened = timeout(LOGIN, async {
             let mut lines = BufReader::new(stdout.context("ssh has no output")?).lines();
             while let Some(line) = lines.next_line().await? {
-                if line.ends_with(OPEN) {
+                if line.ends_with(OPEN) || line.ends_with(gate::READY) {
                     return anyhow::Ok(true);
                 }
             }
@@ -85,12 +97,22 @@ impl Link {
                 let status = ssh.wait().await?;
                 // What it said arrives on a pipe of its own.
                 tokio::time::sleep(Duration::from_millis(20)).await;
+                // An older hived does not know the forced command, and prints its usage.
+                if control.is_some() && status.code() == Some(2) {
+                    bail!(
+                        "its image has no roles; an administrator has to run `hive apply --upgrade`"
+                    );
+                }
                 let words = last_words(&said);
                 bail!(words.unwrap_or_else(|| format!("ssh failed with {status}")));
             }
             Ok(Err(error)) => return Err(error),
             Err(_) => bail!("login timed out after {} s", LOGIN.as_secs()),
         }
+        let relay = control.map(|control| Relay::start(config, host, &control, &socket));
+        let relay = relay
+            .transpose()
+            .context("creating the local Docker socket")?;
         let path = socket.display().to_string();
         let docker = hive_deploy::engine::connect(&path, PATIENCE)
             .with_context(|| format!("preparing the connection to {host}"))?;
@@ -101,6 +123,7 @@ impl Link {
             ssh: Mutex::new(ssh),
             _stdin: stdin,
             said,
+            _relay: relay,
         })
     }
 

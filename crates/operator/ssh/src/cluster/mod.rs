@@ -10,6 +10,7 @@ pub mod frames;
 mod hijack;
 pub mod json;
 mod link;
+mod relay;
 pub mod session;
 mod socket_folder;
 mod standing;

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 
 use anyhow::anyhow;
+use hive_seeds::roster::Roster;
 use hive_seeds::rotation::{self, Key, Rotation};
 use hive_site::Provider;
 
@@ -46,6 +47,11 @@ fn has_stand_ins(context: &Context<'_>) -> bool {
 
 /// Starts or continues the rotations.
 pub fn rotate(context: &Context<'_>, request: &Request) -> Result<()> {
+    replace(context, request)?;
+    Roster::settle(&context.private, context.stage)
+}
+
+fn replace(context: &Context<'_>, request: &Request) -> Result<()> {
     let (private, stage) = (&context.private, context.stage);
     if !private.path("").exists() {
         return Err(anyhow!("stage {} has no keys yet", stage.name).into());
@@ -54,6 +60,8 @@ pub fn rotate(context: &Context<'_>, request: &Request) -> Result<()> {
     let lock = File::open(private.path(rotation::DIRECTORY))?;
     lock.try_lock()
         .map_err(|_| anyhow!("another `hive keys rotate` is running for this stage"))?;
+    // New keys must not be encrypted to an administrator whom the inventory has removed.
+    Roster::accept(private, stage)?;
     let mut rotations = Vec::new();
     if !request.keys.is_empty() || request.drbd || request.join_tokens {
         if has_stand_ins(context) {
@@ -124,8 +132,10 @@ fn advise(context: &Context<'_>, request: &Request) {
             "Run `hive bake` before you install another host: the baked image has the old public key.",
         );
     }
-    output::say(&format!(
-        "Back up .hive/{}, and give it to the other operators.",
-        context.stage.name
-    ));
+    if context.stage.operators.is_empty() {
+        output::say(&format!(
+            "Back up .hive/{}, and give it to the other operators.",
+            context.stage.name
+        ));
+    }
 }

@@ -66,6 +66,7 @@ pub fn run(
                 let key = rotation.key.clone();
                 rotation.finish(private)?;
                 output::say(&format!("{key}: replaced"));
+                crate::access::history::note(format!("key {key} replaced"));
             }
         }
     }

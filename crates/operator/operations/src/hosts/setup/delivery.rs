@@ -23,6 +23,8 @@ pub struct Delivery {
     handled: BTreeSet<String>,
     /// The number of hosts whose seed is known to be current.
     current: usize,
+    /// The hosts whose seed was compared.
+    pub compared: BTreeSet<String>,
     tunnel: Transition,
     /// In check mode: the seeds that would be delivered.
     pub pending: Vec<String>,
@@ -87,6 +89,7 @@ impl Delivery {
                 (Ok(Some(old)), Some((new, text))) => {
                     changes::check_seed(&old, &new)?;
                     self.current += 1;
+                    self.compared.insert(host.name.clone());
                     let parts = changes::of_seed(&old, &new).join(", ");
                     if parts.is_empty() {
                         if !context.options.check {
@@ -125,6 +128,7 @@ impl Delivery {
                 agent
                     .deliver_seed(&text, old.interfaces != new.interfaces)
                     .with_context(|| format!("delivering the seed of {name}"))?;
+                crate::access::history::note(format!("seed of {name} updated: {parts}"));
                 stale::record(context, host, &new)?;
                 ssh_files::forget_admin_key(&context.private, host.short_name())?;
             }

@@ -5,6 +5,9 @@ mod wireguard;
 
 use std::time::{Duration, Instant};
 
+use hive_seeds::roster::Roster;
+use hive_site::Host;
+
 use self::delivery::Delivery;
 use crate::deployment::missing_images;
 use crate::error::{CommandError, Result, Usage};
@@ -30,6 +33,9 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         if stage.host(name).is_none() {
             return Err(Usage(format!("stage {} has no host `{name}`", stage.name)).into());
         }
+    }
+    if !context.options.check {
+        Roster::accept(&context.private, stage)?;
     }
     let since = Instant::now();
     let mut told = Vec::new();
@@ -101,6 +107,17 @@ fn pull_images(context: &Context<'_>, hosts: &[HostStatus]) {
         )]
     });
     errors.iter().for_each(|error| output::warn(error));
+}
+
+/// Only delivers seeds, without waiting for a host. Returns the hosts that have their current seed, and the others.
+pub(crate) fn deliver_seeds<'a>(context: &Context<'a>) -> Result<(Vec<&'a Host>, Vec<&'a Host>)> {
+    let mut seeds = Delivery::default();
+    seeds.update(context, &site_status::ask(&context.private, context.stage)?)?;
+    Ok(context
+        .stage
+        .hosts()
+        .iter()
+        .partition(|host| seeds.compared.contains(&host.name)))
 }
 
 /// What a new or reinstalled host needs for backups and monitoring.

@@ -166,10 +166,11 @@ fn prepared(context: &Context<'_>) -> Result<()> {
     Err(not_here(
         what,
         format!(
-            "install them with `hive -s {0} bake` and `hive -s {0} seed`; `hive seed` also \
+            "{1}. If the hosts are new, install them with `hive -s {0} bake` and `hive -s {0} seed`; `hive seed` also \
              writes their ssh configuration. To replace a running Linux system over ssh, use \
-             `hive -s {0} build-infra --takeover`",
-            stage.name
+             `hive -s {0} build-infra --takeover`, which erases it",
+            stage.name,
+            hive_seeds::first_keys::advice(stage.name)
         ),
     ))
 }

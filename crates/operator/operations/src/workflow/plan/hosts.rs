@@ -72,7 +72,8 @@ pub fn machines(
             action = Action::Blocked;
             vec![
                 format!("hive does not create prepared hosts, and has no ssh configuration for {}", absent.join(", ")),
-                "fix: install them with `hive bake` and `hive seed`, or with `hive build-infra --takeover`".into(),
+                format!("fix: {}", hive_seeds::first_keys::advice(stage.name)),
+                "new hosts are installed with `hive bake` and `hive seed`, or with `hive build-infra --takeover`, which erases them".into(),
             ]
         }
         Provider::Kickstart => vec![format!(

@@ -83,6 +83,8 @@ impl Plan {
         hosts::machines(&mut plan, &context(Phase::BuildInfra)?, &statuses, &known)?;
         hosts::image(&mut plan, &setup, &statuses, &known, options.upgrade)?;
         let is_forming = hosts::setup(&mut plan, &setup, &statuses)?;
+        plan.problems
+            .extend(crate::access::operators::problem(&setup)?);
         plan.container_images(&context(Phase::BuildImages)?, &statuses)?;
 
         let deploy = context(Phase::DeployServices)?;

@@ -30,6 +30,12 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let cluster = Cluster::connect(&context.private, context.stage).await?;
         let mut connected =
             Connected::to_all(&cluster, "its images and volumes are not compared").await;
+        crate::access::release::keep_tags(
+            context,
+            &mut connected.swarm,
+            &mut wanted.desired.services,
+        )
+        .await?;
         let images = pulls::survey(&mut connected, &wanted.desired.services, &[]).await?;
         local_data::warn(local_data::of_images(&connected.engines, &wanted.desired.services).await);
         let actual = connected

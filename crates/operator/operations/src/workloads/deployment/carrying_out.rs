@@ -35,6 +35,7 @@ pub async fn carry_out<M: Managers>(
         Progress::Ended(step) => {
             account.ended();
             tell(step);
+            crate::access::history::note_step(step);
             ended.push(step.clone());
         }
     };

@@ -114,7 +114,8 @@ async fn in_swarm(
     report.connected_ms = start.elapsed().as_millis();
 
     let start = Instant::now();
-    let all = std::mem::take(&mut wanted.desired.services);
+    let mut all = std::mem::take(&mut wanted.desired.services);
+    crate::access::release::keep_tags(context, &mut connected.swarm, &mut all).await?;
     let is_picked = |service: &&DesiredService| {
         options.limit.is_empty() || options.limit.contains(&service.name)
     };

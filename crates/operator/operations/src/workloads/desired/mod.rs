@@ -74,6 +74,9 @@ pub(crate) fn convert(
     let contents = contents::of(context, &reading, purpose)?;
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
+    if !context.options.destroy {
+        crate::access::release::check_kept(context, &desired.services)?;
+    }
     if matches!(purpose, Purpose::Look | Purpose::Make) {
         secrets::supply(context, &mut desired, "")?;
     }

@@ -126,6 +126,7 @@ impl Deployment {
             true => logins(&context)?,
             false => BTreeMap::new(),
         };
+        crate::access::claim::complete(&context, None)?;
         let account = Account::default();
         let work = self.in_swarm(&context, stack, &logins, &account, &mut report);
         let outcome = session::run_part(work, || account.words());

@@ -1,0 +1,123 @@
+//! Blocking requests to Docker Engine. Objects stay JSON, so that an update keeps the fields that hive does not know.
+
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hive_system::docker_http;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The connection failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A document does not parse.
+    #[error("invalid JSON: {0}")]
+    Json(#[from] serde_json::Error),
+    /// Docker's HTTP status and message.
+    #[error("{1}")]
+    Docker(u16, String),
+    /// The request is not permitted or not possible.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// The result of a request.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// A Docker socket.
+#[derive(Debug, Clone)]
+pub struct Engine(pub PathBuf);
+
+/// A Docker config.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Config {
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub version: Version,
+    pub spec: Value,
+}
+
+/// The Raft index of an object's last change.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Version {
+    pub index: u64,
+}
+
+impl Config {
+    pub fn name(&self) -> &str {
+        self.spec["Name"].as_str().unwrap_or_default()
+    }
+
+    pub fn data<T: DeserializeOwned>(&self) -> Result<T> {
+        let data = STANDARD.decode(self.spec["Data"].as_str().unwrap_or_default());
+        Ok(serde_json::from_slice(&data.unwrap_or_default())?)
+    }
+}
+
+impl Engine {
+    /// Sends a request, such as `GET /info`. The response ends with the connection.
+    pub(crate) fn send(&self, target: &str, body: &str) -> io::Result<UnixStream> {
+        let mut stream = UnixStream::connect(&self.0)?;
+        stream.write_all(docker_http::request(target, body).as_bytes())?;
+        Ok(stream)
+    }
+
+    pub(crate) fn call<T: DeserializeOwned>(&self, target: &str, body: &str) -> Result<T> {
+        let (mut stream, mut response) = (self.send(target, body)?, String::new());
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.read_to_string(&mut response)?;
+        let closed = || io::Error::other("Docker closed the connection");
+        let (status, _, body) = docker_http::parse(&response).ok_or_else(closed)?;
+        match status {
+            200..300 if body.trim().is_empty() => Ok(serde_json::from_value(Value::Null)?),
+            200..300 => Ok(serde_json::from_str(body)?),
+            _ => {
+                let error: Value = serde_json::from_str(body).unwrap_or_default();
+                let message = error["message"].as_str().unwrap_or(body);
+                Err(Error::Docker(status, message.trim().to_owned()))
+            }
+        }
+    }
+
+    /// The configs that have this label.
+    pub(crate) fn configs(&self, label: &str) -> Result<Vec<Config>> {
+        let filters = format!("%7B%22label%22:%5B%22{label}%22%5D%7D");
+        let configs: Option<_> = self.call(&format!("GET /configs?filters={filters}"), "")?;
+        Ok(configs.unwrap_or_default())
+    }
+
+    /// Returns false if the name is taken.
+    pub(crate) fn create_config(
+        &self,
+        name: &str,
+        label: &str,
+        data: &impl Serialize,
+    ) -> Result<bool> {
+        let data = STANDARD.encode(serde_json::to_vec(data)?);
+        let spec = json!({"Name": name, "Labels": {label: ""}, "Data": data});
+        match self.call::<Value>("POST /configs/create", &spec.to_string()) {
+            Err(Error::Docker(409, _)) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
+    /// Returns false if it was already gone.
+    pub(crate) fn remove_config(&self, config: &Config) -> Result<bool> {
+        match self.call::<Value>(&format!("DELETE /configs/{}", config.id), "") {
+            Err(Error::Docker(404, _)) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! `hived access`: the forced command of viewers and deployers. It runs as the admin user, so it alone limits them.
+
+use std::fs;
+use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::process::{Command, ExitCode, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::engine::{Engine, Error, Result};
+use crate::history::{self, Entry, Outcome};
+use crate::lock::{Attempt, Holder, Lock, POLL, RENEWAL};
+use crate::operators::{Operator, Role, authorized_keys_file};
+use crate::read_only;
+use crate::release::{self, Released, Target};
+
+/// Succeeds on a host that has the gate.
+pub const SUPPORTED: &str = "hived access supported";
+/// Prints [`READY`], and exits at the end of its input.
+pub const HOLD: &str = "hived access hold";
+/// See [`HOLD`].
+pub const READY: &str = "hive: access granted";
+/// Serves one request of the read-only Docker API.
+pub const DOCKER: &str = "hived access docker";
+/// Reads a line with a [`Release`], and prints one with a list of [`Released`]. It holds the stage lock until it
+/// reads a line with the [`Outcome`], or its input ends.
+pub const RELEASE: &str = "hived access release";
+
+const REPOSITORY: &str = "sudo -n hived repository request";
+/// The requests for collected logs and for the list of backups.
+const REPOSITORY_READS: [&str; 2] = ["history", "list"];
+const MAX_LINE: u64 = 64 << 10;
+/// How often a session checks that its key is still listed.
+const RECHECK: Duration = Duration::from_secs(2);
+/// A deployer cannot keep the administrators waiting for longer.
+const MAX_HOLD: Duration = Duration::from_secs(3600);
+
+/// A deployer's request.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Release {
+    /// The services and their tags.
+    pub targets: Vec<Target>,
+    /// The commit of the deployer's checkout, for the history.
+    pub commit: Option<String>,
+    /// How long to wait for the stage lock, in seconds.
+    pub lock_timeout: u64,
+}
+
+/// Runs `hived access ARGUMENTS` with all paths below `root`.
+pub fn run(root: &Path, arguments: &[&str]) -> ExitCode {
+    let result = match arguments {
+        ["supported"] => Ok(ExitCode::SUCCESS),
+        ["serve", name, role, key, services @ ..] => serve(
+            root,
+            key,
+            Operator {
+                name: (*name).to_owned(),
+                role: Role::named(role).unwrap_or(Role::Viewer),
+                keys: Vec::new(),
+                services: services.iter().map(|name| (*name).to_owned()).collect(),
+            },
+        ),
+        _ => Err(Error::Refused(
+            "only sshd runs `hived access`, for viewers and deployers".into(),
+        )),
+    };
+    result.unwrap_or_else(|error| {
+        drop(writeln!(io::stderr(), "{error}"));
+        ExitCode::FAILURE
+    })
+}
+
+/// An ssh connection outlives the removal of its key, and can open further sessions.
+fn serve(root: &Path, key: &str, operator: Operator) -> Result<ExitCode> {
+    let (file, options) = (authorized_keys_file(root)?, operator.options(key));
+    let removed = format!("the access of {} was removed or changed", operator.name);
+    let check = || {
+        let is_listed = fs::read_to_string(&file)?
+            .lines()
+            .any(|line| line.starts_with(&options));
+        is_listed
+            .then_some(())
+            .ok_or_else(|| Error::Refused(removed.clone()))
+    };
+    check()?;
+    let engine = Engine(root.join("run/docker.sock"));
+    let (sender, result) = mpsc::channel();
+    thread::spawn(move || sender.send(dispatch(&engine, &operator)));
+    loop {
+        match result.recv_timeout(RECHECK) {
+            Err(RecvTimeoutError::Timeout) => check()?,
+            result => return result.map_err(io::Error::other)?,
+        }
+    }
+}
+
+fn dispatch(engine: &Engine, operator: &Operator) -> Result<ExitCode> {
+    let denied = || {
+        Error::Refused(format!(
+            "permission denied: {} has the role {}",
+            operator.name, operator.role
+        ))
+    };
+    let command = std::env::var("SSH_ORIGINAL_COMMAND").unwrap_or_default();
+    match command.as_str() {
+        "hived status" | "hived status --json" | "hived status --follow" => {
+            return relay(&command, None);
+        }
+        REPOSITORY => {
+            // Written again, so that what is checked is what the host reads.
+            let request: Map<String, Value> = read_line()?;
+            if !request
+                .keys()
+                .all(|kind| REPOSITORY_READS.contains(&kind.as_str()))
+            {
+                return Err(denied());
+            }
+            return relay(REPOSITORY, Some(serde_json::to_vec(&request)?));
+        }
+        HOLD => {
+            writeln!(io::stdout(), "{READY}")?;
+            io::copy(&mut io::stdin(), &mut io::sink())?;
+        }
+        DOCKER => {
+            let request = read_only::read_request(io::stdin().lock())?;
+            // A client that follows logs ends the request by closing its connection.
+            thread::spawn(|| {
+                drop(io::copy(&mut io::stdin(), &mut io::sink()));
+                std::process::exit(0);
+            });
+            read_only::respond(engine, &request, &mut unbuffered_stdout()?)?;
+        }
+        RELEASE if operator.role == Role::Deployer => release(engine, operator, read_line()?)?,
+        _ => return Err(denied()),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn unbuffered_stdout() -> io::Result<fs::File> {
+    Ok(io::stdout().as_fd().try_clone_to_owned()?.into())
+}
+
+fn read_line<T: DeserializeOwned>() -> Result<T> {
+    let mut line = String::new();
+    io::stdin().lock().take(MAX_LINE).read_line(&mut line)?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+/// Runs a permitted command without a shell. Its output passes through this process, and so ends with it.
+fn relay(command: &str, input: Option<Vec<u8>>) -> Result<ExitCode> {
+    let mut words = command.split(' ');
+    let mut child = Command::new(words.next().unwrap_or_default())
+        .args(words)
+        .stdin(
+            input
+                .as_ref()
+                .map_or_else(Stdio::inherit, |_| Stdio::piped()),
+        )
+        .stdout(Stdio::piped())
+        .spawn()?;
+    if let Some((mut stdin, input)) = child.stdin.take().zip(input) {
+        stdin.write_all(&input)?;
+    }
+    if let Some(mut stdout) = child.stdout.take() {
+        io::copy(&mut stdout, &mut unbuffered_stdout()?)?;
+    }
+    let code = child
+        .wait()?
+        .code()
+        .and_then(|code| u8::try_from(code).ok());
+    Ok(ExitCode::from(code.unwrap_or(1)))
+}
+
+fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()> {
+    let mut services = request.targets.iter().map(Target::service);
+    if let Some(service) = services.find(|service| {
+        !operator
+            .services
+            .iter()
+            .any(|permitted| permitted == service)
+    }) {
+        return Err(Error::Refused(format!(
+            "permission denied: {} may deploy {}, but not {service}",
+            operator.name,
+            operator.services.join(", ")
+        )));
+    }
+    let commit = request
+        .commit
+        .filter(|commit| commit.len() <= 64 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    let (sender, outcome) = mpsc::channel();
+    thread::spawn(move || sender.send(read_line().unwrap_or(Outcome::Unfinished)));
+    let mut lock = Lock::new(Holder::new(&operator.name, "deploy", commit));
+    let (start, mut is_announced) = (Instant::now(), false);
+    while let Attempt::Taken(holder) | Attempt::Active(holder) = lock.attempt(engine)? {
+        let text = format!("the stage is locked by {holder}");
+        // A cancelled job must not deploy later.
+        if start.elapsed().as_secs() >= request.lock_timeout || outcome.recv_timeout(POLL).is_ok() {
+            return Err(Error::Refused(format!("{text}; nothing was changed")));
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            writeln!(io::stderr(), "{text}; waiting")?;
+        }
+    }
+    let (mut entry, mut done) = (Entry::new(lock.holder(), Outcome::Failed), Vec::new());
+    let result = release::run(engine, &request.targets, &mut done).and_then(|()| {
+        entry.outcome = Outcome::Unfinished;
+        writeln!(io::stdout(), "{}", serde_json::to_string(&done)?)?;
+        let start = Instant::now();
+        while start.elapsed() < MAX_HOLD {
+            match outcome.recv_timeout(RENEWAL) {
+                Ok(reported) => {
+                    entry.outcome = reported;
+                    break;
+                }
+                // An election may delay one renewal.
+                Err(_) => drop(lock.attempt(engine)),
+            }
+        }
+        Ok(())
+    });
+    entry.changes = done.iter().filter_map(Released::note).collect();
+    let recorded = history::append(engine, &entry, false);
+    result.and(lock.release(engine)).and(recorded)
+}

@@ -1,0 +1,15 @@
+//! Who may change a stage, one at a time, and the record of it.
+//!
+//! Seeds list the [`operators`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
+//! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
+
+mod engine;
+pub mod gate;
+pub mod history;
+pub mod lock;
+pub mod operators;
+mod process;
+mod read_only;
+pub mod release;
+
+pub use engine::{Engine, Error, Result};

@@ -1,0 +1,238 @@
+//! Changes the tag of a service's image, and nothing else.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::engine::{Engine, Error, Result, Version};
+use crate::operators::is_name;
+
+const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
+
+/// `SERVICE=TAG`. The tag may end with `@sha256:DIGEST`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Target {
+    service: String,
+    tag: String,
+}
+
+impl Target {
+    /// The service's name.
+    pub fn service(&self) -> &str {
+        &self.service
+    }
+}
+
+impl FromStr for Target {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let (service, version) = text.split_once('=').unwrap_or_default();
+        let (tag, digest) = match version.split_once("@sha256:") {
+            Some((tag, digest)) => (tag, Some(digest)),
+            None => (version, None),
+        };
+        let is_tag = (1..=128).contains(&tag.len())
+            && !tag.starts_with(['.', '-'])
+            && tag
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        let is_digest =
+            |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit());
+        match is_name(service) && is_tag && digest.is_none_or(is_digest) {
+            true => Ok(Self {
+                service: service.to_owned(),
+                tag: version.to_owned(),
+            }),
+            false => Err(Error::Refused(
+                "expected SERVICE=TAG or SERVICE=TAG@sha256:DIGEST; the image's name cannot be changed".into(),
+            )),
+        }
+    }
+}
+
+impl TryFrom<String> for Target {
+    type Error = Error;
+
+    fn try_from(text: String) -> Result<Self> {
+        text.parse()
+    }
+}
+
+impl From<Target> for String {
+    fn from(target: Target) -> Self {
+        format!("{}={}", target.service, target.tag)
+    }
+}
+
+/// What a release did to a service.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Released {
+    /// The service.
+    pub service: String,
+    /// Its image now.
+    pub image: String,
+    /// False if it already had that image.
+    pub changed: bool,
+}
+
+impl Released {
+    /// The line for the history, if it changed.
+    pub fn note(&self) -> Option<String> {
+        self.changed
+            .then(|| format!("service {} updated: image {}", self.service, self.image))
+    }
+}
+
+/// An image reference without its tag and digest.
+pub fn repository(image: &str) -> &str {
+    let name = image.split('@').next().unwrap_or(image);
+    match name.rsplit_once(':') {
+        Some((repository, tag)) if !tag.contains('/') => repository,
+        _ => name,
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Service {
+    #[serde(rename = "ID")]
+    id: String,
+    version: Version,
+    spec: Value,
+}
+
+impl Service {
+    /// Docker would also accept a prefix of another service's ID.
+    fn named(engine: &Engine, name: &str) -> Result<Self> {
+        let services: Vec<Self> = engine.call("GET /services", "")?;
+        let found = services
+            .into_iter()
+            .find(|service| service.spec["Name"] == name);
+        found.ok_or_else(|| {
+            Error::Refused(format!(
+                "the swarm has no service `{name}`; an administrator creates it with `hive apply`"
+            ))
+        })
+    }
+
+    fn released(&self, target: &Target) -> Released {
+        let running = self
+            .spec
+            .pointer(IMAGE)
+            .and_then(Value::as_str)
+            .unwrap_or_default();
+        let image = format!("{}:{}", repository(running), target.tag);
+        Released {
+            service: target.service.clone(),
+            changed: running != image && running.split('@').next() != Some(&image),
+            image,
+        }
+    }
+}
+
+/// Checks all targets, then updates each service and adds it to `done`.
+pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Result<()> {
+    for (index, target) in targets.iter().enumerate() {
+        if targets[..index]
+            .iter()
+            .any(|other| other.service == target.service)
+        {
+            return Err(Error::Refused(format!(
+                "service `{}` is named twice",
+                target.service
+            )));
+        }
+        let released = Service::named(engine, &target.service)?.released(target);
+        // The "tag" would select any image of the host.
+        if repository(&released.image) == "sha256" {
+            return Err(Error::Refused(format!(
+                "service `{}` runs an image ID, which has no tags",
+                target.service
+            )));
+        }
+        if released.changed {
+            check_exists(engine, &released.image)?;
+        }
+    }
+    for target in targets {
+        done.push(update(engine, target)?);
+    }
+    Ok(())
+}
+
+/// A mistyped tag would stop a task. Only a registry that needs no login says for certain that one is missing.
+fn check_exists(engine: &Engine, image: &str) -> Result<()> {
+    let inspect = |kind: &str| engine.call::<Value>(&format!("GET /{kind}/{image}/json"), "");
+    match inspect("images").or_else(|_| inspect("distribution")) {
+        Err(Error::Docker(_, message)) if message.contains("manifest unknown") => {
+            Err(Error::Refused(format!(
+                "the registry has no image {image}; nothing was changed"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn update(engine: &Engine, target: &Target) -> Result<Released> {
+    let mut attempts = 0..5;
+    loop {
+        let mut service = Service::named(engine, &target.service)?;
+        let released = service.released(target);
+        let Some(image) = service.spec.pointer_mut(IMAGE).filter(|_| released.changed) else {
+            return Ok(released);
+        };
+        *image = released.image.clone().into();
+        // Without new credentials, Docker keeps those that the service has.
+        let request = format!(
+            "POST /services/{}/update?version={}",
+            service.id, service.version.index
+        );
+        match engine.call::<Value>(&request, &service.spec.to_string()) {
+            Err(Error::Docker(_, message))
+                if message.contains("out of sequence") && attempts.next().is_some() => {}
+            result => return result.map(|_| released),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_can_name_nothing_but_a_tag() {
+        let digest = format!("web=1@sha256:{}", "a".repeat(64));
+        for text in ["web=v1.2_3-rc", "shop_web=_", &digest] {
+            assert_eq!(String::from(text.parse::<Target>().unwrap()), text);
+        }
+        for text in [
+            "web",
+            "web=",
+            "=1",
+            "web=5000/other:1",
+            "web=a/b",
+            "web=-1",
+            "web=1@sha256:a",
+            "a/b=1",
+            "web=1 2",
+        ] {
+            assert!(text.parse::<Target>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_registry_port_is_not_a_tag() {
+        for image in [
+            "host:5000/web",
+            "host:5000/web:1",
+            "host:5000/web:1@sha256:aa",
+            "host:5000/web@sha256:aa",
+        ] {
+            assert_eq!(repository(image), "host:5000/web");
+        }
+    }
+}

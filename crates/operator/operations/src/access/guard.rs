@@ -1,0 +1,221 @@
+//! What surrounds a command: the shared keys, the stage lock, the check of the checkout, and the entry in the history.
+
+use std::process::ExitCode;
+
+use hive_access::history::{self, Entry, Outcome};
+use hive_access::lock::{Holder, Lock};
+use hive_access::operators::Role;
+
+use super::claim::{self, Claim};
+use super::manager::Manager;
+use super::stage_lock::{Acquired, Keeper};
+use super::team::Team;
+use super::{checkout, numbers};
+use crate::args::Global;
+use crate::desired::{self, Purpose};
+use crate::dry_run::Network;
+use crate::error::{Interrupted, Result};
+use crate::phase_context::Context;
+use crate::site_folder::SiteFolder;
+use crate::{Phase, output, phases, ssh_files};
+
+/// What a command does to the stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect {
+    /// Nothing, or a recovery, which must work without the lock.
+    Unlocked,
+    /// It compares the site with the stage.
+    Preview,
+    /// It stops machines, and perhaps the swarm that has the lock, so it only waits for the lock.
+    Shutdown,
+    /// It changes the stage.
+    Change,
+    /// It changes the stage, and asks for the lock itself once its input is valid.
+    DeferredChange,
+    /// It makes the stage follow the site, so an outdated checkout would undo changes.
+    Apply,
+}
+
+/// What a command needs on a stage with `operators`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Need {
+    /// Only the site.
+    Nothing,
+    /// The stage's public keys and records.
+    PublicState,
+    /// A login with at least this role.
+    Role(Role),
+    /// The stage's private keys.
+    Keys,
+}
+
+/// The options of a [`Guard`].
+#[derive(Debug, Clone, clap::Args)]
+#[command(next_help_heading = "Global options")]
+pub struct Options {
+    /// Wait this long for another command that is changing the stage
+    #[arg(
+        long,
+        env = "HIVE_LOCK_TIMEOUT",
+        value_name = "SECONDS",
+        default_value_t = 600,
+        global = true
+    )]
+    pub lock_timeout: u64,
+    /// Change the stage even if the checkout lacks the commit that was applied last
+    #[arg(long, global = true)]
+    pub(super) allow_stale_checkout: bool,
+}
+
+/// One run of a subcommand.
+pub struct Guard<'a> {
+    /// The global options.
+    pub global: &'a Global,
+    /// The options of the guard.
+    pub options: &'a Options,
+    /// The subcommand's name, such as `stack deploy`.
+    pub command: &'a str,
+    /// What it does.
+    pub effect: Effect,
+    /// What it needs.
+    pub need: Need,
+    /// Its `-C`, `-D` and `-l`, if it is a phase.
+    pub phase_options: phases::Options,
+}
+
+impl Guard<'_> {
+    /// Runs the command.
+    pub fn run(&self, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
+        let team = Team::open(self.global, self.need, self.effect == Effect::Apply)?;
+        let operator = team.as_ref().and_then(Team::operator);
+        // A deployer's host takes the lock and writes the history.
+        let result = match self.effect == Effect::Unlocked
+            || team.as_ref().is_some_and(Team::is_restricted)
+        {
+            true => work(),
+            false => self.locked(&operator.map_or_else(local_user, str::to_owned), work),
+        };
+        let Some(Err(error)) = team.map(|team| team.finish()) else {
+            return result;
+        };
+        let error = error
+            .about("updating the committed keys")
+            .hint("after fixing this, run `hive operators sync`");
+        if let Err(first) = result {
+            first.report();
+        }
+        Err(error)
+    }
+
+    fn locked(&self, operator: &str, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
+        let Ok((folder, _)) = SiteFolder::open_dry(self.global, Network::Online) else {
+            // The command reports the error in its own way.
+            return work();
+        };
+        let Ok(context) = Context::outside_phase(self.global, &folder) else {
+            return work();
+        };
+        let mut manager = Manager::new(&context.private, context.stage)?;
+        let has_hosts = !ssh_files::hosts(&context.private)?.is_empty();
+        if has_hosts {
+            self.validate(&folder)?;
+        }
+        if self.effect == Effect::Preview {
+            if has_hosts {
+                numbers::adopt(&context, &mut manager, true)?;
+            }
+            drop(manager);
+            return work();
+        }
+        let dirty = checkout::is_dirty(&folder.root);
+        let holder = Holder::new(operator, self.command, checkout::commit(&folder.root));
+        let mut claim = Claim::new(manager, Lock::new(holder), self.options, self.effect);
+        if self.effect != Effect::DeferredChange
+            && let Acquired::Inherited = claim.take(&context).inspect_err(|_| claim.release())?
+        {
+            return work();
+        }
+        if self.effect == Effect::Shutdown {
+            claim.release();
+            drop(claim);
+            return work();
+        }
+        let claim = claim.share();
+        let keeper = Keeper::start(claim.clone());
+        let result = work();
+        keeper.stop(&claim)?;
+        let mut claim = claim::locked(&claim);
+        let mut entry = Entry::new(claim.lock.holder(), outcome(&result));
+        (entry.dirty, entry.changes) = (dirty, super::history::take_notes());
+        if self.effect == Effect::Apply && claim.is_complete && !entry.changes.is_empty() {
+            // Confirms the numbers that were deployed. After an error, the next command does.
+            drop(numbers::adopt(&context, &mut claim.manager, false));
+        }
+        self.record(&mut claim, &entry);
+        claim.release();
+        result
+    }
+
+    /// Reports mistakes in the services before connecting to a host or waiting for the lock.
+    fn validate(&self, folder: &SiteFolder) -> Result<()> {
+        use Phase::{BuildNetworks, BuildVolumes, DeployServices};
+        let Ok(phase @ (BuildVolumes | BuildNetworks | DeployServices)) =
+            Phase::named(self.command)
+        else {
+            return Ok(());
+        };
+        let context = Context::for_phase(self.global, folder, phase, self.phase_options.clone())?;
+        let (reading, evaluation, registry) = desired::reading(&context, Purpose::Look)?;
+        if phase == DeployServices && !context.options.destroy {
+            let wanted =
+                desired::convert(&context, reading, &evaluation, &registry, Purpose::Look)?;
+            desired::limited(&context, "service", wanted.services.services.keys())?;
+        }
+        Ok(())
+    }
+
+    fn record(&self, claim: &mut Claim, entry: &Entry) {
+        let is_locked = claim.lock.is_held();
+        let has_effect = entry.outcome == Outcome::Succeeded || !entry.changes.is_empty();
+        // An `apply` that was declined or found nothing new would crowd out the other entries.
+        let is_idle = self.command == "apply"
+            && entry.changes.is_empty()
+            && (!has_effect || entry.commit == claim.applied);
+        if is_idle || !(is_locked || entry.outcome == Outcome::Succeeded) {
+            return;
+        }
+        // An unchecked commit may be older than the one that was applied last.
+        let is_checked = claim.is_complete;
+        let applies_site = self.effect == Effect::Apply && has_effect && is_checked;
+        if let Err(error) = claim
+            .manager
+            .call(|engine| history::append(engine, entry, applies_site))
+            && is_locked
+        {
+            output::warn(&format!(
+                "this command is missing from `hive history`: {}",
+                error.last_cause()
+            ));
+        }
+    }
+}
+
+fn outcome(result: &Result<ExitCode>) -> Outcome {
+    match result {
+        Ok(code) if *code == ExitCode::SUCCESS => Outcome::Succeeded,
+        Err(error) if error.downcast_ref::<Interrupted>().is_some() => Outcome::Unfinished,
+        _ => Outcome::Failed,
+    }
+}
+
+/// `USER@MACHINE`.
+fn local_user() -> String {
+    let user = std::env::var("USER")
+        .unwrap_or_else(|_| format!("uid {}", rustix::process::getuid().as_raw()));
+    format!(
+        "{user}@{}",
+        rustix::system::uname().nodename().to_string_lossy()
+    )
+}

@@ -1,0 +1,62 @@
+//! Collects what the running command changes, and reads the stage's history.
+
+use std::sync::{Mutex, PoisonError};
+
+use hive_access::Engine;
+use hive_access::history::{self, Entry};
+use hive_deploy::apply::{Ended, Outcome};
+use hive_deploy::plan::Action;
+
+use super::manager::Manager;
+use crate::error::Result;
+use crate::phase_context::Context;
+
+static CHANGES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Adds a line to the command's entry. Viewers read it, so it must hold no value that may be secret.
+pub(crate) fn note(change: String) {
+    CHANGES
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(change);
+}
+
+/// Notes a step of a deployment, with the names of the attributes that it changed.
+pub(crate) fn note_step(ended: &Ended) {
+    let step = &ended.step;
+    let action = match &step.action {
+        _ if !matches!(ended.outcome, Outcome::Done { .. }) => return,
+        Action::Create { .. } => "created".to_owned(),
+        Action::Remove { .. } => "removed".to_owned(),
+        Action::Recreate { .. } => "recreated".to_owned(),
+        Action::Update { changes, .. } if !changes.is_empty() => {
+            let attributes = changes.iter().map(|change| match &change.new {
+                Some(image) if change.path == "image" => format!("image {image}"),
+                _ => change.path.clone(),
+            });
+            format!("updated: {}", Vec::from_iter(attributes).join(", "))
+        }
+        _ => "restarted".to_owned(),
+    };
+    let host = step.host.as_ref().map(|host| format!(" on {host}"));
+    note(format!(
+        "{} {}{} {action}",
+        step.kind,
+        step.name,
+        host.unwrap_or_default()
+    ));
+}
+
+pub(super) fn take_notes() -> Vec<String> {
+    std::mem::take(&mut CHANGES.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// The stage's entries, newest first.
+pub fn list(context: &Context<'_>) -> Result<Vec<Entry>> {
+    // A viewer's socket is served by the runtime, which must not block.
+    let history = Manager::new(&context.private, context.stage)?.block_on(async |link| {
+        let engine = Engine(link.socket().to_owned());
+        Ok(tokio::task::spawn_blocking(move || history::read(&engine)).await??)
+    })?;
+    Ok(history.entries.into_iter().rev().collect())
+}

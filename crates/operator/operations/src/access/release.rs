@@ -1,0 +1,220 @@
+//! `hive deploy`, and the inventory's `keep_running_tag`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Stdio;
+
+use anyhow::{Context as _, anyhow};
+use bollard::models::ServiceSpec;
+use hive_access::history::Outcome;
+use hive_access::release::{self, Released, Target, repository};
+use hive_access::{Engine, gate};
+use hive_deploy::convergence::{Goal, Phase};
+use hive_deploy::desired::DesiredService;
+use hive_deploy::managers::Swarm;
+use hive_deploy::split_image;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::process::{Child, Command};
+
+use super::{checkout, history};
+use crate::cluster::{Cluster, session};
+use crate::deployment::account::Account;
+use crate::deployment::connected::{Connected, told};
+use crate::deployment::waiting;
+use crate::error::{CommandError, Result};
+use crate::phase_context::Context;
+use crate::{output, remote, ssh_files};
+
+const CONNECT_TIMEOUT: u64 = 20;
+
+/// Changes the tags, and waits up to `timeout` seconds for the tasks. A deployer's host waits for the stage lock.
+pub fn deploy(
+    context: &Context<'_>,
+    targets: Vec<Target>,
+    timeout: u64,
+    lock_timeout: u64,
+) -> Result<()> {
+    let work = async {
+        let cluster = Cluster::connect(&context.private, context.stage).await?;
+        let (link, config) = (
+            cluster.manager().await,
+            ssh_files::config_file(&context.private),
+        );
+        if !ssh_files::is_restricted(&config) {
+            let mut done = Vec::new();
+            let result = release::run(&Engine(link.socket().to_owned()), &targets, &mut done);
+            done.iter()
+                .filter_map(Released::note)
+                .for_each(history::note);
+            result?;
+            return wait(context, &cluster, &done, timeout).await;
+        }
+        let ssh = remote::on_host(&config, link.host(), CONNECT_TIMEOUT, &[gate::RELEASE]);
+        let child = Command::from(remote::kept(&ssh))
+            .stderr(Stdio::inherit())
+            .spawn();
+        let mut child = child.map_err(|error| ssh.start_error(error))?;
+        let commit = checkout::commit(&context.folder.root);
+        send(
+            &mut child,
+            &gate::Release {
+                targets,
+                commit,
+                lock_timeout,
+            },
+        )
+        .await?;
+        let stdout = child.stdout.take().context("ssh has no output")?;
+        let Some(line) = BufReader::new(stdout).lines().next_line().await? else {
+            child.wait().await?;
+            return Err(anyhow!("{} did not complete the release", link.host()).into());
+        };
+        let done: Vec<Released> = serde_json::from_str(&line)?;
+        let result = wait(context, &cluster, &done, timeout).await;
+        let outcome = if result.is_ok() {
+            Outcome::Succeeded
+        } else {
+            Outcome::Failed
+        };
+        if send(&mut child, &outcome).await.is_err() || !child.wait().await?.success() {
+            output::warn("this release may be missing from `hive history`");
+        }
+        result
+    };
+    session::run_part(work, || {
+        "interrupted; an update that has started continues, and the same command waits for it"
+            .into()
+    })
+}
+
+async fn send(child: &mut Child, message: &impl serde::Serialize) -> Result<()> {
+    let stdin = child.stdin.as_mut().context("ssh has no input")?;
+    Ok(stdin
+        .write_all((serde_json::to_string(message)? + "\n").as_bytes())
+        .await?)
+}
+
+async fn wait(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    done: &[Released],
+    timeout: u64,
+) -> Result<()> {
+    let mut goals = Vec::new();
+    for Released {
+        service,
+        image,
+        changed,
+        ..
+    } in done
+    {
+        let verb = if *changed {
+            "is updated to"
+        } else {
+            "already has"
+        };
+        output::say(&format!("  service {service} {verb} {image}"));
+        if !context.stage.keep_running_tag.contains(service) {
+            output::warn(&format!(
+                "the next deployment of {service} from its definition restores the tag there, unless `keep_running_tag` lists it"
+            ));
+        }
+        // The rollback of an earlier update is no failure of this one.
+        goals.push((
+            service.clone(),
+            if *changed {
+                Goal::Rollout
+            } else {
+                Goal::Return
+            },
+        ));
+    }
+    let mut swarm = Connected::to_swarm(cluster).await.swarm;
+    let states = waiting::wait(
+        &mut swarm,
+        &goals,
+        &BTreeSet::new(),
+        timeout,
+        &Account::default(),
+    )
+    .await?;
+    let mut failed = Vec::from_iter(
+        states
+            .iter()
+            .filter(|state| state.phase != Phase::Converged)
+            .map(|state| state.name.as_str()),
+    );
+    let running = running_images(&mut swarm).await?;
+    for Released { service, image, .. } in done {
+        let has_image = running
+            .get(service)
+            .is_some_and(|running| split_image(running).0 == split_image(image).0);
+        if !has_image && !failed.contains(&service.as_str()) {
+            failed.push(service);
+        }
+    }
+    match failed.first() {
+        None => Ok(()),
+        Some(name) => Err(CommandError::from(anyhow!("the release of {} failed", failed.join(", ")))
+            .hint(format!("see `hive ps {name}` and `hive logs {name}`; unless it was rolled back, deploy the previous tag"))),
+    }
+}
+
+/// Each service's image.
+async fn running_images(swarm: &mut Swarm<&Cluster>) -> Result<BTreeMap<String, String>> {
+    let list = |docker: bollard::Docker| async move { docker.list_services(None).await };
+    let services = swarm
+        .ask("listing services", list)
+        .await
+        .map_err(told)?
+        .into_iter();
+    let image = |spec: ServiceSpec| Some((spec.name?, spec.task_template?.container_spec?.image?));
+    Ok(services
+        .filter_map(|service| image(service.spec?))
+        .collect())
+}
+
+/// Gives the services in `keep_running_tag` the tag that they run, as long as their image has the same name.
+pub(crate) async fn keep_tags(
+    context: &Context<'_>,
+    swarm: &mut Swarm<&Cluster>,
+    services: &mut [DesiredService],
+) -> Result<()> {
+    let kept = &context.stage.keep_running_tag;
+    if kept.is_empty() {
+        return Ok(());
+    }
+    let running = running_images(swarm).await?;
+    let name = |image: &str| repository(&split_image(image).0).to_owned();
+    for service in services
+        .iter_mut()
+        .filter(|service| kept.contains(&service.name))
+    {
+        let image = running
+            .get(&service.name)
+            .filter(|image| name(image) == name(service.image()));
+        let task = service.spec.task_template.as_mut();
+        if let Some((container, image)) = task
+            .and_then(|task| task.container_spec.as_mut())
+            .zip(image)
+        {
+            container.image = Some(image.clone());
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a name in `keep_running_tag` that is not among the inventory's services, since it would protect nothing.
+pub(crate) fn check_kept(context: &Context<'_>, services: &[DesiredService]) -> Result<()> {
+    let mut kept = context.stage.keep_running_tag.iter();
+    match kept.find(|name| services.iter().all(|service| service.name != **name)) {
+        None => Ok(()),
+        Some(name) => {
+            let error = anyhow!(
+                "`keep_running_tag` lists `{name}`, which is not a service of stage {}",
+                context.stage.name
+            );
+            Err(CommandError::from(error)
+                .hint("correct or remove the name; it does not apply to stacks"))
+        }
+    }
+}
