@@ -108,6 +108,10 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance access").only("keys::"),
         all("tests rollout").only("keys::").cluster(),
     ]),
+    ("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock and removals", &[
+        all("appliance access").only("team::"),
+        all("tests rollout").only("team::"),
+    ]),
     ("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
         all("appliance access").only("retire::"),
         all("appliance three_engines").only("recovery::"),

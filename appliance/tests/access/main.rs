@@ -7,3 +7,4 @@ mod health;
 mod keys;
 mod retire;
 mod stage;
+mod team;

@@ -80,16 +80,40 @@ fn create_disk(path: &Path) {
 }
 
 impl Stage {
-    pub fn start() -> Self {
+    /// A site with this definition, and no hosts yet.
+    fn new(definition: &str) -> Self {
         // The hosts replace /var and /home, where TMPDIR may be.
         let directory = tempfile::tempdir_in("/tmp").unwrap();
-        let mut stage = Self {
+        let stage = Self {
             hosts: Vec::new(),
             switch: Switch::new(),
             directory,
         };
-        write(&stage.path("inventory/hive.yml"), DEFINITION);
+        write(&stage.path("inventory/hive.yml"), definition);
         stage.hive("set zabbix false");
+        stage
+    }
+
+    /// Hosts that are booted and not set up. Their sshd listens on the switch, as the generated `ssh_config` expects.
+    pub fn with_sshd(definition: &str) -> Self {
+        let mut stage = Self::new(definition);
+        for index in 0..3 {
+            let host = stage.boot(&format!("p-hive{index}"));
+            stage.hosts.push(host);
+            // The stand-in for sudo raises no privileges, and LVM must not see the machine's disks.
+            stage.sh(index, &format!(
+                "echo 'admin:*:0:0::/home/admin:/bin/sh' >>/etc/passwd; mkdir -p /home/admin /etc/lvm /etc/sudoers.d
+                 echo 'admin ALL=(ALL:ALL) NOPASSWD: ALL' >/etc/sudoers.d/50-hive-admin
+                 echo 'devices {{ global_filter = [\"r|.*|\"] }}' >/etc/lvm/lvm.conf
+                 /usr/sbin/sshd -f {TREE}/etc/ssh/sshd_config.d/10-hive.conf -E /var/log/sshd.out -o PermitRootLogin=yes \
+                 -o StrictModes=no -o KexAlgorithms=curve25519-sha256 -o 'Subsystem=sftp internal-sftp' </dev/null >/dev/null 2>&1"
+            ));
+        }
+        stage
+    }
+
+    pub fn start() -> Self {
+        let mut stage = Self::new(DEFINITION);
         let (mut config, mut known) = (String::new(), String::new());
         let root = stage.path("").display().to_string();
         write(
@@ -135,6 +159,14 @@ impl Stage {
             ("boot.json", &boot.to_string()),
             ("etc/hive/admin", "admin\n"),
             ("etc/hive/seed-key.pub", &self.read("seed-key.pub")),
+            (
+                "etc/hive/place",
+                if seed.me().unwrap().member.is_some() {
+                    "swarm"
+                } else {
+                    "outside"
+                },
+            ),
             ("etc/machine-id", name),
             ("etc/resolv.conf", ""),
             ("usr/bin/hived", include_str!("hived.sh")),

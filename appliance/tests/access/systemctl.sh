@@ -25,8 +25,10 @@ start() {
 for unit; do
     name=${unit%.service}
     case "$verb $name" in
-    # sshd starts for each connection, these hosts have no firewall, and no timer is set.
-    "reload ssh" | "reload hive-firewall" | "stop hive-seed-revert.timer") ;;
+    # Without a daemon, sshd starts for each connection.
+    "reload ssh") [ ! -e /run/sshd.pid ] || kill -HUP "$(cat /run/sshd.pid)" ;;
+    # These hosts have no firewall, and no timer is set.
+    "reload hive-firewall" | "stop hive-seed-revert.timer") ;;
     "start "*) [ -e "/run/$name.pid" ] || start ;;
     "stop "*) [ ! -e "/run/$name.pid" ] || stop ;;
     "restart "*)

@@ -5,6 +5,7 @@
 mod keys;
 mod recovery;
 mod sets;
+mod team;
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -76,7 +76,7 @@ impl Stage {
     pub fn versions(&self) -> String {
         self.cluster.sh(
             HOSTS[0],
-            "ids=$(docker config ls -q); [ -z \"$ids\" ] || docker config inspect --format '{{.Spec.Name}} {{.ID}} {{.Version.Index}}' $ids | sort",
+            "ids=$(docker config ls -q); [ -z \"$ids\" ] || docker config inspect --format '{{.Spec.Name}} {{.ID}} {{.Version.Index}}' $ids | sed '/^hive.history/d' | sort",
         )
     }
 }
