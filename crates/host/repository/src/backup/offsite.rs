@@ -8,6 +8,7 @@ use hive_system::{Failure, Program};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::restic_locks;
 use super::state::Lock;
 use super::store::Store;
 use crate::config::Restic;
@@ -211,43 +212,50 @@ pub(super) fn copy(host: &Host, settings: &Restic) -> Result {
         fail!("there is no backup to copy");
     }
     let mut record = connect(host, settings, false)?;
-    let program = with_environment(host, settings, "restic").dir(&store.directory);
-    let restic = |args: &[&str]| program.clone().arg("--quiet").args(args);
-    // This removes only stale locks.
-    restic(&["unlock"]).output()?;
+    let program = with_environment(host, settings, "restic")
+        .dir(&store.directory)
+        .arg("--quiet");
+    let restic = |args: &[&str]| program.clone().args(args);
+    let run = |command: Program| restic_locks::run(&program, &command);
     let scope = ["--tag", "hive", "--host", &host.me.host];
     files::write(&store.path(LATEST_FILE)?, 0o600, latest.as_bytes())?;
-    restic(&["backup"])
-        .args(scope)
-        .args(["--", LATEST_FILE])
-        .args(names)
-        .output()?;
+    let backup = restic(&["backup"]).args(scope);
+    run(backup.args(["--", LATEST_FILE]).args(names)).context("uploading")?;
     if let Some(kit) = files::read_json::<Kit>(&host.path(KIT_RECORD))?
         && record.recovery_password.as_ref() != Some(&kit.password)
     {
         if repository_id(&program.clone().env("RESTIC_PASSWORD", &kit.password)).is_err() {
-            restic(&["key", "add", "--new-password-file", "/dev/stdin"])
-                .stdin(kit.password.as_bytes())
-                .output()
-                .context("adding the recovery secret's key")?;
+            let add = restic(&["key", "add", "--new-password-file", "/dev/stdin"]);
+            run(add.stdin(kit.password.as_bytes())).context("adding the recovery secret's key")?;
         }
         record.recovery_password = Some(kit.password);
         record.save(host)?;
     }
+    log("copied the latest backups off site");
+    // This fails if the upload could not delete its own lock. An exclusive lock would then block all later uploads.
+    let unlocked = restic_locks::remove_stale(&program);
+    if let Err(error) = &unlocked {
+        log(format_args!(
+            "restic cannot delete its locks, which makes long uploads fail; allow deletion below locks/: {error}"
+        ));
+    }
     let now = Timestamp::now();
     if (record.checked).is_none_or(|time| now.duration_since(time).abs() > CHECK_INTERVAL) {
-        restic(&["check", "--read-data-subset=5%"])
-            .output()
-            .context("the off-site repository may be damaged, so nothing was pruned")?;
+        let check = restic(&["check", "--read-data-subset=5%"]);
+        match run(check.args(unlocked.is_err().then_some("--no-lock"))) {
+            Err(restic_locks::Error::Failed(error)) => {
+                fail!("the off-site repository may be damaged, so nothing was pruned: {error}")
+            }
+            outcome => outcome.context("the upload succeeded, but the weekly check did not run")?,
+        }
         record.checked = Some(now);
         record.save(host)?;
     }
     if let Some(days) = settings.keep_daily {
-        restic(&["forget", "--prune", "--group-by", "host", "--keep-daily"])
-            .arg(days.to_string())
-            .args(scope)
-            .output()?;
+        let pruning = "the upload succeeded, but pruning failed (keep_daily needs credentials that can delete)";
+        unlocked.context(pruning)?;
+        let forget = restic(&["forget", "--prune", "--group-by", "host", "--keep-daily"]);
+        run(forget.arg(days.to_string()).args(scope)).context(pruning)?;
     }
-    log("copied the latest backups off site");
     Ok(())
 }

@@ -1,7 +1,7 @@
 # Writes the content of directory $2, below the root directory $1, to standard output.
 directory=$1$(resolve "$1" "$2") || exit
 require_whole "$directory" || exit
-archive --sparse -C "$directory/" -czf - .
+pack "$directory"
 status=$?
 # Status 1 covers files that vanished or shrank, so the archive may lack data.
 [ $status = 1 ] || exit $status

@@ -7,6 +7,12 @@ archive() {
     tar --numeric-owner --xattrs --xattrs-include='*' "$@"
 }
 
+# Writes directory $1 to standard output. Unchanged files yield the same bytes every night, so that restic stores them once:
+# members have a fixed order and no access time, and gzip resynchronizes after a change.
+pack() {
+    archive --sparse --sort=name --pax-option=delete=atime,delete=ctime -I 'gzip --rsyncable' -C "$1/" -cf - .
+}
+
 # Prints path $2 without symbolic links, as a process whose root directory is $1 would resolve it.
 resolve() {
     rest=$2 path= links=0

@@ -34,7 +34,7 @@ mount -t "$1" -o "$2" "$3" "$4"
 entries=$(ls "$4")
 case $entries in "" | lost+found) mount -t tmpfs none "$4"; mkdir "$4/$5" ;; esac
 [ -z "$6" ] || require_whole "$4/$5"
-archive --sparse -C "$4/$5" -czf - ."#
+pack "$4/$5""#
 );
 
 static IN_USE: Mutex<()> = Mutex::new(());

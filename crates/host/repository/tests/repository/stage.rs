@@ -70,7 +70,7 @@ pub fn write(path: &Path, content: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
 }
 
-fn generated_seeds() -> [Seed; 3] {
+pub fn generated_seeds() -> [Seed; 3] {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params
