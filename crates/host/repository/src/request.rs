@@ -70,6 +70,8 @@ pub enum Request {
     ConfigureAlerts(Option<Box<alerts::Settings>>),
     /// Send a test alert. Every host accepts this request.
     TestAlerts,
+    /// Like [`Self::ConfigureAlerts`]. Release 0.2 refuses it, where it would ignore some of the settings.
+    ConfigureExtendedAlerts(Box<alerts::Settings>),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -82,10 +84,22 @@ pub struct Capabilities {
 }
 
 impl Request {
+    /// The request that stores or removes these alert settings.
+    pub fn configure_alerts(settings: Option<alerts::Settings>) -> Self {
+        match settings.map(Box::new) {
+            Some(settings) if settings.is_extended() => Self::ConfigureExtendedAlerts(settings),
+            settings => Self::ConfigureAlerts(settings),
+        }
+    }
+
     pub(crate) fn serve(self, host: &Host) -> Result {
         if !matches!(
             self,
-            Self::ZabbixAgent(_) | Self::Capabilities | Self::ConfigureAlerts(_) | Self::TestAlerts
+            Self::ZabbixAgent(_)
+                | Self::Capabilities
+                | Self::ConfigureAlerts(_)
+                | Self::ConfigureExtendedAlerts(_)
+                | Self::TestAlerts
         ) {
             host.require_repository()?;
         }
@@ -125,6 +139,7 @@ impl Request {
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),
             Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
+            Self::ConfigureExtendedAlerts(settings) => alerts::configure(host, Some(*settings)),
             Self::TestAlerts => alerts::test(host),
         }
     }

@@ -43,6 +43,29 @@ impl Ledger {
         }
     }
 
+    /// Lets each of `members` count what `group` has as sent, and `group` what all of them have.
+    /// Release 0.2 knows only the group of all mail recipients.
+    pub fn share(&mut self, group: &str, members: &[String], now: i64) {
+        let entries = |ledger: &Self, channel: &str| ledger.sent.get(channel).cloned();
+        let only = |channel: &str, entries: Option<_>| Self {
+            first: 0,
+            sent: BTreeMap::from_iter(entries.map(|entries| (channel.to_owned(), entries))),
+        };
+        for member in members {
+            self.merge(only(member, entries(self, group)), now);
+        }
+        let mut common = members.first().and_then(|member| entries(self, member));
+        if let Some(common) = &mut common {
+            common.retain(|key, entry| members.iter().all(|m| self.has(m, key, entry.firing)));
+        }
+        self.merge(only(group, common), now);
+    }
+
+    /// Whether the channel's last message about a problem has this state. No message counts as resolved.
+    pub fn has(&self, channel: &str, key: &str, firing: bool) -> bool {
+        self.firing(channel).any(|(sent, _)| sent == key) == firing
+    }
+
     pub fn firing(&self, channel: &str) -> impl Iterator<Item = (&String, &Problem)> {
         let entries = self.sent.get(channel).into_iter().flatten();
         entries.filter_map(|(key, entry)| entry.firing.then_some((key, &entry.problem)))
@@ -105,5 +128,22 @@ mod tests {
         first.merge(second, 1000);
         assert!(send(&mut first, &BTreeMap::new(), true, 1000).is_empty());
         assert_eq!(first.changes("mail", &problems, |_| true).len(), 1);
+    }
+
+    #[test]
+    fn recipients_continue_a_ledger_of_release_0_2_and_keep_it_current() {
+        let old = r#"{"first":0,"sent":{"mail":{"down":{"firing":true,"version":10,
+            "problem":{"alert":"HiveHostDown","subject":"a","summary":"host a is down","series":[]}}}}}"#;
+        let mut ledger: Ledger = serde_json::from_str(old).unwrap();
+        let mut firing_after = |resolved: Option<&str>| {
+            if let Some(channel) = resolved {
+                ledger.record(channel, "down".into(), Problem::default(), false, 20);
+            }
+            ledger.share("mail", &["a".into(), "b".into()], 20);
+            ["mail", "a", "b"].map(|channel| ledger.has(channel, "down", true))
+        };
+        assert_eq!(firing_after(None), [true, true, true]);
+        assert_eq!(firing_after(Some("a")), [true, false, true]);
+        assert_eq!(firing_after(Some("b")), [false, false, false]);
     }
 }

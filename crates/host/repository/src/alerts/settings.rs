@@ -55,6 +55,15 @@ pub struct Mail {
     pub user: Option<String>,
     /// Its password.
     pub password: Option<String>,
+    /// Whether `smtp://` requires STARTTLS; by default, if there is a login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<bool>,
+}
+
+impl Mail {
+    pub(super) fn requires_tls(&self) -> bool {
+        self.tls == Some(true) || self.user.is_some() || self.server.contains('@')
+    }
 }
 
 impl Settings {
@@ -72,7 +81,7 @@ impl Settings {
         // Hosts ignore unknown keys, so that releases can be mixed; the inventory must not have any.
         for (pointer, keys) in [
             ("", "webhook format headers mail heartbeat delay_seconds"),
-            ("/mail", "server from to user password"),
+            ("/mail", "server from to user password tls"),
             ("/headers", ""),
         ] {
             let Some(part) = value.pointer(pointer) else {
@@ -95,6 +104,11 @@ impl Settings {
         let settings: Self = serde_json::from_value(value)?;
         settings.validate()?;
         Ok(settings)
+    }
+
+    /// Whether a key is set that release 0.2 would ignore.
+    pub fn is_extended(&self) -> bool {
+        self.mail.as_ref().is_some_and(|mail| mail.tls.is_some())
     }
 
     pub(super) fn validate(&self) -> Result {
@@ -140,6 +154,10 @@ impl Settings {
             if mail.user.is_some() != mail.password.is_some() {
                 fail!("set both `mail.user` and `mail.password`, or neither");
             }
+            if mail.tls == Some(false) && (mail.requires_tls() || mail.server.starts_with("smtps"))
+            {
+                fail!("`mail.tls` cannot be false with a login or with smtps://");
+            }
         }
         if self.delay_seconds > Some(MAX_DELAY_SECONDS) {
             fail!("`delay_seconds` must be at most {MAX_DELAY_SECONDS}");
@@ -174,6 +192,10 @@ mod tests {
                 "header",
             ),
             (mail("c@d\r\nBcc: e@f"), "plain addresses"),
+            (
+                json!({"mail": {"server": "smtp://u:secret@m", "from": "a@b", "to": "c@d", "tls": false}}),
+                "cannot be false",
+            ),
         ] {
             let error = Settings::from_variable(value).unwrap_err().to_string();
             assert!(

@@ -140,7 +140,7 @@ pub fn notices(root: &Path) -> Vec<String> {
             .iter()
             .flat_map(|config| coverage::notices(root, config)),
     );
-    notices.extend(crate::alerts::notice(root));
+    notices.extend(crate::alerts::notices(root));
     notices
 }
 

@@ -57,7 +57,7 @@ fn each_problem_causes_one_alert_and_one_resolution() {
         };
         Vec::from_iter(received(receiver, "/hook").into_iter().map(describe))
     };
-    let mut seen = 0;
+    let (mut seen, mut mails) = (0, 0);
     let mut expect = |new: &[&str]| {
         wait(new[0], || {
             (alerts().len() >= seen + new.len()).then_some(())
@@ -68,7 +68,9 @@ fn each_problem_causes_one_alert_and_one_resolution() {
         arrived.sort();
         assert_eq!(arrived, new);
         seen += new.len();
-        assert_eq!(received(receiver, "mail").len(), seen);
+        // One mail for each recipient, however many problems it covers.
+        mails += 2;
+        assert_eq!(received(receiver, "mail").len(), mails);
     };
     let link = |host: &str, state: &str| stage.switch.ip(&["link", "set", host, state]);
 
@@ -108,15 +110,11 @@ fn each_problem_causes_one_alert_and_one_resolution() {
     wait("a heartbeat", || {
         (received(receiver, "/beat").len() > beats).then_some(())
     });
-    let mail = &received(receiver, "mail")[1];
+    let mail = &received(receiver, "mail")[3];
     assert_eq!(mail["body"], "[PROBLEM] test private: host h3 is down");
     assert_eq!(
         mail["envelope"],
-        json!([
-            "MAIL FROM:<hive@test>",
-            "RCPT TO:<a@test>",
-            "RCPT TO:<b@test>"
-        ])
+        json!(["MAIL FROM:<hive@test>", "RCPT TO:<b@test>"])
     );
 
     let text = "[TEST] test private: alerts from h1.test arrive";

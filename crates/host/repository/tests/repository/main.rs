@@ -5,6 +5,7 @@
 mod alerts;
 mod backups;
 mod cli;
+mod delivery;
 mod gslb;
 mod logs;
 mod lone_host;
