@@ -194,7 +194,7 @@ pub(crate) mod tests {
                 header.set_mode(0o644);
                 header.set_uid(0);
                 header.set_gid(0);
-                header.set_mtime(0);
+                header.set_mtime(1_700_000_000);
                 tar.append_data(&mut header, path, *content).unwrap();
             }
             tar.into_inner().unwrap()

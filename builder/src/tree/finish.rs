@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use hive_inventory::disk::FACTORY_VAR;
+use hive_inventory::disk::{FACTORY_VAR, PACKAGE_DATE};
 use hive_inventory::image::ImageSettings;
 
 use super::database::ADMIN_DIR;
@@ -61,6 +61,13 @@ pub fn kernel_records(root: &Path, kernel: &[Unpacked]) -> Result<()> {
         }
     }
     fs::write(&status, text).context("writing dpkg's status")
+}
+
+/// Records the date of the newest package, from which the image's age counts. A build time would not be reproducible.
+pub(super) fn package_date<'a>(root: &Path, all: impl Iterator<Item = &'a Unpacked>) -> Result<()> {
+    let date = all.map(|package| package.date).max().unwrap_or(0);
+    let path = root.join(PACKAGE_DATE.trim_start_matches('/'));
+    put(&path, 0o644, format!("{date}\n").as_bytes())
 }
 
 /// Lays the recipe's files and our own programs over the tree.

@@ -100,6 +100,7 @@ pub fn build(task: &RootTask, progress: &dyn Progress) -> Result<()> {
     fs::write(task.out.join("drbd-version"), drbd.text().trim())
         .context("writing the version of the DRBD module")?;
     finish::package_list(&unpacked, &kernel, &task.out)?;
+    finish::package_date(root, unpacked.iter().chain(&kernel))?;
     finish::scrub(root)?;
     finish::time_zones(root, &task.out)?;
     finish::rearrange(root)?;

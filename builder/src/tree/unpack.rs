@@ -39,6 +39,8 @@ pub struct Unpacked {
     pub scripts: BTreeMap<String, Vec<u8>>,
     /// Its files and folders with a leading slash, as dpkg lists them.
     pub paths: Vec<String>,
+    /// The Unix time of its newest file. Debian's packages have none after their last changelog entry.
+    pub(super) date: u64,
     dirs: Vec<(PathBuf, Attributes)>,
     files: Vec<PathBuf>,
 }
@@ -127,6 +129,7 @@ fn one(root: &Path, package: &PackageFile, owners: Owners) -> Result<Unpacked> {
         control: deb.control.clone(),
         scripts: deb.scripts.clone(),
         paths: Vec::new(),
+        date: 0,
         dirs: Vec::new(),
         files: Vec::new(),
     };
@@ -137,6 +140,7 @@ fn one(root: &Path, package: &PackageFile, owners: Owners) -> Result<Unpacked> {
     for entry in entries {
         let mut entry = entry.with_context(|| format!("reading the files of {}", package.name))?;
         let listed = entry.path().context("reading a path")?.into_owned();
+        unpacked.date = unpacked.date.max(entry.header().mtime().unwrap_or(0));
         write_entry(root, &mut entry, owners, &mut unpacked)
             .with_context(|| format!("unpacking {} of {}", listed.display(), package.name))?;
     }
@@ -357,6 +361,7 @@ fn settle_files(
                     control: Control::default(),
                     scripts: BTreeMap::new(),
                     paths: Vec::new(),
+                    date: 0,
                     dirs: Vec::new(),
                     files: Vec::new(),
                 };
@@ -422,6 +427,16 @@ mod tests {
             path,
             sha256: sha256_hex(&bytes),
         }
+    }
+
+    #[test]
+    fn the_image_records_the_date_of_its_newest_package() {
+        let (dir, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let packages = [file(dir.path(), "Package: a\n", &[("usr/bin/a", b"a")])];
+        let unpacked = unpack(root.path(), &packages, Owners::Mine, &|_| {}).unwrap();
+        super::super::finish::package_date(root.path(), unpacked.iter()).unwrap();
+        let text = fs::read_to_string(root.path().join("usr/lib/hive/package-date"));
+        assert_eq!(text.unwrap(), "1700000000\n");
     }
 
     #[test]

@@ -91,6 +91,8 @@ pub const RUN_STATUS: &str = "/run/hive/status.json";
 pub const RUN_FOLLOW: &str = "/run/hive/follow.json";
 /// In the root file system: what packages put under `/var`, copied to an empty state partition.
 pub const FACTORY_VAR: &str = "/usr/share/factory/var";
+/// The Unix time of the image's newest package. Images of release 0.2 lack it.
+pub const PACKAGE_DATE: &str = "/usr/lib/hive/package-date";
 
 /// GUID text of the root partition that carries the tree with this root hash: its first 128 bits,
 /// as the Discoverable Partitions Specification pairs them.
