@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use hive_inventory::disk::PACKAGE_DATE;
 use hive_inventory::node::NodeStatus;
 use hive_system::{Failure, Program};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,10 @@ use x509_parser::pem::Pem;
 use crate::error::Result;
 use crate::files;
 use crate::host::{Host, TLS_AUTHORITY, TLS_CERTIFICATE};
+use crate::report::Stage;
 
+/// Debian's point releases come about every two months.
+const DEFAULT_MAX_IMAGE_AGE_DAYS: u32 = 90;
 const SMART: &str = "/run/hive/smart.json";
 const SMART_TIMEOUT: Duration = Duration::from_secs(120);
 /// The upgrade agent's record. Its fields are only ever added to.
@@ -34,9 +38,18 @@ pub struct Machine {
     /// When each certificate expires, in Unix time.
     pub certificates: BTreeMap<String, i64>,
     pub rolled_back: bool,
+    /// The Unix time of the image's newest package.
+    pub package_date: Option<i64>,
+    /// The alert setting, if this host has it.
+    pub max_image_age_days: Option<u32>,
 }
 
 impl Machine {
+    /// In seconds.
+    pub fn image_age(&self, now: jiff::Timestamp) -> Option<i64> {
+        Some(now.as_second().saturating_sub(self.package_date?).max(0))
+    }
+
     pub fn local(host: &Host, status: Option<&NodeStatus>) -> Self {
         let space = files::space(&host.path("/var")).ok();
         let expiry = |(name, path): (&str, &str)| {
@@ -47,12 +60,25 @@ impl Machine {
             Some((name.to_owned(), times.min()?))
         };
         let smart = files::read_json(&host.path(SMART));
+        let date = fs::read_to_string(host.path(PACKAGE_DATE)).unwrap_or_default();
         Self {
+            package_date: date.trim().parse().ok(),
+            max_image_age_days: crate::alerts::max_image_age_days(&host.root),
             disk_used: space.map(|space| 1.0 - space.free as f64 / space.total.max(1) as f64),
             smart: smart.ok().flatten().unwrap_or_default(),
             certificates: CERTIFICATES.into_iter().filter_map(expiry).collect(),
             rolled_back: was_rolled_back(host, status).unwrap_or(false),
         }
+    }
+}
+
+/// The age in seconds beyond which an image is outdated. Only the hosts that may send alerts know the setting.
+pub fn max_image_age(stage: &Stage) -> i64 {
+    let mut reports = stage.reports();
+    let days = reports.find_map(|(_, report)| report.machine.as_ref()?.max_image_age_days);
+    match days.unwrap_or(DEFAULT_MAX_IMAGE_AGE_DAYS) {
+        0 => i64::MAX,
+        days => i64::from(days) * 24 * 3600,
     }
 }
 

@@ -6,7 +6,7 @@ use hive_inventory::follow::AddressState;
 use hive_inventory::volumes::VolumesReport;
 
 use crate::host::{Host, short_name};
-use crate::machine::Machine;
+use crate::machine::{Machine, max_image_age};
 use crate::report::Stage;
 
 /// A gauge.
@@ -46,6 +46,8 @@ metrics! {
     DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
     SMART_HEALTHY "hive_smart_healthy" ["host", "device"] "Whether the disk passes its SMART self-assessment";
     ROLLED_BACK "hive_upgrade_rolled_back" ["host"] "Whether the last upgrade failed and was rolled back";
+    IMAGE_AGE "hive_image_age_seconds" ["host"] "Age of the newest package in the host image";
+    IMAGE_OUTDATED "hive_image_outdated" ["host"] "Whether that age exceeds max_image_age_days";
     CERTIFICATE_EXPIRY "hive_certificate_expiry_seconds" ["host", "certificate"] "Time until the certificate expires";
     LOG_ERRORS "hive_log_errors" ["service"] "Log lines that matched monitor_error in the last 8 hours";
 }
@@ -194,6 +196,10 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         }
         if let Some(machine) = &report.machine {
             samples.add_machine(host, machine, now);
+            if let Some(age) = machine.image_age(now) {
+                *samples.at(IMAGE_AGE, &[host]) = age as f64;
+                *samples.at(IMAGE_OUTDATED, &[host]) = (age > max_image_age(stage)).into();
+            }
         }
         for target in &report.restores {
             *samples.at(RESTORE_UNFINISHED, &[target]) = 1.0;

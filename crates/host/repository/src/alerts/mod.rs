@@ -88,6 +88,10 @@ pub(crate) fn is_configured(root: &Path) -> bool {
     Deployed::load(root).settings.is_some()
 }
 
+pub(crate) fn max_image_age_days(root: &Path) -> Option<u32> {
+    Deployed::load(root).settings?.max_image_age_days
+}
+
 fn clear_failures(host: &Host) -> Result {
     files::remove(&host.path(FAILURE))?;
     files::remove(&host.path(REFUSED))

@@ -50,6 +50,7 @@ const RULES: &[Rule] = rules! {
     HiveBackupDoubtful BACKUP_WARNING Is(1.0), Some("backup"), "backup {} shrank, or files changed while it ran";
     HiveRestoreUnfinished RESTORE_UNFINISHED Is(1.0), Some("target"), "the restore of {} is unfinished";
     HiveUpgradeRolledBack ROLLED_BACK Is(1.0), Some("host"), "the upgrade of {} was rolled back";
+    HiveImageOutdated IMAGE_OUTDATED Is(1.0), None, "a host image is due for an update";
     HiveCertificateExpiring CERTIFICATE_EXPIRY Below(30.0 * 24.0 * HOUR), Some("certificate"), "a {} certificate expires within 30 days";
 };
 

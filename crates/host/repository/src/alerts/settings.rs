@@ -25,6 +25,9 @@ pub struct Settings {
     pub heartbeat: Option<String>,
     /// How long a problem, or its absence, must last before it is reported.
     pub delay_seconds: Option<u32>,
+    /// The age of a host's newest package that raises an alert; 0 for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_image_age_days: Option<u32>,
 }
 
 /// The body of a webhook request.
@@ -80,7 +83,10 @@ impl Settings {
         }
         // Hosts ignore unknown keys, so that releases can be mixed; the inventory must not have any.
         for (pointer, keys) in [
-            ("", "webhook format headers mail heartbeat delay_seconds"),
+            (
+                "",
+                "webhook format headers mail heartbeat delay_seconds max_image_age_days",
+            ),
             ("/mail", "server from to user password tls"),
             ("/headers", ""),
         ] {
@@ -108,7 +114,8 @@ impl Settings {
 
     /// Whether a key is set that release 0.2 would ignore.
     pub fn is_extended(&self) -> bool {
-        self.mail.as_ref().is_some_and(|mail| mail.tls.is_some())
+        self.max_image_age_days.is_some()
+            || self.mail.as_ref().is_some_and(|mail| mail.tls.is_some())
     }
 
     pub(super) fn validate(&self) -> Result {

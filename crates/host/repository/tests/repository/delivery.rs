@@ -120,3 +120,21 @@ fn the_test_detects_an_unknown_heartbeat_and_a_server_without_tls() {
     stdout(test(json!({ "mail": mail })));
     assert_fails(heartbeat("beat"), "port 9");
 }
+
+#[test]
+fn an_image_is_reported_once_it_is_older_than_the_setting() {
+    let Some(host) = start() else { return };
+    host.sh("mkdir -p usr/lib/hive; date +%s -d '100 days ago' >usr/lib/hive/package-date");
+    let webhook = format!("http://{ADDRESS}:8080/hook");
+    for (days, outdated) in [(None, 1), (Some(101), 0), (Some(0), 0), (Some(99), 1)] {
+        let settings = json!({"webhook": webhook, "delay_seconds": 0, "max_image_age_days": days});
+        configure(&host, settings);
+        let metrics = host.sh("hived metrics");
+        assert!(metrics.contains(&format!("hive_image_outdated{{host=\"h3\"}} {outdated}")));
+        assert!(metrics.contains("hive_image_age_seconds{host=\"h3\"} 864"));
+    }
+    host.sh("hived agent >agent.log 2>&1 &");
+    host.wait_until("grep 'firing.*HiveImageOutdated' /run/received");
+    host.sh("date +%s >usr/lib/hive/package-date");
+    host.wait_until("grep 'resolved.*HiveImageOutdated' /run/received");
+}

@@ -40,6 +40,8 @@ tests:
       - {series: 'hive_restore_unfinished{job="j", instance="2", target="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_upgrade_rolled_back{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_upgrade_rolled_back{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_image_outdated{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_image_outdated{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="1", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="2", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
     alert_rule_test:
@@ -97,6 +99,9 @@ tests:
       - {alertname: HiveUpgradeRolledBack, eval_time: 6m}
       - {alertname: HiveUpgradeRolledBack, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'the upgrade of a was rolled back'}}]}
       - {alertname: HiveUpgradeRolledBack, eval_time: 13m}
+      - {alertname: HiveImageOutdated, eval_time: 6m}
+      - {alertname: HiveImageOutdated, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'a host image is due for an update'}}]}
+      - {alertname: HiveImageOutdated, eval_time: 13m}
       - {alertname: HiveCertificateExpiring, eval_time: 6m}
       - {alertname: HiveCertificateExpiring, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, certificate: host}, exp_annotations: {summary: 'a host certificate expires within 30 days'}}]}
       - {alertname: HiveCertificateExpiring, eval_time: 13m}
