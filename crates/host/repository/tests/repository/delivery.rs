@@ -38,7 +38,7 @@ fn lost_hosts_cause_one_message_despite_bad_recipients_and_a_rate_limit() {
         &host,
         json!({"webhook": webhook, "format": "slack", "mail": mail, "delay_seconds": 1}),
     );
-    host.sh("touch /run/full; hived agent >agent.log 2>&1 &");
+    host.sh("touch /run/full; exec >agent.log 2>&1; hived agent &");
     let mails = || {
         let recipient = |mail: Value| mail["envelope"][1].as_str().unwrap().to_owned();
         Vec::from_iter(received(&host, "mail").into_iter().map(recipient))
@@ -78,7 +78,7 @@ fn json_documents_stay_separate_and_respect_retry_after() {
     let Some(host) = start() else { return };
     let webhook = format!("http://{ADDRESS}:8080/limited");
     configure(&host, json!({"webhook": webhook, "delay_seconds": 0}));
-    host.sh("hived agent >agent.log 2>&1 &");
+    host.sh("exec >agent.log 2>&1; hived agent &");
     wait("two documents", || {
         (received(&host, "/limited").len() >= 2).then_some(())
     });
@@ -133,7 +133,7 @@ fn an_image_is_reported_once_it_is_older_than_the_setting() {
         assert!(metrics.contains(&format!("hive_image_outdated{{host=\"h3\"}} {outdated}")));
         assert!(metrics.contains("hive_image_age_seconds{host=\"h3\"} 864"));
     }
-    host.sh("hived agent >agent.log 2>&1 &");
+    host.sh("exec >agent.log 2>&1; hived agent &");
     host.wait_until("grep 'firing.*HiveImageOutdated' /run/received");
     host.sh("date +%s >usr/lib/hive/package-date");
     host.wait_until("grep 'resolved.*HiveImageOutdated' /run/received");
