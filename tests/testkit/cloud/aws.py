@@ -21,6 +21,7 @@ from moto.efs.models import efs_backends
 from moto.elbv2.models import elbv2_backends
 from moto.moto_server.werkzeug_app import create_backend_app
 
+CROSS_ZONE = "load_balancing.cross_zone.enabled"
 BLOCK = 512 << 10
 Forward = Callable[[], Response]
 # These name the operator's network or subnets without changing them.
@@ -371,10 +372,16 @@ class Cloud(Emulator):
     def group_of(self, listener: Any) -> Any:
         return self.elb.target_groups[listener.default_actions[0].data["TargetGroupArn"]]
 
+    def use_balancer_of_0_2(self) -> None:
+        for group in self.elb.target_groups.values():
+            group.attributes[CROSS_ZONE] = "true"
+
     def balancer(self) -> Json | None:
         for balancer in self.elb.load_balancers.values():
             groups = [self.group_of(listener) for listener in self.listeners()]
             assert all(group.attributes["preserve_client_ip.enabled"] == "true" for group in groups)
+            # With preserved client addresses, connections through two zones could collide.
+            assert all(group.attributes[CROSS_ZONE] != "true" for group in groups)
             [targets] = {tuple(sorted(target["Id"] for target in group.targets.values())) for group in groups}
             zones = {subnet.availability_zone for subnet in balancer.subnets}
             for launch in self.launched.values():

@@ -288,10 +288,26 @@ class Cloud(Emulator):
         items = (item for path, item in self.resources.items.items() if type_of(path) not in CHILDREN)
         return {item["id"]: item["tags"] for item in items if item["id"] not in self.foreign}
 
+    def tcp_rules(self) -> list[Json]:
+        balancers = self.resources.all("loadBalancers")
+        rules = (rule["properties"] for item in balancers for rule in item["properties"]["loadBalancingRules"])
+        return [rule for rule in rules if rule["protocol"] == "Tcp"]
+
+    def idle_timeouts(self) -> list[int]:
+        return [rule["idleTimeoutInMinutes"] for rule in self.tcp_rules()]
+
+    def set_idle_timeout(self, minutes: int) -> None:
+        self.tcp_rules()[0]["idleTimeoutInMinutes"] = minutes
+
+    def use_balancer_of_0_2(self) -> None:
+        for rule in self.tcp_rules():
+            rule.update(enableTcpReset=False, idleTimeoutInMinutes=4)
+
     def balancer(self) -> Json | None:
         for balancer in (item["properties"] for item in self.resources.all("loadBalancers")):
             address = balancer["frontendIPConfigurations"][0]["properties"]["publicIPAddress"]
             rules = [rule["properties"] for rule in balancer["loadBalancingRules"]]
+            assert all(rule.get("enableTcpReset") for rule in self.tcp_rules()), "idle connections would hang"
             interfaces = self.resources.all("networkInterfaces")
             configurations = (item["properties"]["ipConfigurations"][0]["properties"] for item in interfaces)
             return {

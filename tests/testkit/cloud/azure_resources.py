@@ -166,6 +166,8 @@ class Resources:
         for rule in (rule["properties"] for rule in properties["loadBalancingRules"]):
             references = {rule[key]["id"] for key in ("frontendIPConfiguration", "backendAddressPool", "probe")}
             assert references <= self.parts(path)
+            assert 4 <= rule.setdefault("idleTimeoutInMinutes", 4) <= 100
+            assert rule["protocol"] == "Tcp" or not rule.get("enableTcpReset")
 
     def put_availabilitySets(self, path: str, item: Json, properties: Json) -> None:
         assert item["sku"]["name"] == "Aligned" and properties["platformFaultDomainCount"] == 2

@@ -149,7 +149,7 @@ class Cloud(Emulator):
             validate(call.method, call.response_schema, result, "response", is_request=False)
             return reply(200, result)
         if call.method == "compute.regions.get":
-            metrics = ["CPUS", "N2_CPUS", "STATIC_ADDRESSES", "SSD_TOTAL_GB"]
+            metrics = ["CPUS", "N2_CPUS", "STATIC_ADDRESSES", "SSD_TOTAL_GB", "EXTERNAL_NETWORK_LB_FORWARDING_RULES"]
             return reply(200, {"quotas": [{"metric": m, "limit": float(self.limit), "usage": 0.0} for m in metrics]})
         is_compute = call.method.startswith("compute")
         result = self.compute.handle(call) if is_compute else self.forward(call, request)
@@ -241,6 +241,22 @@ class Cloud(Emulator):
         items = [item for collection in LABELED for item in self.compute.all(collection).values()]
         items += [*self.disks(), *self.filestore.instances.values()]
         return {item.get("selfLink") or item.get("name") or item["diskName"]: item.get("labels", {}) for item in items}
+
+    def forwarding_rules(self) -> list[str]:
+        return sorted(",".join(rule["ports"]) for rule in self.compute.all("forwardingRules").values())
+
+    def use_balancer_of_0_2(self) -> None:
+        """Names each instance group after its zone alone."""
+        for path, group in self.compute.all("instanceGroups").items():
+            tags = json.loads(group["description"])
+            zone = tags["name"].split("/")[0]
+            old = path[: path.rindex(zone) + len(zone)]
+            group.update(name=old.rsplit("/", 1)[1], selfLink=LINK + old, description=json.dumps({**tags, "name": zone}))
+            self.compute.items[old] = self.compute.items.pop(path)
+            self.compute.members[old] = self.compute.members.pop(path)
+            for service in self.compute.all("backendServices").values():
+                for backend in service["backends"]:
+                    backend["group"] = backend["group"].replace(path, old)
 
     def balancer(self) -> Json | None:
         for service in self.compute.all("backendServices").values():

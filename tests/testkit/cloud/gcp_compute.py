@@ -156,11 +156,17 @@ class Compute:
         for backend in item["backends"]:
             assert backend["group"].startswith(LINK) and backend["group"].removeprefix(LINK) in self.items
             assert backend["balancingMode"] == "CONNECTION"
+        members = [link for backend in item["backends"] for link in self.members[backend["group"].removeprefix(LINK)]]
+        assert len(members) == len(set(members)), "an instance is in two load-balanced groups"
         item["fingerprint"] = uuid.uuid4().hex
 
     def insert_forwardingRules(self, path: str, item: Json) -> None:
         assert item["backendService"] in self.all("backendServices") and item["IPProtocol"] in ("TCP", "UDP")
         assert item["networkTier"] == self.address(item["IPAddress"])["networkTier"]
+        assert 1 <= len(item["ports"]) <= 5 and all(port.isdigit() for port in item["ports"])
+        for other in self.all("forwardingRules").values():
+            if (other["IPAddress"], other["IPProtocol"]) == (item["IPAddress"], item["IPProtocol"]):
+                assert not set(other["ports"]) & set(item["ports"])
 
     def address(self, ip: str) -> Json:
         [address] = (item for item in self.all("addresses").values() if item["address"] == ip)
@@ -170,6 +176,9 @@ class Compute:
         for link in (member["instance"] for member in body["instances"]):
             assert self.get(link.removeprefix(LINK))["zone"] == LINK + group.rsplit("/", 2)[0]
             assert (link in self.members[group]) == (verb == "removeInstances")
+            subnet = LINK + self.get(link.removeprefix(LINK))["networkInterfaces"][0]["subnetwork"]
+            if self.items[group].setdefault("subnetwork", subnet) != subnet:
+                raise error(400, "wrongSubnetwork", link)
             self.members[group] ^= {link}
 
     def resize(self, path: str, gib: str) -> None:

@@ -12,6 +12,55 @@ tests! {
     #[ignore = "suite cloud-api"] the_load_balancer_converges_after_a_failure_at_each_call: [aws AWS, gcp GCP, azure AZURE];
     #[ignore = "suite cloud-api"] the_load_balancer_survives_transient_failures: [aws AWS, gcp GCP, azure AZURE];
     #[ignore = "suite cloud-api"] the_load_balancer_leaves_foreign_resources: [aws AWS, gcp GCP, azure AZURE];
+    #[ignore = "suite cloud-api"] a_load_balancer_of_release_0_2_is_updated_in_place: [aws AWS, gcp GCP, azure AZURE];
+    #[ignore = "suite cloud-api"] forwarding_rules_hold_five_ports_and_are_not_replaced: [gcp GCP];
+    #[ignore = "suite cloud-api"] a_changed_idle_timeout_is_kept: [azure AZURE];
+}
+
+fn a_load_balancer_of_release_0_2_is_updated_in_place(site: &Site<'_>) {
+    publish(site, "'80:80'", "");
+    site.stage(3, &format!("{TWO_SUBNETS}\nload_balancer: true"));
+    site.ok("build-infra");
+    site.cloud.call::<()>(json!(["use_balancer_of_0_2"]));
+    if site.vendor.provider == "gcp" {
+        site.changes_nothing("build-infra", "No changes.");
+    }
+    assert!(!site.ok("build-infra").contains("delete"));
+    assert_balances(site, &["80/tcp"], 3);
+    // The fourth host is in the zone of the first, and in the other subnet.
+    site.edit("number_of_hosts: 3", "number_of_hosts: 4");
+    site.ok("build-infra");
+    assert_balances(site, &["80/tcp"], 4);
+    site.changes_nothing("build-infra", "No changes.");
+    site.ok(DESTROY);
+    assert_eq!(site.counts(), [].into());
+}
+
+fn forwarding_rules_hold_five_ports_and_are_not_replaced(site: &Site<'_>) {
+    let rules = || {
+        site.ok("build-infra");
+        site.cloud.call::<Vec<String>>(json!(["forwarding_rules"]))
+    };
+    site.stage(
+        1,
+        "load_balancer: true\nfirewall: {allow: [{ports: [801-806]}]}",
+    );
+    assert_contains(&site.ok("doctor cloud"), "FORWARDING_RULES: 2 needed");
+    assert_eq!(rules(), ["801,802,803,804,805", "806"]);
+    site.edit("801-806", "443, 802");
+    assert_eq!(rules(), ["443", "801,802,803,804,805"]);
+    assert!(!site.rules().join("\n").contains("801"));
+    site.changes_nothing("build-infra", "No changes.");
+}
+
+fn a_changed_idle_timeout_is_kept(site: &Site<'_>) {
+    add_load_balancer(site);
+    site.ok("build-infra");
+    site.cloud.call::<()>(json!(["set_idle_timeout", 10]));
+    publish(site, "'80:80', '443:443'", "");
+    site.ok("build-infra");
+    let minutes: Vec<u32> = site.cloud.call(json!(["idle_timeouts"]));
+    assert_eq!(minutes, [10, 30]);
 }
 
 fn the_load_balancer_follows_ports_and_hosts(site: &Site<'_>) {

@@ -19,10 +19,12 @@ use crate::cloud::tags::fingerprint;
 
 /// One listener serves a port that has both protocols.
 const BOTH: &str = "tcp_udp";
+const CROSS_ZONE: &str = "load_balancing.cross_zone.enabled";
 const ATTRIBUTES: [(&str, &str); 2] = [
     // Otherwise the security group would see the load balancer as the source.
     ("preserve_client_ip.enabled", "true"),
-    ("load_balancing.cross_zone.enabled", "true"),
+    // That is off by default. Otherwise two connections from one client port could collide on a host.
+    (CROSS_ZONE, "use_load_balancer_configuration"),
 ];
 
 /// The parameters of a request.
@@ -131,6 +133,15 @@ fn target_changes(aws: &Aws<'_>, group: &str) -> Result<[Vec<Ipv4Addr>; 2]> {
         .collect();
     let wanted = BTreeSet::from_iter(aws.spec.nodes().map(|host| host.private_ip));
     Ok([&wanted - &present, &present - &wanted].map(Vec::from_iter))
+}
+
+/// Whether a group has the setting of release 0.2. A policy written for that release does not allow the query.
+fn forces_cross_zone(aws: &Aws<'_>, group: &str) -> Result<bool> {
+    let response =
+        Request::with("TargetGroupArn", group).send(aws, "DescribeTargetGroupAttributes");
+    let response = allow(Class::Denied, response)?.unwrap_or_default();
+    let mut attributes = response.list("Attributes").iter();
+    Ok(attributes.any(|pair| pair.text("Key") == CROSS_ZONE && pair.text("Value") == "true"))
 }
 
 /// The subnets that the load balancer needs, given that it has the `present` ones: at most one per zone.
@@ -243,7 +254,8 @@ impl BalancerService for Aws<'_> {
             if group.text("VpcId") == vpc
                 && group.text("TargetGroupName") == group_name(self, &port)
             {
-                let is_current = target_changes(self, id)?.iter().all(Vec::is_empty);
+                let is_current = target_changes(self, id)?.iter().all(Vec::is_empty)
+                    && !forces_cross_zone(self, id)?;
                 (observed.resources).push(
                     Resource::new(Kind::TargetGroup, port)
                         .id(id)

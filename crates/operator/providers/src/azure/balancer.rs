@@ -17,12 +17,16 @@ use crate::cloud::resource::{Kind, Observed, Property, Resource};
 const NAME: &str = "hive";
 const POOLS: &str = "loadBalancerBackendAddressPools";
 const RULES: &str = "loadBalancingRules";
+const IDLE_TIMEOUT: &str = "idleTimeoutInMinutes";
+const AZURE_IDLE_MINUTES: u64 = 4;
+const IDLE_MINUTES: u64 = 30;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Fields {
     ip_address: Option<String>,
-    load_balancing_rules: Vec<Item>,
+    load_balancing_rules: Vec<Item<Fields>>,
+    enable_tcp_reset: bool,
     ip_configurations: Vec<Item<Fields>>,
     load_balancer_backend_address_pools: Vec<Item>,
 }
@@ -45,17 +49,33 @@ fn is_own_rule(name: &str) -> bool {
         .any(|protocol| name.starts_with(&format!("{NAME}-{protocol}-")))
 }
 
-fn rules(azure: &Azure<'_>) -> impl Iterator<Item = Value> {
-    azure.spec.forwarded.iter().map(|port| {
-        json!({"name": rule_name(port), "properties": {
-            "protocol": if port.protocol == "tcp" { "Tcp" } else { "Udp" },
-            "frontendPort": port.port,
-            "backendPort": port.port,
-            "frontendIPConfiguration": {"id": child(azure, "frontendIPConfigurations")},
-            "backendAddressPool": {"id": pool(azure)},
-            "probe": {"id": child(azure, "probes")},
-        }})
-    })
+/// The stage's rules. Those that are `present` keep what the operator has changed.
+fn rules(azure: &Azure<'_>, present: &Value) -> Vec<Value> {
+    let rule = |port: &Forwarded| {
+        let name = rule_name(port);
+        let mut present = present.as_array().into_iter().flatten();
+        let old = present.find(|rule| rule["name"] == *name && rule["properties"].is_object());
+        let mut rule = old.cloned().unwrap_or_else(|| {
+            json!({"name": name, "properties": {
+                "protocol": if port.protocol == "tcp" { "Tcp" } else { "Udp" },
+                "frontendPort": port.port,
+                "backendPort": port.port,
+                "frontendIPConfiguration": {"id": child(azure, "frontendIPConfigurations")},
+                "backendAddressPool": {"id": pool(azure)},
+                "probe": {"id": child(azure, "probes")},
+            }})
+        });
+        // By default, Azure drops an idle connection without telling either end.
+        let properties = &mut rule["properties"];
+        if port.protocol == "tcp" && properties["enableTcpReset"] != true {
+            properties["enableTcpReset"] = true.into();
+            if properties[IDLE_TIMEOUT].as_u64() <= Some(AZURE_IDLE_MINUTES) {
+                properties[IDLE_TIMEOUT] = IDLE_MINUTES.into();
+            }
+        }
+        rule
+    };
+    azure.spec.forwarded.iter().map(rule).collect()
 }
 
 /// Replaces the members of a list for which `is_own` holds.
@@ -150,6 +170,10 @@ impl BalancerService for Azure<'_> {
             let (own, others): (BTreeSet<_>, BTreeSet<_>) =
                 names.partition(|name| is_own_rule(name));
             balancer.ready &= own == self.spec.forwarded.iter().map(rule_name).collect();
+            balancer.ready &= item.properties().load_balancing_rules.iter().all(|rule| {
+                !rule.name.starts_with(&format!("{NAME}-tcp-"))
+                    || rule.properties().enable_tcp_reset
+            });
             observed.resources.push(balancer);
             (observed.dependents).extend(
                 others
@@ -187,7 +211,7 @@ impl BalancerService for Azure<'_> {
                         "intervalInSeconds": HEALTH_INTERVAL,
                         "probeThreshold": HEALTH_THRESHOLD,
                     }}],
-                    RULES: Vec::from_iter(rules(self)),
+                    RULES: rules(self, &Value::Null),
                 });
                 self.put(
                     &id,
@@ -197,7 +221,9 @@ impl BalancerService for Azure<'_> {
             }
             Kind::Balancer => self.modify(&id, |body| {
                 let is_own = |rule: &Value| rule["name"].as_str().is_some_and(is_own_rule);
-                replace(&mut body["properties"][RULES], is_own, rules(self));
+                let list = &mut body["properties"][RULES];
+                let own = rules(self, list);
+                replace(list, is_own, own);
                 Ok(())
             })?,
             kind => bail!("an Azure load balancer has no {kind}"),

@@ -51,7 +51,7 @@ pub enum Kind {
     Association,
     BalancerAddress,
     HealthCheck,
-    /// The hosts behind one port on AWS, or in one zone on Google Cloud.
+    /// The hosts behind one port on AWS, or in one zone and subnet on Google Cloud.
     TargetGroup,
     Balancer,
     Listener,
@@ -154,6 +154,8 @@ pub enum Property {
     Protected,
     /// Present on an EFS file system that works, but whose backup setting differs.
     Outdated,
+    /// The subnet of an instance group's members.
+    Subnet,
 }
 
 impl fmt::Display for Property {
@@ -161,6 +163,7 @@ impl fmt::Display for Property {
         f.write_str(match self {
             Self::Cidr => "address range",
             Self::Zone => "zone",
+            Self::Subnet => "subnet",
             Self::InstanceType => "instance type",
             Self::PrivateIp => "private address",
             Self::PublicIp => "public address",

@@ -1,6 +1,7 @@
-//! The external passthrough Network Load Balancer: an instance group per zone and a forwarding rule per port.
+//! The external passthrough Network Load Balancer: an instance group per zone and subnet, and forwarding rules.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, bail};
 use hive_inventory::cloud::HEALTH_PORT;
@@ -10,11 +11,14 @@ use serde_json::{Map, Value, json};
 
 use super::client::{last_segment, path_of};
 use super::{Gcp, network};
-use crate::cloud::balancer::{BalancerService, HEALTH_INTERVAL, HEALTH_THRESHOLD, port_of};
+use crate::cloud::balancer::{
+    BalancerService, Forwarded, HEALTH_INTERVAL, HEALTH_THRESHOLD, port_of,
+};
 use crate::cloud::resource::{Kind, Observed, Property, Resource};
 
 /// Backends and group members take full links, whatever the endpoint is.
 const LINK: &str = "https://www.googleapis.com/compute/v1/";
+const PORTS_PER_RULE: usize = 5;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -25,6 +29,7 @@ struct Item {
     fingerprint: String,
     backends: Vec<Backend>,
     backend_service: String,
+    subnetwork: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,37 +53,76 @@ fn regional(gcp: &Gcp<'_>, kind: Kind) -> String {
     gcp.path(&format!("regions/{}/{collection}", gcp.spec.region))
 }
 
-/// The zone and the instance path of each swarm node. An existing instance may not be in the inventory's zone.
+/// The group and the instance path of each swarm node. An existing instance may not be where the inventory puts it.
+///
+/// A group takes one subnet, and is named `ZONE/SUBNET`. One of release 0.2 is named `ZONE`, and keeps its subnet's nodes.
 fn nodes(gcp: &Gcp<'_>, observed: &Observed) -> Vec<(String, String)> {
     let node = |host: &hive_site::Host| {
-        let instance = observed.find(Kind::Instance, host.short_name());
-        let zone = instance
-            .and_then(|i| i.get(Property::Zone))
-            .or(host.zone.as_deref())?;
+        let actual = |property| {
+            observed
+                .find(Kind::Instance, host.short_name())?
+                .get(property)
+        };
+        let zone = actual(Property::Zone).or(host.zone.as_deref())?;
+        let address = actual(Property::PrivateIp).and_then(|ip| ip.parse().ok());
+        let address = address.filter(|address: &Ipv4Addr| *address != host.private_ip);
+        let mut subnets = gcp.spec.stage.subnets.iter();
+        let subnet = address.and_then(|ip| subnets.find(|subnet| subnet.cidr.contains(&ip)));
+        let subnet = subnet.map_or(&host.subnet, |subnet| &subnet.name);
+        let old = observed.find(Kind::TargetGroup, zone);
+        let group = match old.and_then(|group| group.get(Property::Subnet)) {
+            Some(id) if observed.id(Kind::Subnet, subnet).ok() == Some(id) => zone.to_owned(),
+            _ => format!("{zone}/{subnet}"),
+        };
         let name = gcp.name(Kind::Instance, host.short_name());
-        Some((
-            zone.to_owned(),
-            gcp.path(&format!("zones/{zone}/instances/{name}")),
-        ))
+        Some((group, gcp.path(&format!("zones/{zone}/instances/{name}"))))
     };
     gcp.spec.nodes().filter_map(node).collect()
 }
 
-fn zones(gcp: &Gcp<'_>, observed: &Observed) -> BTreeSet<String> {
-    nodes(gcp, observed)
-        .into_iter()
-        .map(|(zone, _)| zone)
-        .collect()
+fn groups(gcp: &Gcp<'_>, observed: &Observed) -> BTreeSet<String> {
+    let nodes = nodes(gcp, observed).into_iter();
+    nodes.map(|(group, _)| group).collect()
 }
 
-fn group_path(gcp: &Gcp<'_>, zone: &str) -> String {
-    gcp.path(&format!(
-        "zones/{zone}/instanceGroups/{}",
-        gcp.name(Kind::TargetGroup, zone)
-    ))
+fn group_collection(gcp: &Gcp<'_>, group: &str) -> String {
+    let zone = group.split('/').next().unwrap_or(group);
+    gcp.path(&format!("zones/{zone}/instanceGroups"))
 }
 
-/// The instances to add to a zone's group and to remove from it. The operator's instances stay.
+fn group_path(gcp: &Gcp<'_>, group: &str) -> String {
+    let name = gcp.name(Kind::TargetGroup, group);
+    format!("{}/{name}", group_collection(gcp, group))
+}
+
+/// The forwarding rules, with names such as `80,443/tcp`.
+///
+/// A rule's ports cannot change, and replacing it would interrupt all of them. It therefore stays while any is
+/// wanted; the firewall closes the others.
+fn rule_names<'a>(
+    wanted: &BTreeSet<Forwarded>,
+    present: impl Iterator<Item = &'a str>,
+) -> Vec<String> {
+    let (mut names, mut missing) = (Vec::new(), wanted.clone());
+    for name in present {
+        let (ports, protocol) = name.split_once('/').unwrap_or_default();
+        let ports: Vec<u16> = ports.split(',').flat_map(str::parse).collect();
+        let count = missing.len();
+        missing.retain(|other| other.protocol != protocol || !ports.contains(&other.port));
+        if missing.len() < count {
+            names.push(name.to_owned());
+        }
+    }
+    for protocol in ["tcp", "udp"] {
+        let ports = missing.iter().filter(|other| other.protocol == protocol);
+        let ports = Vec::from_iter(ports.map(|other| other.port.to_string()));
+        let name = |ports: &[String]| format!("{}/{protocol}", ports.join(","));
+        names.extend(ports.chunks(PORTS_PER_RULE).map(name));
+    }
+    names
+}
+
+/// The instances to add to a group and to remove from it. The operator's instances stay.
 fn member_changes(
     gcp: &Gcp<'_>,
     group: &Resource,
@@ -91,25 +135,26 @@ fn member_changes(
         .collect();
     let nodes = nodes(gcp, observed).into_iter();
     let wanted = nodes
-        .filter(|(zone, _)| *zone == group.name)
+        .filter(|(name, _)| *name == group.name)
         .map(|(_, id)| id);
     let wanted = BTreeSet::from_iter(wanted);
     Ok([&wanted - &present, &present - &wanted].map(Vec::from_iter))
 }
 
 /// Whether a backend is an instance group of this stage.
-fn is_own(gcp: &Gcp<'_>, backend: &Backend) -> bool {
+fn is_own(gcp: &Gcp<'_>, backend: &Backend, observed: &Observed) -> bool {
     let path = path_of(&backend.group);
-    path.split('/')
-        .nth(3)
-        .is_some_and(|zone| group_path(gcp, zone) == path)
+    observed
+        .all(Kind::TargetGroup)
+        .any(|group| group.id == path)
+        || (groups(gcp, observed).iter()).any(|group| group_path(gcp, group) == path)
 }
 
 /// The stage's groups, and those that the operator added.
 fn backends(gcp: &Gcp<'_>, mut present: Vec<Backend>, observed: &Observed) -> Vec<Backend> {
-    present.retain(|backend| !is_own(gcp, backend));
-    present.extend(zones(gcp, observed).iter().map(|zone| Backend {
-        group: format!("{LINK}{}", group_path(gcp, zone)),
+    present.retain(|backend| !is_own(gcp, backend, observed));
+    present.extend(groups(gcp, observed).iter().map(|name| Backend {
+        group: format!("{LINK}{}", group_path(gcp, name)),
         other: Map::from_iter([("balancingMode".to_owned(), "CONNECTION".into())]),
     }));
     present
@@ -118,7 +163,7 @@ fn backends(gcp: &Gcp<'_>, mut present: Vec<Backend>, observed: &Observed) -> Ve
 fn apply_group(gcp: &Gcp<'_>, group: &Resource, observed: &Observed) -> Result<Resource> {
     let mut group = group.clone();
     if group.id.is_empty() {
-        let collection = gcp.path(&format!("zones/{}/instanceGroups", group.name));
+        let collection = group_collection(gcp, &group.name);
         let body = json!({"network": observed.id(Kind::Network, &gcp.spec.name())?});
         group = network::insert(gcp, &collection, &group, body)?;
     }
@@ -145,13 +190,14 @@ fn apply_group(gcp: &Gcp<'_>, group: &Resource, observed: &Observed) -> Result<R
 
 impl BalancerService for Gcp<'_> {
     fn parts(&self, observed: &Observed) -> Vec<Resource> {
-        let groups = zones(self, observed).into_iter();
-        let listeners = self.spec.forwarded.iter();
+        let groups = groups(self, observed).into_iter();
+        let present = observed.all(Kind::Listener).map(|rule| rule.name.as_str());
+        let listeners = rule_names(&self.spec.forwarded, present).into_iter();
         [Kind::BalancerAddress, Kind::HealthCheck, Kind::Balancer]
             .map(|kind| Resource::new(kind, self.spec.name()))
             .into_iter()
-            .chain(groups.map(|zone| Resource::new(Kind::TargetGroup, zone)))
-            .chain(listeners.map(|port| Resource::new(Kind::Listener, port)))
+            .chain(groups.map(|name| Resource::new(Kind::TargetGroup, name)))
+            .chain(listeners.map(|name| Resource::new(Kind::Listener, name)))
             .collect()
     }
 
@@ -195,10 +241,8 @@ impl BalancerService for Gcp<'_> {
                     continue;
                 };
                 let mut part = Resource::new(kind, tags.name).id(path_of(&item.self_link));
-                if kind == Kind::TargetGroup && observed.unknown_hosts.is_empty() {
-                    part.ready = member_changes(self, &part, observed)?
-                        .iter()
-                        .all(Vec::is_empty);
+                if kind == Kind::TargetGroup {
+                    part = part.with(Property::Subnet, item.subnetwork.as_deref().map(path_of));
                 } else if kind == Kind::Balancer {
                     let paths = |all: &[Backend]| {
                         BTreeSet::from_iter(all.iter().map(|b| path_of(&b.group).to_owned()))
@@ -207,6 +251,14 @@ impl BalancerService for Gcp<'_> {
                     part.ready = present == paths(&backends(self, item.backends, observed));
                 }
                 observed.resources.push(part);
+            }
+        }
+        // A node's group depends on which groups exist.
+        for index in 0..observed.resources.len() {
+            let part = &observed.resources[index];
+            if part.kind == Kind::TargetGroup && observed.unknown_hosts.is_empty() {
+                let changes = member_changes(self, part, observed)?;
+                observed.resources[index].ready = changes.iter().all(Vec::is_empty);
             }
         }
         Ok(())
@@ -239,7 +291,7 @@ impl BalancerService for Gcp<'_> {
                     .map(|()| part.clone());
             }
             Kind::Listener => {
-                let (port, protocol) = port_of(part)?;
+                let (ports, protocol) = port_of(part)?;
                 let address = observed.all(Kind::BalancerAddress).next();
                 let address = address.context("the load balancer has no address")?;
                 json!({
@@ -247,7 +299,7 @@ impl BalancerService for Gcp<'_> {
                     "IPAddress": address.get(Property::PublicIp),
                     "networkTier": address.get(Property::Tier).unwrap_or("PREMIUM"),
                     "IPProtocol": protocol,
-                    "ports": [port],
+                    "ports": Vec::from_iter(ports.split(',')),
                     "backendService": shared(Kind::Balancer)?,
                 })
             }

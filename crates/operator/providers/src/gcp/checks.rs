@@ -96,6 +96,8 @@ pub fn quotas(gcp: &Gcp<'_>, new: &[Resource]) -> Result<Vec<Quota>> {
                 add("STATIC_ADDRESSES", 1);
                 add("IN_USE_ADDRESSES", 1);
             }
+            Kind::Listener => add("EXTERNAL_NETWORK_LB_FORWARDING_RULES", 1),
+            Kind::TargetGroup => add("INSTANCE_GROUPS", 1),
             Kind::Instance => {
                 let machine = gcp.spec.machine(&resource.name)?;
                 let cpus = match disks::series(machine.instance_type) {
