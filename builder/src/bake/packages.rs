@@ -42,6 +42,20 @@ pub fn of<'a>(lock: &'a Lock, request: &BakeRequest) -> Vec<&'a LockedPackage> {
         .collect()
 }
 
+/// The packages whose content is in the image. Of a module build, that is only the module's source.
+pub fn shipped<'a>(lock: &'a Lock, stage: &str) -> Vec<&'a LockedPackage> {
+    let of = |part| lock.set(&set(stage, part));
+    let mut all = ["host", "kernel", "boot"].map(of).concat();
+    all.extend(
+        of("modules")
+            .into_iter()
+            .filter(|package| package.name.contains("drbd")),
+    );
+    all.sort();
+    all.dedup_by(|a, b| a.sha256 == b.sha256);
+    all
+}
+
 /// The package files of a set in the cache.
 pub fn files(cache: &Cache, lock: &Lock, set: &str) -> Vec<PackageFile> {
     lock.set(set)

@@ -6,8 +6,9 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde::Serialize;
 
+use super::packages::shipped;
 use super::record::Record;
-use super::{BakeRequest, Format, packages};
+use super::{BakeRequest, Format};
 use crate::format::guid;
 use crate::lock::archive::SECURITY;
 use crate::lock::resolve::source_name;
@@ -132,20 +133,6 @@ pub(super) fn write(request: &BakeRequest, lock: &Lock, record: &Record) -> Resu
     fs::write(&new, text)
         .and_then(|()| fs::rename(&new, &path))
         .with_context(|| format!("writing {}", path.display()))
-}
-
-/// The packages whose content is in the image. Of a module build, that is only the module's source.
-fn shipped<'a>(lock: &'a Lock, stage: &str) -> Vec<&'a LockedPackage> {
-    let set = |part| lock.set(&packages::set(stage, part));
-    let mut all = ["host", "kernel", "boot"].map(set).concat();
-    all.extend(
-        set("modules")
-            .into_iter()
-            .filter(|package| package.name.contains("drbd")),
-    );
-    all.sort();
-    all.dedup_by(|a, b| a.sha256 == b.sha256);
-    all
 }
 
 /// The package URL. `upstream` names the source package, by which Debian tracks vulnerabilities.
