@@ -86,7 +86,7 @@ pub async fn pull(
     let hosts = hosts.iter().map(|(host, docker)| async move {
         let mut pulls = Vec::new();
         for image in images {
-            let credentials = credentials.get(&registry_of(image)).cloned();
+            let credentials = crate::logins::for_image(credentials, image).cloned();
             let pull = pull_one(host, docker, image, credentials, report).await;
             report(&pull);
             pulls.push(pull);

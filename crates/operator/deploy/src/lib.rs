@@ -20,6 +20,7 @@ pub mod error;
 mod failover;
 pub mod from_site;
 pub mod images;
+pub mod logins;
 pub mod managers;
 pub mod plan;
 pub mod reachability;

@@ -15,6 +15,7 @@ use hive_deploy::convergence::{self, Goal, Patience, Phase, ServiceState};
 use hive_deploy::desired::Desired;
 use hive_deploy::from_site::{self, Contents};
 use hive_deploy::images;
+use hive_deploy::logins::{self, Logins};
 use hive_deploy::managers::{OnlyThis, Swarm};
 use hive_deploy::plan::{self, Action, Change, Images, Kind, Plan, Request};
 use hive_deploy::rollback::rollback;
@@ -26,6 +27,7 @@ struct Operator {
     docker: Docker,
     swarm: Swarm<OnlyThis>,
     hosts: BTreeMap<String, Docker>,
+    logins: Logins,
 }
 
 impl Operator {
@@ -34,6 +36,7 @@ impl Operator {
         Self {
             swarm: Swarm::new(docker.clone(), OnlyThis(docker.clone())),
             hosts: BTreeMap::from([("h1".to_owned(), docker.clone())]),
+            logins: Logins::new(),
             docker,
         }
     }
@@ -58,7 +61,7 @@ impl Operator {
             desired,
             images,
             request,
-            credentials: &BTreeMap::new(),
+            credentials: &self.logins,
             hosts: &self.hosts,
         };
         apply::apply(&mut self.swarm, plan, &inputs, &mut |_| {}).await
@@ -364,4 +367,36 @@ async fn fifty_services_are_planned_with_a_handful_of_requests() {
     unchanged(&plan);
     let services = plan.steps.iter().filter(|step| step.kind == Kind::Service);
     assert_eq!(services.count(), 50);
+}
+
+#[tokio::test]
+async fn a_rotated_login_updates_a_service_without_restarting_it() {
+    if let Some(why) = Engine::missing() {
+        return hive_testkit::skip(why);
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let engine = Engine::swarm(folder.path());
+    engine.load("tiny", "1");
+    let mut operator = Operator::new(&engine);
+    let request = Request::everything();
+    let mut site = site::five_services();
+    site.services.retain(|name, _| name == "api");
+    let mut tasks = Vec::new();
+    for password in ["first", "second"] {
+        let login = bollard::auth::DockerCredentials {
+            username: Some("me".into()),
+            password: Some(password.into()),
+            ..Default::default()
+        };
+        operator.logins = [("docker.io".to_owned(), login)].into();
+        let mut wanted = desired(&site, &contents());
+        logins::label(&mut wanted.services, &operator.logins, b"key");
+        let (plan, states) = operator.deploy(&wanted, &request).await;
+        all_converged(&states);
+        assert_eq!(plan.touched_services(), ["api"]);
+        assert!(!format!("{:?}", plan.steps).contains(password));
+        unchanged(&operator.plan(&wanted, &request).await.0);
+        tasks.push(engine.docker(&["service", "ps", "--quiet", "api"]));
+    }
+    assert_eq!(tasks[0], tasks[1]);
 }

@@ -28,7 +28,7 @@ pub struct Inputs<'a> {
     pub images: &'a Images,
     /// What was asked for.
     pub request: &'a Request,
-    /// Credentials by registry, as [`crate::images::registry_of`] names it.
+    /// See [`crate::logins::Logins`].
     pub credentials: &'a BTreeMap<String, DockerCredentials>,
     /// Engines of hosts by name, for volumes.
     pub hosts: &'a BTreeMap<String, Docker>,

@@ -12,7 +12,7 @@ use bollard::query_parameters::{InspectNetworkOptions, UpdateServiceOptions};
 use super::{Cause, Inputs, Outcome};
 use crate::desired::{Content, DesiredMaterial, Drivers, Owner, SOURCE_LABEL, VolumeSource};
 use crate::error::Error;
-use crate::images::registry_of;
+use crate::logins;
 use crate::managers::{Managers, Swarm};
 use crate::plan::{Action, Kind, Step};
 
@@ -91,8 +91,7 @@ async fn service<M: Managers>(
     fill_in(swarm, &mut spec, ids).await?;
     let image = spec.task_template.as_ref();
     let image = image.and_then(|task| task.container_spec.as_ref()?.image.as_deref());
-    let registry = registry_of(image.unwrap_or_default());
-    let credentials = inputs.credentials.get(&registry);
+    let credentials = logins::for_image(inputs.credentials, image.unwrap_or_default());
     let warnings = if let Action::Create { .. } = step.action {
         let ask = swarm.ask(doing, |docker| {
             let (spec, credentials) = (spec.clone(), credentials.cloned());

@@ -89,7 +89,9 @@ impl BuildContext {
             buildargs: Some(builder.environment.clone().into_iter().collect()),
             ..Default::default()
         };
-        let logins = builder.engine.credentials.clone().into_iter().collect();
+        // Docker's builder takes one login per registry.
+        let logins = builder.engine.credentials.clone().into_iter();
+        let logins = logins.filter(|(key, _)| !key.contains('/')).collect();
         let body = bollard::body_try_stream(upload(self.archive.try_clone()?)?);
         let mut progress = builder
             .engine

@@ -12,7 +12,7 @@ use bollard::errors::Error;
 use bollard::models::ImageInspect;
 use bollard::query_parameters::{CreateImageOptions, ImportImageOptions, PushImageOptions};
 use futures_util::{Stream, TryStreamExt};
-use hive_deploy::images::registry_of;
+use hive_deploy::logins;
 use tokio_util::io::ReaderStream;
 
 /// The engine responds to a commit or an upload only when it is complete.
@@ -25,7 +25,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// `credentials` is keyed by registry.
+    /// `credentials` is keyed as [`logins::Logins`].
     pub fn new(docker: Docker, credentials: BTreeMap<String, DockerCredentials>) -> Self {
         Self {
             docker: docker.with_timeout(TIMEOUT),
@@ -34,7 +34,7 @@ impl Engine {
     }
 
     fn login(&self, reference: &str) -> Option<DockerCredentials> {
-        self.credentials.get(&registry_of(reference)).cloned()
+        logins::for_image(&self.credentials, reference).cloned()
     }
 
     pub(super) async fn inspect(&self, reference: &str) -> Result<Option<ImageInspect>> {
