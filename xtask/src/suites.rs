@@ -83,6 +83,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
+        all("roles hive_roles").only("authorities::"),
         all("tests repository"),
     ]),
     ("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]),

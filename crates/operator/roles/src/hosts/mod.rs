@@ -1,6 +1,7 @@
 //! Changes to running hosts, recorded as layers of `/etc` (see `hive_layers`).
 
 pub mod addons;
+pub mod authorities;
 pub mod docker_api;
 pub mod settings;
 pub mod unsupported;

@@ -1,4 +1,4 @@
-//! Configures the proxy and the Docker API on a host.
+//! Configures the proxy, trusted CAs and the Docker API on a host.
 
 use anyhow::Result;
 use hive_layers::Name;
@@ -6,6 +6,7 @@ use hive_site::{Host, Stage};
 use sha2::{Digest, Sha256};
 
 use super::Remote;
+use super::authorities::Authority;
 use crate::proxy::Proxy;
 use crate::shell::quote;
 
@@ -26,9 +27,13 @@ timeout 300 sh -c 'until docker info -f "{{.Swarm.LocalNodeState}}:{{.Swarm.Erro
     { echo "Docker did not rejoin the swarm within 300 s" >&2; exit 1; }
 "#;
 
-/// Lines to append to files in `/etc`.
+/// Changes to `/etc`.
 #[derive(Debug, Clone)]
-pub struct Settings(Vec<(&'static str, String)>);
+pub struct Settings {
+    /// Lines to append to files.
+    lines: Vec<(&'static str, String)>,
+    authorities: Vec<Authority>,
+}
 
 impl Settings {
     /// The settings of one host.
@@ -76,19 +81,33 @@ impl Settings {
                 ]);
             }
         }
-        Self(lines)
+        Self {
+            lines,
+            authorities: Vec::new(),
+        }
+    }
+
+    /// Makes the host trust these CAs.
+    #[must_use]
+    pub fn trusting(self, authorities: Vec<Authority>) -> Self {
+        Self {
+            authorities,
+            ..self
+        }
     }
 
     /// Identifies the content; `None` if nothing is set.
     pub fn revision(&self) -> Option<String> {
-        (!self.0.is_empty()).then(|| hex::encode(&Sha256::digest(self.script())[..8]))
+        let script = self.script();
+        (!script.is_empty()).then(|| hex::encode(&Sha256::digest(script)[..8]))
     }
 
     fn script(&self) -> String {
         let append = |(path, line): &(&str, String)| {
             format!("printf '%s\\n' {} >> /etc/{path}\n", quote(line))
         };
-        self.0.iter().map(append).collect()
+        let authorities = self.authorities.iter().map(Authority::script);
+        self.lines.iter().map(append).chain(authorities).collect()
     }
 
     /// Replaces the host's settings layer and restarts Docker.
@@ -111,7 +130,7 @@ impl Settings {
             finish,
         ];
         host.run(
-            "applying the proxy and Docker API settings",
+            "applying the proxy, CA and Docker API settings",
             &steps.join("\n"),
         )
         .map(drop)
