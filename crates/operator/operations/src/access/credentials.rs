@@ -6,7 +6,9 @@ use std::io::ErrorKind;
 
 use anyhow::Context as _;
 use bollard::auth::DockerCredentials;
+use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{can_be_carried, registry_of};
+use hive_deploy::logins::{self, Logins};
 use hive_site::Evaluation;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -14,8 +16,9 @@ use serde_json::Value;
 
 use crate::error::{CommandError, Result};
 use crate::hive_variables::Variables;
-use crate::output;
 use crate::phase_context::Context;
+use crate::vault::Vault;
+use crate::{output, secrets};
 
 /// The password of the site's own registry, in the stage's private folder.
 const OWN: &str = "registry_password";
@@ -43,7 +46,7 @@ fn scalar<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Str
     }
 }
 
-/// Logins by registry, as references name it.
+/// The stage's [`Logins`].
 ///
 /// # Errors
 /// The variable is something else, or the password can't be read.
@@ -63,17 +66,7 @@ pub fn of(
                     "it is a list of {repository, login_user, password, email}; without `repository` it is Docker Hub",
                 )
             })?;
-        for login in list {
-            let registry = registry(login.repository.as_deref());
-            let credentials = DockerCredentials {
-                username: Some(login.login_user),
-                password: Some(login.password),
-                email: login.email,
-                serveraddress: Some(registry.clone()),
-                ..Default::default()
-            };
-            all.insert(registry, credentials);
-        }
+        all = by_path(list);
     }
     let path = context.private.path(OWN);
     match fs::read_to_string(&path) {
@@ -87,6 +80,7 @@ pub fn of(
                 serveraddress: Some(own.to_owned()),
                 ..Default::default()
             };
+            all.retain(|key, _| key.split('/').next() != Some(own));
             all.insert(own.to_owned(), credentials);
         }
     }
@@ -126,14 +120,73 @@ pub fn for_services(
     Ok(all)
 }
 
+/// Labels the services with their logins, so that a changed one is deployed. With `create`, a missing key is stored.
+pub(crate) fn label(
+    context: &Context<'_>,
+    services: &mut [DesiredService],
+    all: &Logins,
+    create: bool,
+) {
+    if services
+        .iter()
+        .all(|s| logins::for_service(all, s).is_none())
+    {
+        return;
+    }
+    match Vault::open(&context.private, secrets::directory(context), create) {
+        Ok(vault) => logins::label(services, all, &vault.name_key()),
+        Err(error) => output::warn(&format!(
+            "changed registry logins cannot be detected: {}",
+            error.text()
+        )),
+    }
+}
+
+/// A registry without an entry of its own takes the last one that has a path in it.
+fn by_path(list: Vec<Login>) -> Logins {
+    let (mut all, mut defaults) = (Logins::new(), Logins::new());
+    for login in list {
+        let registry = registry(login.repository.as_deref());
+        let written = bare(login.repository.as_deref().unwrap_or_default());
+        let path = match written.split_once('/').unwrap_or((written, "")) {
+            (first, path) if registry_of(&format!("{first}/x")) == first => path,
+            _ => written,
+        };
+        let key = match path {
+            // `docker login` writes the API version there.
+            "" | "v1" | "v2" => registry.clone(),
+            path => format!("{registry}/{path}"),
+        };
+        let credentials = DockerCredentials {
+            username: Some(login.login_user),
+            password: Some(login.password),
+            email: login.email,
+            serveraddress: Some(registry.clone()),
+            ..Default::default()
+        };
+        defaults.insert(registry, credentials.clone());
+        if all.get(&key).is_some_and(|old| *old != credentials) {
+            output::warn(&format!(
+                "{LIST} has several logins for {key}, and only the last is used; add each one's path to its `repository`"
+            ));
+        }
+        all.insert(key, credentials);
+    }
+    defaults.extend(all);
+    defaults
+}
+
+fn bare(repository: &str) -> &str {
+    let bare = repository.trim_start_matches("https://");
+    bare.trim_start_matches("http://").trim_end_matches('/')
+}
+
 /// The registry as references name it.
 fn registry(repository: Option<&str>) -> String {
     let Some(named) = repository.filter(|named| !named.is_empty()) else {
         return "docker.io".into();
     };
-    let bare = named.trim_start_matches("https://");
-    let bare = bare.trim_start_matches("http://").trim_end_matches('/');
-    match registry_of(&format!("{bare}/x")).as_str() {
+    match registry_of(&format!("{}/x", bare(named))).as_str() {
         "index.docker.io" | "registry-1.docker.io" | "hub.docker.com" => "docker.io".into(),
         registry => registry.to_owned(),
     }
@@ -154,6 +207,27 @@ mod tests {
             (Some("registry.example.com/group"), "registry.example.com"),
         ] {
             assert_eq!(registry(written), meant, "{written:?}");
+        }
+    }
+
+    #[test]
+    fn each_path_of_a_registry_keeps_its_login() {
+        let written = "r.test/a https://r.test/b/ https://index.docker.io/v1/ team";
+        let all = by_path(Vec::from_iter(written.split(' ').map(|repository| Login {
+            repository: Some(repository.into()),
+            login_user: repository.into(),
+            password: String::new(),
+            email: None,
+        })));
+        for (image, user) in [
+            ("r.test/a/web", "r.test/a"),
+            ("r.test/b/web", "https://r.test/b/"),
+            ("r.test/c/web", "https://r.test/b/"),
+            ("team/web", "team"),
+            ("nginx", "https://index.docker.io/v1/"),
+        ] {
+            let login = logins::for_image(&all, image).unwrap();
+            assert_eq!(login.username.as_deref(), Some(user));
         }
     }
 

@@ -38,7 +38,7 @@ pub fn deploy(context: &Context<'_>, settings: Option<&Settings>) -> Result<()> 
         return Ok(());
     }
     context_folder::write(&marker, 0o600, b"")?;
-    let request = Request::ConfigureAlerts(settings.cloned().map(Box::new));
+    let request = Request::configure_alerts(settings.cloned());
     let outcomes = call_each(&context.private, senders(context.stage), &request);
     let mut errors: Vec<RequestError> = outcomes.into_iter().filter_map(Result::err).collect();
     errors.retain(|error| settings.is_some() || !error.is_unsupported());

@@ -76,6 +76,12 @@ pub(crate) fn convert(
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     if matches!(purpose, Purpose::Look | Purpose::Make) {
         secrets::supply(context, &mut desired, "")?;
+        credentials::label(
+            context,
+            &mut desired.services,
+            &credentials,
+            purpose == Purpose::Make,
+        );
     }
     let is_mirrored = |name: &str| {
         let volume = reading.services.volumes.get(name);

@@ -141,7 +141,8 @@ impl Sources {
         } else {
             let name = Name::parse(reference)?;
             let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
-            let login = credentials::of(context, &evaluation, &own)?.remove(name.registry());
+            let all = credentials::of(context, &evaluation, &own)?;
+            let login = hive_deploy::logins::for_image(&all, reference).cloned();
             let login = login.and_then(|login| {
                 Some(Login {
                     user: login.username?,

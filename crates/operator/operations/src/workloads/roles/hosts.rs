@@ -1,10 +1,13 @@
 //! The steps of `setup-hosts` that change `/etc`: settings and addon roles.
 
+use anyhow::{Context as _, anyhow};
 use hive_inventory::node::NodeStatus;
 use hive_layers::Name;
+use hive_roles::hosts::authorities::Authority;
 use hive_roles::hosts::settings::Settings;
 use hive_roles::hosts::{Remote, addons};
 use hive_site::Host;
+use serde_json::Value;
 
 use crate::error::Result;
 use crate::hive_variables::Variables;
@@ -28,13 +31,31 @@ pub fn selected<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
 pub(crate) fn settings(context: &Context<'_>, host: &Host) -> Result<Settings> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let proxy = crate::proxy::of(context, &evaluation)?;
-    let docker_api = Variables::of_host(&evaluation, &host.name).truth("hive_docker_api")?;
-    Ok(Settings::new(
-        context.stage,
-        host,
-        proxy.as_ref(),
-        docker_api == Some(true),
-    ))
+    let variables = Variables::of_host(&evaluation, &host.name);
+    let docker_api = variables.truth("hive_docker_api")? == Some(true);
+    let settings = Settings::new(context.stage, host, proxy.as_ref(), docker_api);
+    Ok(settings.trusting(authorities(context, &variables)?))
+}
+
+fn authorities(context: &Context<'_>, variables: &Variables<'_>) -> Result<Vec<Authority>> {
+    let paths: Vec<String> = match variables.value("hive_ca_certificates")? {
+        None => Vec::new(),
+        Some(Value::String(path)) => vec![path],
+        Some(list) => serde_json::from_value(list).unwrap_or_else(|_| vec![String::new()]),
+    };
+    // The value is not quoted, because it may be a pasted file.
+    if paths
+        .iter()
+        .any(|path| path.is_empty() || path.contains("-----"))
+    {
+        let error = anyhow!("the variable `hive_ca_certificates` must list the paths of PEM files");
+        return Err(error.into());
+    }
+    let read = |path| Authority::read(&context.folder.root.join(path));
+    let files = anyhow::Result::<Vec<_>>::from_iter(paths.iter().map(read));
+    Ok(files
+        .context("the variable `hive_ca_certificates` is invalid")?
+        .concat())
 }
 
 /// Applies the settings, one host at a time, and then the addon roles.
@@ -61,7 +82,7 @@ pub fn apply(context: &Context<'_>, statuses: &[HostStatus]) -> Result<()> {
         };
         let Some(layers) = remote.layers()? else {
             output::warn(&format!(
-                "{} runs an image without support for addon roles, proxies and hive_docker_api; run `hive bake` and `hive upgrade`",
+                "{} runs an image without support for addon roles, proxies, private CAs and hive_docker_api; run `hive bake` and `hive upgrade`",
                 host.name
             ));
             continue;
@@ -112,7 +133,11 @@ pub fn missing_layers(
     let has_settings =
         settings(context, host).map_or(true, |settings| settings.revision().is_some());
     let layers = [
-        (has_settings, Name::Settings, "proxy or Docker API settings"),
+        (
+            has_settings,
+            Name::Settings,
+            "proxy, CA or Docker API settings",
+        ),
         (has_addons, Name::Addon, "addon roles"),
     ];
     let missing = layers

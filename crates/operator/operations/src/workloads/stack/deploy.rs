@@ -116,7 +116,7 @@ impl Deployment {
         let context = Context::outside_phase(global, &folder)?;
         crate::deployment::reachability::check(&stack.desired.services, &context)?;
         host_ports::spare(&stack.desired.services, context.stage)?;
-        let stack = self.with_contents(stack, sources, &context)?;
+        let mut stack = self.with_contents(stack, sources, &context)?;
         let mut report = Report {
             stack: sources.name.clone(),
             warnings: stack.warnings.iter().map(ToString::to_string).collect(),
@@ -126,6 +126,7 @@ impl Deployment {
             true => logins(&context)?,
             false => BTreeMap::new(),
         };
+        credentials::label(&context, &mut stack.desired.services, &logins, !self.plan);
         let account = Account::default();
         let work = self.in_swarm(&context, stack, &logins, &account, &mut report);
         let outcome = session::run_part(work, || account.words());
