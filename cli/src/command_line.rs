@@ -51,6 +51,8 @@ pub enum Command {
     Secret(commands::secret::Secret),
     /// Resolve the image's packages and pin them in hive.lock
     Lock(commands::lock::Lock),
+    /// List known vulnerabilities of the stage's images
+    Audit(commands::audit::Audit),
     /// Build the read-only host image of a stage
     Bake(commands::bake::Bake),
     /// Write signed host identities (seeds) to an image or drive

@@ -19,6 +19,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         Command::Plan(plan) => plan.run(&global),
         Command::Apply(apply) => apply.run(&global),
         Command::Secret(secret) => secret.run(&global),
+        Command::Audit(audit) => audit.run(&global),
         Command::Lock(lock) => lock.run(&global),
         Command::Bake(bake) => bake.run(&global),
         Command::Seed(seed) => seed.run(&global),

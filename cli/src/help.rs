@@ -9,7 +9,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Site", "init check plan apply secret"),
     (
         "Images and media",
-        "lock bake seed flash publish images bundle",
+        "lock audit bake seed flash publish images bundle",
     ),
     (
         "Deployment phases",

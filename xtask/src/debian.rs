@@ -111,6 +111,7 @@ pub const FOR_PREPARED: &[Need] = &[
 pub const FOR_REPOSITORY: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to back up"),
     program_of("restic", "restic", "copies backups off site"),
+    program_of("debsecan", "debsecan", "cross-checks `hive audit`"),
     program_of("rclone", "rclone", "serves a restic repository to a VM"),
     program_of("setfacl", "acl", "sets ACLs to back up"),
     program_of("getfattr", "attr", "compares extended attributes"),

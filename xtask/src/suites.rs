@@ -83,6 +83,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
+        all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository"),
     ]),

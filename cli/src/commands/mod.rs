@@ -4,6 +4,7 @@ pub mod addons;
 pub mod alerts;
 pub mod all;
 pub mod apply;
+pub mod audit;
 pub mod backup;
 pub mod bake;
 pub mod build_images;

@@ -1,5 +1,6 @@
 //! Tests of the CLI that need no Docker engine.
 
+mod audit;
 mod check;
 mod check_findings;
 mod examples;

@@ -1,5 +1,6 @@
 //! Builds the host image and creates machines.
 
+pub mod audit;
 pub mod baking;
 pub mod cloud;
 pub mod exports;
