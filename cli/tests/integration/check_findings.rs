@@ -77,6 +77,15 @@ fn settings_are_checked_where_they_are_written() {
         (restic("/mnt/a", ""), "warning:2:lost with that host"),
         (restic("rclone:a:b", ""), "warning:2:image.packages"),
         (alerts("headers: {Priority: 5}\n  delay_seconds: '60'"), ""),
+        (alerts("max_image_age_days: '30'"), ""),
+        (
+            alerts("max_image_age_days: 3w"),
+            "error:3:`max_image_age_days` must be a whole number",
+        ),
+        (
+            alerts("mail: {server: 'smtps://a', from: a@b, to: a@b, tls: false}"),
+            "error:3:`mail.tls` cannot be false",
+        ),
         (
             alerts("delay_seconds: 5m"),
             "error:3:`delay_seconds` must be a whole number of seconds",
@@ -104,6 +113,23 @@ fn settings_are_checked_where_they_are_written() {
         (
             "hive_backup_volumes:\n- db_data".into(),
             "warning:2:not a mirrored volume",
+        ),
+        ("hive_ca_certificates: []".into(), ""),
+        (
+            "hive_ca_certificates: [absent.pem]".into(),
+            "error:1:absent.pem",
+        ),
+        (
+            "hive_ca_certificates: inventory/hive.yml".into(),
+            "error:1:expected PEM",
+        ),
+        (
+            "hive_ca_certificates: {a: b}".into(),
+            "error:1:must list the paths",
+        ),
+        (
+            "hive_ca_certificate: ca.pem".into(),
+            "warning:1:did you mean `hive_ca_certificates`",
         ),
         ("hive_timezone: Asia/Tokyo".into(), ""),
         (

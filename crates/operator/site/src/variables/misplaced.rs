@@ -20,7 +20,7 @@ const OF_CLOUD: &str = "aws_efs_backup aws_key_name azure_resource_group ec2_gro
     gcp_nfs_options gcp_ssh_source_range openstack_cloud openstack_external_network openstack_nameservers \
     openstack_virtual_ips openstack_volume_type osdisk_device vpc_name";
 /// Settings that each host has for itself.
-const OF_HOST: &str = "auxiliary_networks cpus disk_size docker_api instance_type internal_net_addr internal_net_cidr \
+const OF_HOST: &str = "auxiliary_networks ca_certificates cpus disk_size docker_api instance_type internal_net_addr internal_net_cidr \
     internal_net_if memory_size mirrored_disk_devices mirrored_disk_size no_mirrored_device published_ip swarm_mode";
 /// Other variables that hive sets or that roles read.
 const OTHERS: &str = "context_dir default_network destroy email halt home_dir limit name no_format phase playbooks_dir \
