@@ -40,6 +40,7 @@ fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode>
         Command::Apply(apply) => apply.run(&global),
         Command::History(history) => history.run(&global),
         Command::Secret(secret) => secret.run(&global),
+        Command::Audit(audit) => audit.run(&global),
         Command::Lock(lock) => lock.run(&global),
         Command::Bake(bake) => bake.run(&global),
         Command::Seed(seed) => seed.run(&global),

@@ -5,10 +5,13 @@
 mod alerts;
 mod backups;
 mod cli;
+mod delivery;
 mod gslb;
 mod logs;
+mod lone_host;
 mod metrics;
 mod offsite;
+mod restic;
 mod restores;
 mod site;
 mod stage;
