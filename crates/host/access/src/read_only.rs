@@ -11,6 +11,7 @@ use crate::operators::is_name;
 const MAX_HEAD: u64 = 16 << 10;
 /// The label of a mirrored volume's record. The config with DRBD's secret lacks it.
 const VOLUME_RECORD: &str = "hive.volume.state";
+const VOLUME_POLICY: &str = "hive.volume.policy";
 const CONCEALED: &str = "(concealed)";
 /// What is kept of `/info`, which also has proxy and registry settings.
 const INFO: [&str; 4] = ["ID", "Name", "ServerVersion", "Swarm"];
@@ -61,12 +62,13 @@ fn route(line: &str) -> Option<(Route, String)> {
     let route = match segments[..] {
         ["_ping" | "version" | "nodes"] | ["nodes", _] | ["services", _, "logs"] => Route::Verbatim,
         ["info"] => Route::Info,
-        ["services" | "tasks" | "networks"] | ["services" | "tasks" | "networks", _] => {
-            Route::Redacted
-        }
+        ["services" | "tasks" | "networks"]
+        | ["services" | "tasks" | "networks", _]
+        | ["images", "json"] => Route::Redacted,
         ["events"] => Route::Events,
         ["configs"] if query.contains(history::LABEL) => Route::Configs(history::LABEL),
         ["configs"] if query.contains("hive.volume.") => Route::Configs(VOLUME_RECORD),
+        ["configs"] if query.contains("hive.volume-policy") => Route::Configs(VOLUME_POLICY),
         _ => return None,
     };
     Some((route, format!("GET {path}?{query}")))
@@ -187,7 +189,13 @@ mod tests {
             routed("GET /services/web/logs?follow=true"),
             Some(Route::Verbatim)
         );
+        assert_eq!(routed("GET /images/json"), Some(Route::Redacted));
+        assert_eq!(
+            routed("GET /configs?filters=hive.volume-policy"),
+            Some(Route::Configs(VOLUME_POLICY))
+        );
         for target in [
+            "GET /images/web/json",
             "POST /services/web/update",
             "DELETE /services/web",
             "GET /swarm",

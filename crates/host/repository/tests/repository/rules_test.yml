@@ -14,6 +14,8 @@ tests:
       - {series: 'hive_swarm_quorum_at_risk{job="j", instance="2"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_service_missing_replicas{job="j", instance="1", service="a"}', values: 0+0x4 2+0x4 0+0x4}
       - {series: 'hive_service_missing_replicas{job="j", instance="2", service="a"}', values: 0+0x4 2+0x4 0+0x4}
+      - {series: 'hive_service_usable_hosts{job="j", instance="1", service="a"}', values: 2+0x4 1+0x4 2+0x4}
+      - {series: 'hive_service_usable_hosts{job="j", instance="2", service="a"}', values: 2+0x4 1+0x4 2+0x4}
       - {series: 'hive_virtual_ip_holders{job="j", instance="1", address="a"}', values: 1+0x4 2+0x4 1+0x4}
       - {series: 'hive_virtual_ip_holders{job="j", instance="2", address="a"}', values: 1+0x4 2+0x4 1+0x4}
       - {series: 'hive_log_errors{job="j", instance="1", service="a"}', values: 0+0x4 1+0x4 0+0x4}
@@ -48,6 +50,9 @@ tests:
       - {alertname: HiveHostDown, eval_time: 6m}
       - {alertname: HiveHostDown, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'host a is down'}}]}
       - {alertname: HiveHostDown, eval_time: 13m}
+      - {alertname: HiveServiceCannotFailOver, eval_time: 6m}
+      - {alertname: HiveServiceCannotFailOver, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'service a cannot fail over'}}]}
+      - {alertname: HiveServiceCannotFailOver, eval_time: 13m}
       - {alertname: HiveHostNotReady, eval_time: 6m}
       - {alertname: HiveHostNotReady, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'a host is not ready'}}]}
       - {alertname: HiveHostNotReady, eval_time: 13m}

@@ -136,13 +136,13 @@ mod tests {
         assert_trusts("curl", "curl --disable -sS https://127.0.0.1/");
     }
 
-    /// restic and dockerd both use Go's trust store. The server is no repository, so restic fails either way.
+    /// restic and dockerd both use Go's trust store. The server is no repository, so only the absence of a
+    /// certificate error counts.
     #[test]
     #[ignore = "suite repository"]
     fn restic_trusts_an_installed_authority() {
         let restic =
-            "RESTIC_PASSWORD=p timeout 60 restic --no-cache -r rest:https://127.0.0.1/ cat config";
-        let first_line = format!("{restic} 2>&1 | head -n 1 | grep -v x509");
-        assert_trusts("restic", &first_line);
+            "RESTIC_PASSWORD=p timeout 10 restic --no-cache -r rest:https://127.0.0.1/ cat config";
+        assert_trusts("restic", &format!("! {restic} 2>&1 | grep x509"));
     }
 }
