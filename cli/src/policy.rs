@@ -62,8 +62,7 @@ impl Subcommand {
             }
             (
                 _,
-                "status" | "ps" | "logs" | "ui" | "vips" | "volumes" | "history" | "backup list"
-                | "stack ls" | "stack ps" | "stack services",
+                "status" | "ps" | "logs" | "ui" | "vips" | "volumes" | "history" | "backup list",
             ) => Need::Role(Role::Viewer),
             ("deploy", _) => Need::Role(Role::Deployer),
             (

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hive_volumes::record::Lease;
+use hive_volumes::lease::Lease;
 
 use super::Observer;
 use crate::Site;

@@ -40,6 +40,8 @@ fn no_command_creates_keys_beside_secrets_that_it_cannot_decrypt() {
         &["exit 0"],
     );
     fs::rename(site.path(".hive"), site.path("colleague")).unwrap();
+    // A refused command may still create this file.
+    site.write(".hive/.gitignore", "*\n");
     let before = site.files();
     for command in ["plan", "apply --yes", "seed p-hive0", "bake --offline"] {
         let output = site.hive(&Vec::from_iter(command.split(' ')));

@@ -47,9 +47,9 @@ pub fn commands(team: &Team) {
             ),
             (VIEWER, "hive history | grep bob", ""),
             (
-                VIEWER,
+                ADMIN,
                 "hive stack ls | grep shop; hive stack ps shop | grep shop_a; hive stack services shop | grep shop_a",
-                "",
+                denied,
             ),
             (DEPLOYER, "hive deploy web=1", denied),
             (ADMIN, "hive deploy db=1", denied),

@@ -431,6 +431,9 @@ mod tests {
             told.contains("the key of the generated secrets is missing"),
             "{told}"
         );
-        assert!(told.contains("hint: restore the key"), "{told}");
+        assert!(
+            told.contains("from another operator, or restore the key"),
+            "{told}"
+        );
     }
 }

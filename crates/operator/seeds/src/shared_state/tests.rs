@@ -23,6 +23,8 @@ impl Team {
             tempfile::tempdir().unwrap(),
             crate::site_keys::tests::stage(),
         );
+        // Local VMs get their `ssh_config` only when they start.
+        stage.provider = hive_site::Provider::Prepared;
         let keys = [
             ("alice", Role::Admin),
             ("bob", Role::Admin),
