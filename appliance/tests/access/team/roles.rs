@@ -71,7 +71,7 @@ pub fn commands(team: &Team) {
         "deploy-services",
         "initialize-services",
         "upgrade",
-        "reboot p-hive1",
+        "reboot -l p-hive1",
         "retire p-hive1",
         "keys rotate all",
         "operators sync",
@@ -116,7 +116,7 @@ pub fn commands(team: &Team) {
         "",
     );
     assert_eq!(team.image("web"), "box:1");
-    team.ok("alice", "hive stack rm shop");
+    team.ok("alice", "hive stack rm shop --yes");
 }
 
 pub fn shells_and_forwarding(team: &Team) {

@@ -17,6 +17,8 @@ const FILE: &str = "cloud.json";
 const VERSION: u32 = 1;
 /// In a host's directory. Releases without the record wrote it too.
 const PUBLIC_ADDRESS: &str = "public_address";
+/// In the stage directory: exists once `--relocate` has removed a record.
+const RELOCATED: &str = "relocated";
 const NEXT_STEP: &str = "restore the credentials and settings; if the stage was deleted with other tools, recreate it with `hive build-infra --relocate`";
 
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +120,11 @@ pub fn is_new(context: &ContextFolder, stage: &Stage) -> bool {
     !is_recorded(context) && !had_hosts(context, stage)
 }
 
+/// Whether the stage was ever created from this directory, whose keys are then those of its instances.
+pub(super) fn has_created(context: &ContextFolder, stage: &Stage) -> bool {
+    !is_new(context, stage) || context.path(RELOCATED).exists()
+}
+
 /// Whether `build-infra` has created or adopted the stage in a cloud.
 pub fn is_recorded(context: &ContextFolder) -> bool {
     context.path(FILE).exists()
@@ -138,6 +145,9 @@ pub(super) fn remove_record(context: &ContextFolder) -> Result<()> {
 /// # Errors
 /// The stage's directory cannot be written.
 pub fn forget_account(context: &ContextFolder, stage: &Stage) -> Result<()> {
+    if !is_new(context, stage) {
+        write(&context.path(RELOCATED), 0o644, b"")?;
+    }
     logins::remember(context, stage, &[])?;
     remove_record(context)
 }

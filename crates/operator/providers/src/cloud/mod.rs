@@ -231,7 +231,7 @@ impl<'a> Cloud<'a> {
     fn check_keys(&self, observed: &Observed) -> Result<()> {
         let context = self.local.context;
         if observed.all(Kind::Instance).next().is_none()
-            || !is_new(context, self.spec.stage) && AdminKey::find(context)?.is_some()
+            || account::has_created(context, self.spec.stage) && AdminKey::find(context)?.is_some()
         {
             return Ok(());
         }
