@@ -1,13 +1,13 @@
 //! Observes all hosts and carries out the steps of a rollout.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::de::DeserializeOwned;
 
-use super::{Refused, Remote, in_parallel};
+use super::{Refused, Remote, Reported, in_parallel};
 use crate::protocol::{HostState, Request};
 use crate::rollout::{self, Goal, Observation, Step};
 use crate::swarm::{Change, Swarm};
@@ -102,7 +102,7 @@ impl Fleet {
 
     /// Runs until the goal is reached, a host fails, or a step takes longer than `timeout`.
     pub fn roll(&mut self, goal: &Goal, timeout: Duration, report: &dyn Fn(&str)) -> Result<()> {
-        let (mut since, mut explained, mut lock) = (Instant::now(), BTreeSet::new(), None);
+        let (mut since, mut reported, mut lock) = (Instant::now(), Reported::default(), None);
         let (mut blocked_since, mut settled_since) = (None, None);
         loop {
             let seen = self.observe();
@@ -168,7 +168,7 @@ impl Fleet {
             match outcome {
                 Ok(message) => {
                     report(&message);
-                    (since, explained) = (Instant::now(), BTreeSet::new());
+                    since = Instant::now();
                 }
                 Err(reason) => {
                     ensure!(
@@ -177,7 +177,7 @@ impl Fleet {
                         timeout.as_secs()
                     );
                     if (blocked_since.is_some() || since.elapsed() > QUIET)
-                        && explained.insert(reason.clone())
+                        && let Some(reason) = reported.filter(&reason)
                     {
                         report(&format!("waiting: {reason}"));
                     }

@@ -2,10 +2,12 @@
 
 mod fleet;
 mod remote;
+mod reported;
 mod seed;
 
 pub use fleet::Fleet;
 pub use remote::{Refused, Remote};
+pub use reported::Reported;
 pub use seed::Probe;
 
 /// Runs `work` for all items at once, and returns the results in order.

@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use hive_builder::progress::Progress;
+use hive_upgrade::client::Reported;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use crate::output;
@@ -25,6 +26,7 @@ pub struct Reporter {
 struct Step {
     since: Instant,
     bar: Option<ProgressBar>,
+    reported: Reported,
 }
 
 impl Default for Reporter {
@@ -56,11 +58,23 @@ impl Reporter {
 
     /// Shows what a step is doing or waiting for; off a terminal a line, if it is news.
     pub fn note(&self, step: &str, text: &str) {
-        let steps = self.steps();
-        match steps.get(step).and_then(|s| s.bar.as_ref()) {
-            Some(bar) if bar.message() != text => bar.set_message(text.to_owned()),
-            Some(_) => {}
-            None => output::say(&format!("  {step}: {text}")),
+        if let Some(line) = self.note_line(step, text) {
+            output::say(&line);
+        }
+    }
+
+    /// Updates the step's bar, or returns the line to print instead.
+    fn note_line(&self, step: &str, text: &str) -> Option<String> {
+        let line = format!("  {step}: {text}");
+        match self.steps().get_mut(step) {
+            Some(Step { bar: Some(bar), .. }) => {
+                if bar.message() != text {
+                    bar.set_message(text.to_owned());
+                }
+                None
+            }
+            Some(step) => step.reported.filter(&line),
+            None => Some(line),
         }
     }
 
@@ -111,6 +125,7 @@ impl Progress for Reporter {
             Step {
                 since: Instant::now(),
                 bar,
+                reported: Reported::default(),
             },
         );
     }
@@ -175,6 +190,17 @@ mod tests {
             reporter.end("root");
             assert!(reporter.steps().is_empty());
         }
+    }
+
+    #[test]
+    fn a_recurring_note_is_printed_once() {
+        let reporter = Reporter::with(None);
+        reporter.begin("web", "");
+        let lines = ["busy", "stuck", "busy"].map(|text| reporter.note_line("web", text));
+        assert_eq!(
+            Vec::from_iter(lines.into_iter().flatten()),
+            ["  web: busy", "  web: stuck"]
+        );
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use hive_seeds::roster::Roster;
 use hive_site::Host;
+use hive_upgrade::client::Reported;
 
 use self::delivery::Delivery;
 use crate::deployment::missing_images;
@@ -38,7 +39,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         Roster::accept(&context.private, stage)?;
     }
     let since = Instant::now();
-    let mut told = Vec::new();
+    let mut reported = Reported::default();
     let mut following = site_status::follow(&context.private, stage);
     let mut seeds = Delivery::default();
     loop {
@@ -51,8 +52,8 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         let mut missing = missing(context, &hosts);
         missing.extend_from_slice(&seeds.pending);
         let lines = progress(&hosts, &missing, since.elapsed());
-        for news in lines.iter().filter(|line| !told.contains(*line)) {
-            output::say(news);
+        for news in lines.iter().filter_map(|line| reported.filter(line)) {
+            output::say(&news);
         }
         if missing.is_empty() && seeds.advance(context)? {
             continue;
@@ -89,7 +90,6 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             return Err(CommandError::from(error)
                 .hint("the hosts keep trying; follow them with `hive status --watch`"));
         }
-        told = lines;
         following.wait(PAUSE);
     }
 }

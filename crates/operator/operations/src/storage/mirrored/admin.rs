@@ -1,5 +1,6 @@
 //! Observes a stage's volumes, and carries out the plans of `hive_storage`.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
@@ -211,7 +212,7 @@ impl<'a> Admin<'a> {
                 Goal::Usable(_) => deadline.min(Instant::now() + USABLE_TIMEOUT),
                 _ => deadline,
             };
-            let mut shown = String::new();
+            let mut shown = BTreeSet::new();
             let completion = loop {
                 match goal.check(&self.observe().await?) {
                     Ok(operations) => break operations,
@@ -221,9 +222,8 @@ impl<'a> Admin<'a> {
                             "the hosts continue; `hive volumes` shows progress, and `hive doctor volumes` any next step",
                         ));
                     }
-                    Err(awaited) if awaited != shown => {
+                    Err(awaited) if shown.insert(awaited.clone()) => {
                         output::say(&format!("  {awaited}"));
-                        shown = awaited;
                     }
                     Err(_) => {}
                 }

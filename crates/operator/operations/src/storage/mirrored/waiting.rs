@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use hive_builder::progress::Progress as _;
 use hive_deploy::managers::{Managers, Swarm};
+use hive_upgrade::client::Reported;
 
 use super::progress::{At, Goal, words};
 use super::reports::{Asker, Reports};
@@ -130,6 +131,7 @@ fn parts(left: &Left) -> Vec<String> {
 struct Told {
     reporter: Option<Reporter>,
     lines: BTreeMap<(String, String), String>,
+    errors: Reported,
 }
 
 impl Told {
@@ -153,7 +155,11 @@ impl Told {
             let key = (volume.clone(), host.clone());
             let news = self.lines.get(&key) != Some(&line);
             let bad = matches!(at, At::Trouble(_) | At::Silent(_));
-            if news && (bad || !output::is_watched()) {
+            if bad {
+                if let Some(line) = self.errors.filter(&line) {
+                    reporter.say(&format!("  {line}"));
+                }
+            } else if news && !output::is_watched() {
                 reporter.say(&format!("  {line}"));
             }
             lines.insert(key, line);

@@ -1,7 +1,7 @@
 //! Waits until services run, with what they are at; one that does not come to run has its task's own
 //! error.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -11,6 +11,7 @@ use hive_deploy::actual::Actual;
 use hive_deploy::convergence::{self, Goal, Patience, Phase, ServiceState};
 use hive_deploy::managers::{Managers, Swarm};
 use hive_deploy::plan::{Action, Kind, Plan, Step};
+use hive_upgrade::client::Reported;
 
 use super::account::{Account, State};
 use super::connected::told;
@@ -102,7 +103,7 @@ pub async fn wait<M: Managers>(
     ));
     let reporter = Reporter::new();
     reporter.begin(STEP, &format!("waiting for {}", services.len()));
-    let mut told_of: BTreeMap<String, String> = BTreeMap::new();
+    let mut printed = Printed::default();
     let mut report = |states: &[ServiceState]| {
         let pending: Vec<&ServiceState> = states.iter().filter(|s| !s.phase.is_final()).collect();
         account.is(State::Waiting(
@@ -118,18 +119,45 @@ pub async fn wait<M: Managers>(
             reporter.note(STEP, &at.join("; "));
         }
         for state in states {
-            let words = words(state);
-            let news = told_of.get(&state.name) != Some(&words);
-            if news && (state.phase.is_final() || !output::is_watched()) {
-                reporter.say(&format!("  {words}"));
+            if (state.phase.is_final() || !output::is_watched())
+                && let Some(line) = printed.next(state)
+            {
+                reporter.say(&format!("  {line}"));
             }
-            told_of.insert(state.name.clone(), words);
         }
     };
     let states = convergence::wait_with_new(swarm, services, new, &patience, &mut report);
     let states = states.await.map_err(told);
     reporter.finish(STEP, "");
     states
+}
+
+/// What a wait has printed. A crash loop repeats both its states and its error.
+#[derive(Default)]
+struct Printed {
+    lines: BTreeSet<String>,
+    errors: Reported,
+}
+
+impl Printed {
+    /// The line to print for this state, if it is new. Only a final state repeats an error.
+    fn next(&mut self, state: &ServiceState) -> Option<String> {
+        let (full, mut state) = (words(state), state.clone());
+        if !self.lines.insert(full.clone()) {
+            return None;
+        }
+        if state.phase.is_final() {
+            return Some(full);
+        }
+        for task in state.waiting.iter_mut().take(1).chain(&mut state.error) {
+            task.error.take_if(|error| {
+                let message = format!("{}: {error}", state.name);
+                !full.contains(error.as_str()) || self.errors.filter(&message).is_none()
+            });
+        }
+        let line = words(&state);
+        (line == full || self.lines.insert(line.clone())).then_some(line)
+    }
 }
 
 /// A service and what it is at, in one line.
@@ -200,4 +228,41 @@ pub fn judge(states: &[ServiceState]) -> Result<()> {
     Err(error.hint(format!(
         "see `hive ps {name}` and `hive logs {name}`; `hive rollback {name}` restores the previous definition"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use hive_deploy::convergence::TaskState;
+
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_prints_its_error_once_and_again_in_the_result() {
+        let task = |state: &str, error: Option<&str>| TaskState {
+            task: "web.1".into(),
+            host: None,
+            state: state.into(),
+            error: error.map(Into::into),
+        };
+        let service = |phase, state| ServiceState {
+            name: "web".into(),
+            running: 0,
+            wanted: 1,
+            phase,
+            waiting: vec![task(state, None)],
+            error: Some(task("failed", Some("exit (3)"))),
+        };
+        let mut printed = Printed::default();
+        let states = ["ready", "starting"].repeat(7).into_iter();
+        let states = states.map(|state| service(Phase::Starting, state));
+        let states = states.chain([service(Phase::Late, "ready")]);
+        assert_eq!(
+            Vec::from_iter(states.filter_map(|state| printed.next(&state))),
+            [
+                "web 0/1 starting (web.1 ready); last error: exit (3)",
+                "web 0/1 starting (web.1 starting)",
+                "web 0/1 timed out (web.1 ready); last error: exit (3)"
+            ]
+        );
+    }
 }
