@@ -15,14 +15,18 @@ Quick start:
 
 A site is a project directory; a stage is one of its environments.
 Variables store defaults for options: `hive set stage staging`, `hive list`.
+Commands with a preview take --plan, and those that ask for confirmation take -y.
 
 Exit codes:
   0   success
-  1   failure; the message gives the cause
-  2   invalid usage
+  1   failure, or a check found a problem; the message gives the cause
+  2   invalid usage, or no confirmation
   70  internal error (a bug in hive)
-  130 interrupted by Ctrl-C
-`hive ssh` exits with the status of the remote command, or 255 if the connection fails.";
+  100 `hive plan`, `hive lock --outdated` or `hive audit` found changes, updates or vulnerabilities
+  130 interrupted by Ctrl-C; any signal N gives 128 + N, such as 143 for SIGTERM
+  141 standard output was closed, as by `| head`
+  255 `hive ssh` could not connect
+`hive ssh`, `hive exec` and `hive docker` exit with the status of the command that they run.";
 
 /// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]
@@ -168,6 +172,7 @@ pub enum Command {
     /// Remove the stored value of a variable
     Unset(commands::variables::Unset),
     /// List variables with their value, scope and source
+    #[command(visible_alias = "ls")]
     List(commands::variables::List),
     /// Print the expanded inventory: groups, hosts and variables
     Inventory(commands::inventory::Inventory),
@@ -198,7 +203,83 @@ pub enum Command {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+    use hive_context::error::Kind;
+
     use super::*;
+
+    /// Lists where a command or its subcommands depart from the common names.
+    fn inconsistencies(command: &clap::Command) -> Vec<String> {
+        let mut found = Vec::new();
+        let mut require = |is_met: bool, what: &str| {
+            found.extend((!is_met).then(|| format!("{} needs {what}", command.get_name())));
+        };
+        let has = |short, long| {
+            let mut arguments = command.get_arguments();
+            arguments.any(|arg| (arg.get_short(), arg.get_long()) == (Some(short), Some(long)))
+        };
+        for argument in command.get_arguments() {
+            let long = argument.get_long().unwrap_or_default();
+            let help = argument.get_help().unwrap_or_default().to_string();
+            if ["plan", "check-mode", "dry-run", "preview"].contains(&long)
+                || help.starts_with("Show what would")
+                || help.starts_with("Show the plan")
+            {
+                require(has('C', "plan"), "-C, --plan");
+            }
+            if long == "yes" || help.contains("confirmation") {
+                require(has('y', "yes"), "-y, --yes");
+            }
+        }
+        for synonyms in [["ls", "list"], ["rm", "delete"]] {
+            let [first, second] = synonyms.map(|name| command.find_subcommand(name));
+            require(
+                first.map(clap::Command::get_name) == second.map(clap::Command::get_name),
+                &synonyms.join(" and "),
+            );
+        }
+        found.extend(command.get_subcommands().flat_map(inconsistencies));
+        found
+    }
+
+    #[test]
+    fn all_commands_use_the_same_names() {
+        assert_eq!(inconsistencies(&Args::command()), [""; 0]);
+    }
+
+    #[test]
+    fn other_names_are_detected() {
+        let flag = |name| clap::Arg::new(name).long(name);
+        let remove = clap::Command::new("rm").args([flag("dry-run"), flag("yes")]);
+        assert_eq!(
+            inconsistencies(&clap::Command::new("new").subcommand(remove)),
+            [
+                "new needs rm and delete",
+                "rm needs -C, --plan",
+                "rm needs -y, --yes"
+            ]
+        );
+    }
+
+    #[test]
+    fn earlier_names_still_parse() {
+        for line in [
+            "hive build-infra --check-mode",
+            "hive setup-hosts --check_mode",
+            "hive publish -C",
+            "hive cache ls",
+            "hive volumes snapshot delete db old --yes",
+        ] {
+            assert!(Args::try_parse_from(line.split(' ')).is_ok(), "{line}");
+        }
+    }
+
+    #[test]
+    fn help_lists_the_status_of_each_kind_of_error() {
+        for kind in [Kind::Yours, Kind::Usage, Kind::Bug, Kind::Interrupted(2)] {
+            assert!(AFTER_HELP.contains(&format!("\n  {} ", kind.code())));
+        }
+    }
 
     #[test]
     fn the_long_option_of_stack_still_sets_the_context_directory() {

@@ -13,21 +13,21 @@ const GROUPS: [(&str, &str); 9] = [
         "lock audit bake seed flash publish images bundle",
     ),
     (
-        "Deployment phases",
-        "all build-infra setup-hosts build-images build-volumes build-networks \
-         deploy-services initialize-services",
-    ),
-    (
         "Hosts",
-        "run ssh status upgrade reboot retire keys volumes vips ui addons proxy",
+        "run ssh status upgrade reboot retire keys addons proxy",
     ),
     (
         "Services",
-        "deploy stack ps logs exec cp rollback rebalance docker",
+        "deploy stack ps logs exec cp rollback rebalance volumes vips ui docker",
     ),
     (
         "Recovery",
         "doctor support alerts backup found recover rejoin",
+    ),
+    (
+        "Deployment phases",
+        "all build-infra setup-hosts build-images build-volumes build-networks \
+         deploy-services initialize-services",
     ),
     (
         "Inventory",

@@ -24,6 +24,9 @@ fn section(out: &mut String, command: &Command, level: usize) {
     if let Some(about) = command.get_about() {
         let _ = writeln!(out, "{about}.\n");
     }
+    for alias in command.get_visible_aliases() {
+        let _ = writeln!(out, "Alias: `{alias}`.\n");
+    }
     let usage = command.clone().render_usage().to_string();
     let usage = usage.trim_start_matches("Usage:").trim();
     let _ = writeln!(out, "```\n{usage}\n```");
@@ -68,6 +71,8 @@ fn words(arg: &Arg) -> String {
     let mut words = Vec::new();
     words.extend(arg.get_short().map(|c| format!("-{c}")));
     words.extend(arg.get_long().map(|l| format!("--{l}")));
+    let aliases = arg.get_visible_aliases().unwrap_or_default();
+    words.extend(aliases.iter().map(|alias| format!("--{alias}")));
     let takes = arg.get_action().takes_values();
     let values: Vec<_> = arg
         .get_value_names()

@@ -18,6 +18,7 @@ use crate::{output, ssh_files};
 #[derive(Debug, clap::Subcommand)]
 pub enum Addons {
     /// List the paths that addon roles created, modified or removed
+    #[command(visible_alias = "list")]
     Ls {
         #[command(flatten)]
         limit: HostLimit,
@@ -30,7 +31,7 @@ pub enum Addons {
         #[command(flatten)]
         limit: HostLimit,
         /// Do not ask for confirmation
-        #[arg(long)]
+        #[arg(short, long)]
         yes: bool,
     },
 }

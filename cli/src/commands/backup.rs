@@ -36,6 +36,7 @@ enum Action {
     /// Run the nightly backups now
     Run(Limit),
     /// List backup files and failed backups
+    #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]
         limit: Limit,
@@ -109,7 +110,7 @@ struct Restore {
     #[arg(long, conflicts_with_all = ["undo", "abort"])]
     no_undo: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 

@@ -29,7 +29,7 @@ use crate::output;
 )]
 pub struct Bake {
     /// Show what would be rebuilt and why, without building
-    #[arg(long, conflicts_with_all = ["verify", "locked", "offline"])]
+    #[arg(short = 'C', long, conflicts_with_all = ["verify", "locked", "offline"])]
     plan: bool,
     /// Fail rather than change hive.lock
     #[arg(long)]

@@ -34,7 +34,7 @@ pub struct BuildInfra {
     #[arg(long, conflicts_with_all = ["halt", "destroy", "yes"])]
     takeover: bool,
     /// Delete the machines, or erase the drive in `iso_dest`, without asking for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
     /// With -D -l on a cloud, delete a host even if it may have the last current replica of a volume
     #[arg(long, requires = "destroy")]

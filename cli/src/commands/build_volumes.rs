@@ -38,7 +38,7 @@ pub struct BuildVolumes {
     #[arg(long, conflicts_with = "destroy")]
     json: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 

@@ -23,6 +23,7 @@ pub struct Cache {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// List cache entries, least recently used first
+    #[command(visible_alias = "list")]
     Ls {
         /// Print the list as JSON
         #[arg(long)]

@@ -26,7 +26,7 @@ pub struct Found {
     #[arg(long, value_name = "HOST")]
     on: Option<String>,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 
@@ -37,7 +37,7 @@ pub struct Recover {
     #[arg(value_name = "HOST")]
     host: String,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 
@@ -48,7 +48,7 @@ pub struct Rejoin {
     #[arg(value_name = "HOST")]
     host: String,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 

@@ -36,7 +36,7 @@ pub struct DeployServices {
     #[arg(long)]
     json: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 

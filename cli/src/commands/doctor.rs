@@ -57,7 +57,7 @@ pub struct DoctorVolumes {
     #[arg(long)]
     fix: bool,
     /// Do not ask for confirmation
-    #[arg(long, requires = "fix")]
+    #[arg(short, long, requires = "fix")]
     yes: bool,
     /// Print the findings as JSON
     #[arg(long, conflicts_with = "fix")]

@@ -28,6 +28,7 @@ pub struct Images {
 #[derive(Debug, clap::Subcommand)]
 enum Action {
     /// List the images in the site registry
+    #[command(visible_alias = "list")]
     Ls {
         /// Print the list as JSON
         #[arg(long)]

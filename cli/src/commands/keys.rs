@@ -15,6 +15,7 @@ use crate::{calendar, output};
 #[derive(Debug, clap::Subcommand)]
 pub enum Keys {
     /// Show the purpose, location and expiry of each key
+    #[command(visible_alias = "ls")]
     List {
         /// Print JSON
         #[arg(long)]

@@ -15,7 +15,7 @@ use crate::output;
 #[derive(Debug, clap::Subcommand)]
 pub enum Operators {
     /// Show the operators in the inventory
-    #[command(alias = "ls")]
+    #[command(visible_alias = "ls")]
     List {
         /// Print JSON
         #[arg(long)]

@@ -15,8 +15,8 @@ use crate::output;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Prints the AMI ID or the path of the Compute Engine image. An image that is already there is not \
-    uploaded again. `hive build-infra` publishes the image whenever it creates a host."
+    after_help = "For AWS, Azure, Google Cloud and OpenStack. Prints the cloud's identifier of the image. An image \
+    that is already there is not uploaded again. `hive apply` publishes the image whenever it creates a host."
 )]
 pub struct Publish {
     /// Delete the stage's other images that none of its instances uses

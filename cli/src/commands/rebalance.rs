@@ -30,13 +30,13 @@ pub struct Rebalance {
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
     /// Show the plan without applying it
-    #[arg(long)]
+    #[arg(short = 'C', long)]
     plan: bool,
     /// Print the task distribution as JSON
     #[arg(long)]
     json: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 

@@ -37,6 +37,7 @@ pub enum Secret {
         json: bool,
     },
     /// Delete a value that was stored with `set`
+    #[command(visible_alias = "delete")]
     Rm {
         /// Name of the secret
         name: String,

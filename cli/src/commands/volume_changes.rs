@@ -30,7 +30,7 @@ struct Confirmation {
     #[arg(short = 'C', long)]
     plan: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
 }
 
@@ -109,6 +109,7 @@ pub enum Snapshot {
         snapshot: Option<SnapshotName>,
     },
     /// List snapshots and former replicas
+    #[command(visible_alias = "ls")]
     List {
         /// Volume name [default: all]
         #[arg(value_name = "NAME", add = names::mirrored_volumes())]
@@ -120,6 +121,7 @@ pub enum Snapshot {
     /// Return a volume that is not in use to a snapshot
     Restore(Selection),
     /// Delete a snapshot or former replica
+    #[command(visible_alias = "rm")]
     Delete(Selection),
 }
 

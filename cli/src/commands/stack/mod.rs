@@ -26,12 +26,14 @@ enum Command {
     /// Validate Compose files and print them merged and interpolated
     Config(config::Config),
     /// List stacks
+    #[command(visible_alias = "list")]
     Ls(listing::Ls),
     /// List the tasks of a stack and their errors
     Ps(listing::Ps),
     /// List the services of a stack
     Services(listing::Services),
     /// Remove a stack but keep its volumes
+    #[command(visible_alias = "delete")]
     Rm(removal::Rm),
 }
 

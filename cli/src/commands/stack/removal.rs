@@ -17,7 +17,7 @@ pub struct Rm {
     #[arg(short = 'C', long)]
     plan: bool,
     /// Do not ask for confirmation
-    #[arg(long)]
+    #[arg(short, long)]
     yes: bool,
     /// Print the plan and the result as JSON
     #[arg(long)]

@@ -22,7 +22,12 @@ pub struct ServiceLimit {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Check {
     /// Show what would be done without doing it
-    #[arg(short = 'C', long = "check-mode", alias = "check_mode")]
+    #[arg(
+        short = 'C',
+        long = "plan",
+        visible_alias = "check-mode",
+        alias = "check_mode"
+    )]
     pub check: bool,
 }
 

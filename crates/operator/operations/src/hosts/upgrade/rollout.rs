@@ -22,7 +22,7 @@ const STEP_TIMEOUT: u64 = 1800;
 #[group(skip)]
 pub struct Options {
     /// Show what would be done without doing it
-    #[arg(long)]
+    #[arg(short = 'C', long)]
     plan: bool,
     #[command(flatten)]
     limit: HostLimit,
