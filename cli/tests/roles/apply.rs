@@ -31,9 +31,52 @@ const APPLY: &[&str] = &["apply", "--yes"];
 #[test]
 #[ignore = "suite apply"]
 fn apply_converges_from_an_empty_swarm_and_after_each_edit() {
-    let Some(stage) = super::sites::start(SERVICES) else {
+    let Some(stage) = start() else {
         return;
     };
+    from_empty(&stage);
+    edits(&stage);
+    manual_changes(&stage);
+    interrupted(&stage);
+    crash_loop_and_prune(&stage);
+    repository_host_off(&stage);
+    stack_secret(&stage);
+}
+
+/// The steps of `docs/guide/recover/volumes.md` that follow `hive volumes adopt`, which needs DRBD.
+#[test]
+#[ignore = "suite apply"]
+fn apply_redeploys_after_the_swarm_is_lost() {
+    let Some(stage) = start() else {
+        return;
+    };
+    let lose_swarm = || {
+        let script = "docker swarm leave --force; until [ -z \"$(docker ps -q)\" ]; do sleep 1; done; \
+            docker swarm init --advertise-addr 192.0.2.10";
+        sh(&stage.node, script);
+    };
+    set_secret(&stage, "first");
+    stage.hive(0, APPLY);
+    exec(&stage, "db", "touch /data/kept");
+
+    lose_swarm();
+    stage.hive(0, APPLY);
+    exec(&stage, "db", "ls /data/kept");
+    assert_eq!(
+        exec(&stage, "web", "cat /initialized /run/secrets/token"),
+        "x\nfirst"
+    );
+
+    // The guide's way to skip `initialize_roles`.
+    lose_swarm();
+    stage.hive(0, &["deploy-services"]);
+    stage.hive(0, APPLY);
+    exec(&stage, "web", "test ! -e /initialized");
+    assert_eq!(changes(&stage, 0, &[]), [""; 0]);
+}
+
+fn start() -> Option<Stage> {
+    let stage = super::sites::start(SERVICES)?;
     for (name, script) in [
         ("hived", include_str!("hived.sh")),
         ("sudo", "#!/bin/sh\nshift\nexec \"$@\"\n"),
@@ -53,14 +96,7 @@ fn apply_converges_from_an_empty_swarm_and_after_each_edit() {
         "roles/count/tasks/main.yml",
         "- raw: echo x >> /initialized",
     );
-
-    from_empty(&stage);
-    edits(&stage);
-    manual_changes(&stage);
-    interrupted(&stage);
-    crash_loop_and_prune(&stage);
-    repository_host_off(&stage);
-    stack_secret(&stage);
+    Some(stage)
 }
 
 /// `ACTION KIND NAME` of each change, without the hashes of secrets and configs.
