@@ -163,16 +163,17 @@ fn relative_links_resolve() {
 }
 
 #[test]
-fn the_index_lists_every_guide() {
+fn the_index_lists_every_page() {
     let docs = workspace().join("docs");
-    let links = Page::read(&docs.join("README.md")).links;
-    let mut guides = markdown_files(&docs.join("guide"));
-    guides.retain(|guide| !links.iter().any(|link| docs.join(link) == *guide));
+    let links = Page::read(&docs.join("SUMMARY.md")).links;
+    let mut pages = markdown_files(&docs);
+    pages.retain(|page| !page.ends_with("SUMMARY.md"));
+    pages.retain(|page| !links.iter().any(|link| docs.join(link) == *page));
     // Released hosts print the path of this one page, which points to its successor.
     assert_eq!(
-        guides,
+        pages,
         [docs.join("guide/swarm.md")],
-        "not in docs/README.md"
+        "not in docs/SUMMARY.md"
     );
 }
 

@@ -2,6 +2,7 @@
 
 mod arrows;
 mod bench;
+mod book;
 mod build;
 mod check;
 mod debian;
@@ -31,7 +32,8 @@ cargo xtask dist            build a Debian package and a tarball in target/dist
 cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
-cargo xtask docs            write the generated reference; a test says when it is stale
+cargo xtask docs            write the command reference, and build the manual in target/book
+cargo xtask docs --no-build  only build the manual, without compiling the CLI
 cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec tar
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
@@ -63,7 +65,8 @@ fn main() -> ExitCode {
         }
         ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, ""),
         ["e2e", suite, filter] | [suite @ "soak", filter] => test::e2e(suite, filter),
-        ["docs"] => docs::run(),
+        ["docs"] => docs::run().and_then(|()| book::build()),
+        ["docs", "--no-build"] => book::build(),
         ["bench", "backup"] => bench::backup::run(),
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),

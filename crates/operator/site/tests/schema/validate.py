@@ -42,7 +42,7 @@ def parser_warns(path, message):
 
 
 sources = [(path, path.read_text()) for root in VALID for path in Path(root).rglob("*.yml")]
-for page in Path("docs").rglob("*.md"):
+for page in [Path("README.md"), *Path("docs").rglob("*.md")]:
     sources += [(page, block) for block in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)]
 sources = [(path, text) for path, text in sources if re.search("^plugin: hive_", text, re.M)]
 assert len(sources) > 20, "the examples were not found"
