@@ -1,13 +1,15 @@
 //! The loop: look, judge, write down, and once call the boot good. Membership and mirrored volumes run beside
 //! it and never wait for it.
 
+use std::cell::Cell;
+use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use hive_inventory::node::NodeStatus;
-use hive_inventory::volumes::VolumesReport;
+use hive_volumes::health::findings::{self, Findings};
 use tokio::runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
@@ -26,6 +28,8 @@ use crate::{console, durable, esp, handover, image_cleanup, notify, observe, swa
 const PAUSE_STARTING: Duration = Duration::from_secs(1);
 /// Pause between rounds from then on.
 const PAUSE: Duration = Duration::from_secs(5);
+/// A round that takes longer is stuck. It includes the timeouts of requests to Docker.
+const MAX_ROUND: Duration = Duration::from_secs(60);
 /// Pause before another try to call the boot good.
 const PAUSE_BLESSING: Duration = Duration::from_secs(60);
 /// News of the swarm that come together are told together.
@@ -86,9 +90,8 @@ async fn work(paths: Paths) -> io::Result<()> {
     // Docker waits for what follows, and the first look asks docker.
     swarm::advance_clock(&paths.docker_certificate);
     notify::ready()?;
-    let mut reports = watch::channel(None).1;
-    if let Some(host) = host {
-        reports = host.reports();
+    let last_round = Cell::new(Instant::now());
+    if let Some(host) = host.clone() {
         questions.insert(VOLUMES_PATH, volumes::answers(host.clone()));
         tokio::spawn(volumes::run(host));
     }
@@ -108,18 +111,42 @@ async fn work(paths: Paths) -> io::Result<()> {
     let member = member::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);
     tokio::select! {
-        ended = rounds(&paths, views, reports, &status) => ended,
+        ended = rounds(&paths, views, host.as_deref(), &status, &last_round) => ended,
+        never = heartbeat(&paths, &last_round) => match never {},
         // It never ends by itself.
         ended = membership => ended.map_err(io::Error::other),
     }
 }
 
+/// Resets systemd's watchdog while the runtime works, and confirms the status while it is being updated.
+async fn heartbeat(paths: &Paths, last_round: &Cell<Instant>) -> Infallible {
+    loop {
+        // Either failure has its effect: a restart, or a status that is shown as stale.
+        let _ = notify::alive();
+        if last_round.get().elapsed() < MAX_ROUND {
+            let _ = hive_system::heartbeat::beat(&paths.status);
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Writes the volumes' findings for the metrics, and returns whether it did.
+fn publish(paths: &Paths, found: &Findings) -> bool {
+    let path = paths.status.with_file_name(findings::FILE_NAME);
+    serde_json::to_vec(found).is_ok_and(|json| durable::replace(&path, &json).is_ok())
+}
+
 async fn rounds(
     paths: &Paths,
     mut views: watch::Receiver<View>,
-    mut reports: watch::Receiver<Option<VolumesReport>>,
+    host: Option<&volumes::Host>,
     told: &watch::Sender<Option<NodeStatus>>,
+    last_round: &Cell<Instant>,
 ) -> io::Result<()> {
+    let mut reports = host.map_or_else(|| watch::channel(None).1, volumes::Host::reports);
+    let mut published = Findings::new();
+    // An earlier process may have left other ones.
+    publish(paths, &published);
     let mut memory = Memory {
         // The file lies in memory and is therefore of this boot.
         ready_since: read(&paths.status).ok().and_then(|s| s.ready_after_seconds),
@@ -140,6 +167,12 @@ async fn rounds(
         let root = paths.root().to_owned();
         let backups = spawn_blocking(move || hive_repository::backup::notices(&root)).await?;
         let disks = hive_repository::smart_notices(paths.root());
+        let found = host.map(volumes::Host::findings).unwrap_or_default();
+        if found != published && publish(paths, &found) {
+            published.clone_from(&found);
+        }
+        let found = findings::notices(&found, host.map_or("", volumes::Host::me));
+        last_round.set(Instant::now());
         let next = Instant::now()
             + match memory.ready_since {
                 Some(_) => PAUSE,
@@ -152,6 +185,7 @@ async fn rounds(
             let mut status = round(&mut memory, &seen, &view).await?;
             let notices = report.iter().flat_map(volumes::report::notices);
             status.notices.extend(notices);
+            status.notices.extend_from_slice(&found);
             status.notices.extend(clock.borrow().clone());
             status.notices.extend(heartbeat.borrow().clone());
             status.notices.extend_from_slice(&layers);

@@ -30,6 +30,7 @@ pub fn run(path: &Path, mut input: impl Read + AsFd, mut out: impl Write) -> io:
         let document = fs::read(path)?;
         if document != told || due <= Instant::now() {
             let status: NodeStatus = serde_json::from_slice(&document)?;
+            let status = status.with_age(hive_system::heartbeat::age(path));
             writeln!(out, "{}", serde_json::to_string(&status)?)?;
             out.flush()?;
             told = document;

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bollard::query_parameters::UpdateNodeOptions;
+use bollard::{API_DEFAULT_VERSION, Docker};
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::{Member, Peer};
 use hive_upgrade::protocol::HANDOVER;
@@ -18,6 +20,8 @@ use crate::{calendar, durable, observe};
 
 /// Where a worker asks a manager to set its availability.
 pub(crate) const PATH: &str = "/v1/availability";
+/// The node label of a drain for a reboot. Unlike the operator's, it does not delay replacement once the node is down.
+pub(crate) const LABEL: &str = "hive.handover";
 const POLL: Duration = Duration::from_secs(1);
 /// The longest delay of a reboot.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -39,7 +43,37 @@ async fn execute(socket: &Path, host: &str, availability: Option<Availability>) 
         .await
         .ok()?;
     }
+    if let Some(node) = seen.node(host)
+        && (availability.is_some() || node.availability != Availability::DRAIN)
+        && let Err(error) = label(socket, &node.id, availability == Some(Availability::DRAIN)).await
+    {
+        eprintln!("<4>hived: updating the label {LABEL} of {host}: {error}");
+    }
     Some(seen)
+}
+
+/// Sets or removes [`LABEL`].
+async fn label(socket: &Path, id: &str, is_set: bool) -> Result<(), bollard::errors::Error> {
+    let seconds = NO_MANAGER.as_secs();
+    let docker =
+        Docker::connect_with_unix(&socket.to_string_lossy(), seconds, API_DEFAULT_VERSION)?;
+    let node = docker.inspect_node(id).await?;
+    let mut spec = node.spec.unwrap_or_default();
+    let labels = spec.labels.get_or_insert_default();
+    let was_set = match is_set {
+        true => labels.insert(LABEL.into(), "true".into()),
+        false => labels.remove(LABEL),
+    };
+    if was_set.is_some() == is_set {
+        return Ok(());
+    }
+    let version = node
+        .version
+        .and_then(|version| version.index?.try_into().ok());
+    let version = version.unwrap_or_default();
+    docker
+        .update_node(id, spec, UpdateNodeOptions { version })
+        .await
 }
 
 /// Serves [`PATH`]. A peer can change only the node that its certificate names.

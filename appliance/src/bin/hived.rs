@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use hive_appliance::decisions::{self, AskError};
 use hive_appliance::paths::Paths;
-use hive_appliance::volumes::{fence, power, resync};
+use hive_appliance::volumes::{fence, io_error, power, resync};
 use hive_appliance::{console, daemon, follow_status, handover, mirrored_disk};
 use hive_upgrade::agent::Agent;
 
@@ -32,6 +32,8 @@ hived volumes request JSON
                          the host's side of `hive volumes` and its subcommands
 hived volumes before-resync GROUP VOLUME MINOR
                          take a snapshot of a resync's target (DRBD's handler)
+hived volumes disk-failed VOLUME INSTANCE MINOR
+                         disconnect and flag a replica whose disk has failed (DRBD's handler)
 hived upgrade rollback   boot the previous image from the next reboot on
 hived upgrade probe container | overlay
                          run one of the checks that a new image must pass
@@ -92,7 +94,13 @@ fn main() -> ExitCode {
         ["volumes", "down"] => power::down(&paths),
         ["volumes", "request", json] => show(decisions::volumes(&paths.socket, json)),
         ["volumes", "before-resync", group, volume, minor] => {
-            resync::protect(group, volume, minor);
+            let lock = paths.run("hive-resync.lock");
+            return ExitCode::from(u8::from(!resync::protect_in_turn(
+                &lock, group, volume, minor,
+            )));
+        }
+        ["volumes", "disk-failed", volume, instance, minor] => {
+            io_error::handle(&paths, volume, instance, minor);
             Ok(())
         }
         ["help" | "--help" | "-h"] => say(USAGE),
@@ -116,6 +124,7 @@ fn main() -> ExitCode {
 /// Reads what the daemon wrote last, so that it works without the daemon too.
 fn status(path: &Path, json: bool) -> Result<(), String> {
     let status = daemon::read(path).map_err(|e| unread(path, &e))?;
+    let status = status.with_age(hive_system::heartbeat::age(path));
     let text = if json {
         serde_json::to_string_pretty(&status).map_err(|e| e.to_string())? + "\n"
     } else {

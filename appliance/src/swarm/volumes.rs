@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error;
-use bollard::models::{Node, NodeSpecAvailabilityEnum};
+use bollard::models::{Node, NodeSpecAvailabilityEnum, NodeState};
 use bollard::query_parameters::ListNodesOptions;
 use hive_volumes::relocation::Policy;
 use hive_volumes::sets::Cluster;
@@ -99,7 +99,8 @@ impl Engine {
         self.raft("listing the services with volumes", read).await
     }
 
-    /// Whether a rollout is unfinished, or a host of the seed is drained or paused.
+    /// Whether a rollout is unfinished, or a host of the seed is drained or paused, unless it drained itself for a
+    /// reboot and is down.
     ///
     /// # Errors
     /// As [`Self::volume_records`].
@@ -110,7 +111,11 @@ impl Engine {
                 .as_ref()
                 .and_then(|d| d.hostname.as_deref());
             let availability = node.spec.as_ref().and_then(|spec| spec.availability);
-            self.hives.keys().any(|host| host.split('.').next() == name)
+            let labels = node.spec.as_ref().and_then(|spec| spec.labels.as_ref());
+            let is_lost = labels.is_some_and(|labels| labels.contains_key(crate::handover::LABEL))
+                && node.status.as_ref().and_then(|status| status.state) == Some(NodeState::DOWN);
+            !is_lost
+                && self.hives.keys().any(|host| host.split('.').next() == name)
                 && availability.is_some_and(|value| value != NodeSpecAvailabilityEnum::ACTIVE)
         };
         let read = |docker: Docker| async move {

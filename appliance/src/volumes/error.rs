@@ -29,6 +29,12 @@ pub(crate) enum Error {
         "the replica of volume {volume} on {host} predates the host's removal and must be recreated first"
     )]
     FormerReplica { volume: VolumeName, host: String },
+    #[error(
+        "the disk of volume {volume} on {host} has failed, so its replica must be recreated first"
+    )]
+    DiskFailed { volume: VolumeName, host: String },
+    #[error("it was interrupted, and is repeated in an hour")]
+    VerifyInterrupted,
     #[error("volume {volume} is not up on {host}")]
     Down { volume: VolumeName, host: String },
     #[error("volume {volume} is not in use on {host}")]

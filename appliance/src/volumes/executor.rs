@@ -50,6 +50,13 @@ impl Executor {
         self.blocking(operation, limit + KILL_TIMEOUT, run).await
     }
 
+    /// Runs a program that must not be killed. It continues in the background after the timeout.
+    pub async fn run_to_end(&self, program: Program, limit: Duration) -> Result<String, Error> {
+        let operation = format!("`{program}`");
+        let run = move || (program.text()).map_err(|e| Error::Program(redact(&e.to_string())));
+        self.blocking(operation, limit, run).await
+    }
+
     /// Calls a blocking function. `operation` identifies it, and is the subject of the error messages.
     pub async fn blocking<T: Send + 'static, E: From<Error> + Send + 'static>(
         &self,
@@ -122,6 +129,23 @@ mod tests {
         assert!(error.to_string().ends_with("no such thing"), "{error}");
         let echo = Program::new("echo").arg("hello");
         assert_eq!(executor.run(echo, LONG).await.unwrap(), "hello\n");
+    }
+
+    #[tokio::test]
+    async fn a_program_that_must_not_be_killed_outlives_its_timeout() {
+        let dir = tempfile::tempdir().unwrap();
+        let script = "until [ -e go ]; do sleep 0.01; done; touch done";
+        let program = Program::new("sh").args(["-c", script]).dir(dir.path());
+        let short = Duration::from_millis(20);
+        let result = Executor::default().run_to_end(program, short).await;
+        assert!(matches!(result, Err(Error::Timeout { .. })));
+        std::fs::write(dir.path().join("go"), "").unwrap();
+        let done = async {
+            while !dir.path().join("done").exists() {
+                tokio::time::sleep(short).await;
+            }
+        };
+        timeout(LONG, done).await.unwrap();
     }
 
     #[tokio::test]

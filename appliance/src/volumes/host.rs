@@ -3,15 +3,17 @@
 //! Whoever changes a volume takes its lock, reads its record, and only *then* observes the host. The lease protocol
 //! depends on that order; see [`hive_volumes::lease`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::MirroredDisk;
 use hive_inventory::volumes::VolumesReport;
+use hive_volumes::health::findings::Findings;
 use hive_volumes::inspection::{Inspection, Replica};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::drbd::Drbd;
 use super::error::Result;
@@ -19,7 +21,7 @@ use super::executor::Executor;
 use super::label_requests::Labeler;
 use super::locks::{Held, Locks, locked};
 use super::records::{Access, Store, short};
-use super::storage::{FileSystems, Lvm, UserLists};
+use super::storage::{DiskFailures, FileSystems, Lvm, UserLists};
 use crate::calendar;
 use crate::member::View;
 use crate::member::site::Hive;
@@ -42,6 +44,14 @@ pub struct Host {
     /// The hosts that are being evicted, whose labels are not reconciled.
     pub(super) evicted: Mutex<BTreeSet<String>>,
     pub(super) labeler: Labeler,
+    pub(super) disk_failures: DiskFailures,
+    /// Wakes the watcher of DRBD's state.
+    pub(super) disk_failed: Notify,
+    /// The first and the last mount attempt that found a peer down in the swarm.
+    pub(super) absences: Mutex<BTreeMap<String, (Instant, Instant)>>,
+    /// The Unix times at which dead file systems were unmounted, by instance ID.
+    pub(super) remounts: Mutex<BTreeMap<String, Vec<u64>>>,
+    pub(super) findings: Mutex<Findings>,
     /// Wakes reconciliation, for the volumes in `due` or else for new records.
     pub(super) wake: Notify,
     due: Mutex<BTreeSet<String>>,
@@ -61,7 +71,10 @@ impl Host {
         let engine = Engine::new(&paths, hive.options.clone(), hive.address, &hive.hives);
         let (engine, executor) = (Arc::new(engine), Executor::default());
         let access = Access::new(name, &hive.hives, &engine, peers, view, &paths);
-        let me = short(name);
+        let (me, disk_failures) = (short(name), DiskFailures::new(&paths));
+        if let Err(error) = disk_failures.restore() {
+            eprintln!("<4>hived: {error}");
+        }
         Ok(Self {
             drbd: Drbd::new(me, &paths, executor.clone()),
             lvm: Lvm::new(me, disk, executor.clone()),
@@ -75,6 +88,11 @@ impl Host {
             report: watch::channel(None).0,
             evicted: Mutex::default(),
             labeler: Labeler::default(),
+            disk_failures,
+            disk_failed: Notify::new(),
+            absences: Mutex::default(),
+            remounts: Mutex::default(),
+            findings: Mutex::default(),
             wake: Notify::new(),
             due: Mutex::default(),
             locks: Locks::default(),
@@ -115,6 +133,13 @@ impl Host {
     /// This host's report; `None` until the first pass.
     pub fn reports(&self) -> watch::Receiver<Option<VolumesReport>> {
         self.report.subscribe()
+    }
+
+    /// The past faults of this host's volumes.
+    pub(crate) fn findings(&self) -> Findings {
+        let (mut findings, cached) = (locked(&self.findings).clone(), self.store.cached());
+        findings.retain(|name, _| cached.records.volumes.contains_key(name));
+        findings
     }
 
     /// Whether `hived volumes down` has run. Volumes are left alone from then on.

@@ -9,7 +9,7 @@
 //! | `storage` | LVM, file systems and mounts |
 //! | `drbd` | DRBD's state, commands, resource files and handlers |
 //! | `host` | The parts above, for one host |
-//! | `failover` | Probes, eviction, fencing, node labels and replacement |
+//! | `failover` | Probes, eviction, fencing, takeover, node labels and replacement |
 //! | `reconcile` | One pass per volume: observe, get the next step, execute it, back off |
 //! | `requests`, [`plugin`] | Requests of peers, the operator and Docker |
 //! | `api` | The public methods of [`Host`] |
@@ -36,7 +36,7 @@ use std::sync::Arc;
 use hive_inventory::seed::Seed;
 use tokio::sync::watch;
 
-pub use drbd::resync;
+pub use drbd::{io_error, resync};
 pub(crate) use failover::eviction::{PATH as SILENCE_PATH, start as start_eviction};
 pub use failover::fence;
 pub use host::Host;
@@ -70,5 +70,6 @@ pub fn host(
 pub async fn run(host: Arc<Host>) {
     tokio::spawn(failover::replacement::run(Arc::clone(&host)));
     tokio::spawn(failover::labels::run(Arc::clone(&host)));
+    tokio::spawn(failover::takeover::run(Arc::clone(&host)));
     reconcile::run(host).await;
 }

@@ -1,13 +1,19 @@
 //! Disk failures from `drbdsetup events2`.
 
 use std::io::{self, BufRead as _, BufReader};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use hive_system::drbd;
 
 /// Calls `on_failure` with the volume's name whenever a local or peer disk fails. Blocks until `drbdsetup` exits.
 pub fn watch_disk_failures(on_failure: impl Fn(&str)) -> io::Result<()> {
-    let mut command = drbd::events().command();
+    // systemd does not kill the children of `hived`.
+    let events = drbd::events().command();
+    let mut command = Command::new("setpriv");
+    command
+        .args(["--pdeathsig", "KILL"])
+        .arg(events.get_program())
+        .args(events.get_args());
     command.stdin(Stdio::null()).stdout(Stdio::piped());
     let mut child = command.spawn()?;
     if let Some(output) = child.stdout.take() {

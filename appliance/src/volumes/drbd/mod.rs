@@ -2,9 +2,11 @@
 
 mod error;
 pub(super) mod events;
+pub mod io_error;
 mod resource_file;
 pub mod resync;
 mod status;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,8 +16,8 @@ use std::time::Duration;
 
 use hive_system::Program;
 use hive_system::drbd::{self, MetaData};
-use hive_volumes::seen::Resource;
 use hive_volumes::seen::history::History;
+use hive_volumes::seen::{DiskState, Resource};
 use hive_volumes::{Identity, Module, PartKind, Record};
 use tokio::time::Instant;
 
@@ -24,6 +26,8 @@ use error::Result;
 pub(super) use resource_file::{ResourceFiles, render};
 use status::Status;
 pub(super) use status::require_module;
+use watch::Devices;
+pub(super) use watch::{Reading, read_proc};
 
 use super::coalesce::Coalesced;
 use super::executor::Executor;
@@ -34,6 +38,7 @@ use crate::paths::Paths;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 /// `create-md` writes the whole bitmap.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Drbd {
     me: String,
@@ -41,6 +46,7 @@ pub(super) struct Drbd {
     pub files: ResourceFiles,
     status: Coalesced<Status, Error>,
     histories: Mutex<BTreeMap<String, History>>,
+    devices: Mutex<Devices>,
     /// Whether this process is the first to observe DRBD since the boot.
     is_first_since_boot: bool,
 }
@@ -53,6 +59,7 @@ impl Drbd {
             files: ResourceFiles(paths.resources.clone()),
             status: Coalesced::default(),
             histories: Mutex::default(),
+            devices: Mutex::default(),
             is_first_since_boot: claim_first_start(&paths.volumes_now),
         }
     }
@@ -69,6 +76,19 @@ impl Drbd {
         let new = || History::new(self.is_first_since_boot);
         let mut histories = locked(&self.histories);
         function(histories.entry(name.to_owned()).or_insert_with(new))
+    }
+
+    /// Records a reading, and returns the minors whose disk has started or stopped hanging.
+    pub fn watch(&self, reading: &Reading) -> Vec<u8> {
+        locked(&self.devices).update(reading, std::time::Instant::now())
+    }
+
+    pub fn is_stalled(&self, minor: u8) -> bool {
+        locked(&self.devices).is_stalled(minor)
+    }
+
+    pub fn suspended_for(&self, minor: u8) -> Duration {
+        locked(&self.devices).suspended_for(minor)
     }
 
     /// Runs `drbdadm`, `drbdsetup` or `drbdmeta`, and returns its output.
@@ -94,8 +114,26 @@ impl Drbd {
     /// Applies the resource file.
     pub async fn adjust(&self, record: &Record) -> Result<()> {
         let name = record.identity.name.as_str();
+        // `drbdadm` connects even if attaching fails. That would resume a primary that has not fenced yet.
+        if record.identity.module == Module::Drbd84 {
+            self.attach(record).await?;
+        }
         self.run(drbd::adjust(name)).await?;
         self.forget_removed_peers(record).await
+    }
+
+    /// Attaches the disk of a DRBD 8.4 replica unless it is attached, without connecting.
+    pub async fn attach(&self, record: &Record) -> Result<()> {
+        let (name, minor) = (record.identity.name.as_str(), record.identity.id);
+        if (self.resource(record).await?).is_some_and(|r| r.disk != DiskState::Diskless) {
+            return Ok(());
+        }
+        if !Path::new(&format!("/sys/block/drbd{minor}")).exists() {
+            for command in drbd::create_device(name, minor) {
+                self.run(command).await?;
+            }
+        }
+        self.run(drbd::attach(name)).await
     }
 
     /// DRBD 9 counts a removed host for quorum until it is forgotten. A peer that still knows it brings it back when it
@@ -117,6 +155,14 @@ pub(super) fn node_id(record: &Record, host: &str) -> Result<u8> {
         host: host.to_owned(),
     });
     Ok(part?.node_id)
+}
+
+/// Logs a warning. The kernel gives its handlers no standard error.
+fn log_from_handler(message: &str) {
+    let logger = Program::new("logger").args(["--priority", "warning", "--tag", "hived"]);
+    if logger.arg(message).within(LOG_TIMEOUT).output().is_err() {
+        eprintln!("hived: {message}");
+    }
 }
 
 /// Creates a marker in `directory`, which is empty after a boot. Returns whether it is new.

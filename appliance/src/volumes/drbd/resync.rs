@@ -1,11 +1,13 @@
 //! `hived volumes before-resync`: DRBD 8.4's `before-resync-target` handler.
 //!
 //! A resync makes its target inconsistent until it ends, so the handler takes a snapshot first. Reconciliation deletes
-//! it. The handler does not need the daemon, since resyncs begin early at boot. It always succeeds: a failure would drop
-//! the connection, and leave the volume on one replica for as long as the cause lasts.
+//! it. The handler does not need the daemon, since resyncs begin early at boot. A snapshot that fails does not fail the
+//! handler: that would drop the connection, and leave the volume on one replica for as long as the cause lasts.
 
-use std::fs;
-use std::time::Duration;
+use std::fs::{self, File, TryLockError};
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use hive_system::lvm::{self, LvmError};
 use hive_system::{Failure, Program};
@@ -13,10 +15,12 @@ use hive_volumes::inspection::Replica;
 use hive_volumes::seen::{SeenError, proc_drbd};
 use hive_volumes::storage::{self, Kind, SnapshotName};
 
+use super::log_from_handler;
 use crate::calendar;
 
-/// For each of two programs. The peer's writes wait meanwhile, and it disconnects after 28 s.
-const TIMEOUT: Duration = Duration::from_secs(12);
+/// For the other handlers, and for the listing. The peer's writes wait meanwhile, and it disconnects after 28 s.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -34,23 +38,39 @@ enum Error {
     PoolFull,
 }
 
+/// Runs [`protect`] for one volume at a time, since LVM serializes them anyway.
+///
+/// Returns false if its turn does not come. DRBD then disconnects, and reconciliation connects again later.
+pub fn protect_in_turn(lock: &Path, group: &str, volume: &str, minor: &str) -> bool {
+    let (lock, start) = (File::create(lock), Instant::now());
+    while let Ok(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
+        if start.elapsed() >= TIMEOUT {
+            log_from_handler(&format!(
+                "volume {volume} resyncs later, after others have their snapshots"
+            ));
+            return false;
+        }
+        sleep(POLL);
+    }
+    protect(group, volume, minor);
+    true
+}
+
 /// Takes the snapshot, or logs why not.
 pub fn protect(group: &str, volume: &str, minor: &str) {
     let result = fs::read_to_string("/proc/drbd").map_err(Error::from);
     let result = result.and_then(|status| {
         let list = || Ok(lvm::read_list(&lvm::list(group).within(TIMEOUT).text()?)?);
         if let Some(create) = command(group, volume, minor, &status, list, calendar::now())? {
-            create.within(TIMEOUT).output()?;
+            // Without a timeout: killing it could leave the replica suspended.
+            create.output()?;
         }
         Ok(())
     });
     if let Err(error) = result {
-        let message = format!("volume {volume} resyncs without a snapshot: {error}");
-        // The kernel gives its helpers no standard error.
-        let logger = Program::new("logger").args(["--priority", "warning", "--tag", "hived"]);
-        if logger.arg(&message).within(TIMEOUT).output().is_err() {
-            eprintln!("hived: {message}");
-        }
+        log_from_handler(&format!(
+            "volume {volume} resyncs without a snapshot: {error}"
+        ));
     }
 }
 

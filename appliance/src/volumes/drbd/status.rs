@@ -11,7 +11,7 @@ use hive_volumes::{Module, Record};
 use super::error::{Error, Result};
 use crate::volumes::executor::{Executor, with_causes};
 
-const PROC_DRBD: &str = "/proc/drbd";
+pub(super) const PROC_DRBD: &str = "/proc/drbd";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

@@ -22,10 +22,12 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use hive_volumes::health::takeover;
 use hive_volumes::lease::{self, Refusal};
 use hive_volumes::seen::{Resource, SeenError, proc_drbd};
 use tokio::time::sleep;
 
+use super::takeover::local;
 use crate::decisions::{self, AskError};
 use crate::swarm::Written;
 use crate::volumes::host::Host;
@@ -86,8 +88,8 @@ pub fn run(socket: &Path) -> ExitCode {
     }
 }
 
-/// Retries while I/O is suspended. Even a refusal ends when the holder releases the lease, and reconciliation reboots a
-/// host that has lost the volume for good.
+/// Retries while I/O is suspended. Even a refusal ends when the holder releases the lease, and
+/// [`takeover`](super::takeover) ends the I/O of a host that has lost the volume for good.
 async fn request(socket: &Path, volume: &str) -> Result<(), HandlerError> {
     loop {
         match decisions::fence(socket, volume).await {
@@ -122,6 +124,16 @@ pub(in crate::volumes) async fn write(host: &Host, volume: &str) -> Result<(), F
         let record = host.store.get(volume).await.map_err(unavailable)?;
         let record = record.ok_or_else(|| not_yet("the swarm has no record of it"))?;
         let epoch = host.access().epoch().map_err(unavailable)?;
+        let resource = host.drbd.resource(&record).await.ok().flatten();
+        if !takeover::may_fence(
+            &record.state,
+            host.me(),
+            &local(host, &record, resource.as_ref()),
+        ) {
+            return Err(not_yet(
+                "this host is down in the swarm, or its disk hangs or has failed",
+            ));
+        }
         let state = lease::fence(&record.state, host.me(), epoch).map_err(|why| {
             let volume = volume.to_owned();
             Fault::Refused { volume, why }

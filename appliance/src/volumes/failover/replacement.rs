@@ -1,13 +1,14 @@
-//! The swarm's leader replaces the DRBD 8.4 replicas of a host that has been gone for too long.
+//! The swarm's leader replaces the DRBD 8.4 replicas of a host that has been gone, or whose disk has failed, for too long.
 //!
-//! Every host times the absence of its peers, so a new leader need not start over. While all hosts respond, this
-//! makes no requests.
+//! Every host times the absence of its peers, so a new leader need not start over. While all hosts respond and all
+//! replicas are current, this makes no requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hive_volumes::Record;
 use hive_volumes::inspection::Inspections;
 use hive_volumes::relocation::Outage;
 use hive_volumes::replicas;
@@ -21,10 +22,40 @@ use crate::volumes::host::Host;
 const INTERVAL: Duration = Duration::from_secs(10);
 /// After a check that found a host overdue and no replica that can move.
 const BLOCKED_INTERVAL: Duration = Duration::from_secs(20);
+/// A replica that has long been stale must be seen without a resync for this long, since it may only be reconnecting.
+const CONFIRMATION: Duration = Duration::from_secs(30);
+
+/// Since when each name has been in a set.
+#[derive(Default)]
+struct Since(BTreeMap<String, Instant>);
+
+impl Since {
+    fn update(&mut self, names: BTreeSet<String>) {
+        self.0.retain(|name, _| names.contains(name));
+        for name in names {
+            self.0.entry(name).or_insert_with(Instant::now);
+        }
+    }
+
+    fn longer_than(&self, limit: Duration) -> BTreeSet<String> {
+        let old = self.0.iter().filter(|(_, since)| since.elapsed() >= limit);
+        old.map(|(name, _)| name.clone()).collect()
+    }
+}
+
+#[derive(Default)]
+struct Timers {
+    /// Unreachable hosts.
+    absent: Since,
+    /// Volumes with a replica that is not current.
+    stale: Since,
+    /// Those of them whose replica gets no resync. Only the leader knows them.
+    failed: Since,
+}
 
 /// Runs until the process exits.
 pub async fn run(host: Arc<Host>) {
-    let mut absent: BTreeMap<String, Instant> = BTreeMap::new();
+    let mut timers = Timers::default();
     let mut last_error = None;
     loop {
         sleep(INTERVAL).await;
@@ -33,12 +64,11 @@ pub async fn run(host: Arc<Host>) {
         // A host that has left the seed is never heard from.
         let outside = holders.iter().filter(|h| !host.access().has_address(h));
         now.extend(outside.cloned());
-        absent.retain(|name, _| now.contains(name));
-        for name in now {
-            absent.entry(name).or_insert_with(Instant::now);
-        }
-        if absent.keys().any(|name| holders.contains(name)) {
-            let error = replace_set(&host, &absent).await.err();
+        timers.absent.update(now);
+        timers.stale.update(stale_volumes(&host));
+        (timers.failed.0).retain(|name, _| timers.stale.0.contains_key(name));
+        if timers.absent.0.keys().any(|name| holders.contains(name)) || !timers.stale.0.is_empty() {
+            let error = replace_set(&host, &mut timers).await.err();
             let error = error.map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                 eprintln!("<5>hived: checking for replicas to replace: {error}");
@@ -57,7 +87,20 @@ fn holders(host: &Host) -> BTreeSet<String> {
     hosts.map(str::to_owned).collect()
 }
 
-async fn replace_set(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<()> {
+fn stale_volumes(host: &Host) -> BTreeSet<String> {
+    let is_stale = |record: &&Record| {
+        let state = &record.state;
+        replicas::require_pair(record).is_ok() && state.copies().count() > state.lease.current.len()
+    };
+    let cached = host.store.cached();
+    let stale = cached.records.volumes.values().filter(is_stale);
+    stale
+        .map(|record| record.identity.name.to_string())
+        .collect()
+}
+
+async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
+    let absent = &timers.absent.0;
     let Some((me, true)) = host.access().node() else {
         return Ok(());
     };
@@ -85,13 +128,18 @@ async fn replace_set(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<
             .map_err(Error::Docker)?,
     };
     let policy = host.engine.volume_policy().await.map_err(Error::Docker)?;
-    let Some(lost) = outage.overdue(&policy) else {
+    let lost = outage.overdue(&policy);
+    let delay = policy.replace_after.map(Duration::from_secs);
+    let mut overdue = delay.map_or_else(BTreeSet::new, |delay| timers.stale.longer_than(delay));
+    let is_calm = outage.missing.is_empty() && !outage.is_maintenance;
+    if lost.is_none() && (overdue.is_empty() || !is_calm) {
+        timers.failed = Since::default();
         return Ok(());
-    };
+    }
     let records = &host.store.read(Instant::now()).await?.records;
     let read = (host.engine).volume_cluster(records, host.access().epoch()?, |_| true);
     let cluster = read.await.map_err(Error::Docker)?;
-    let others = seeded.iter().filter(|name| *name != lost);
+    let others = seeded.iter().filter(|name| Some(name.as_str()) != lost);
     let inspections = join_all(others.map(async |name| {
         let inspection = match name == host.me() {
             true => host.inspect().await.ok(),
@@ -100,7 +148,21 @@ async fn replace_set(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<
         Some((name.clone(), inspection?))
     }));
     let hosts: Inspections = inspections.await.into_iter().flatten().collect();
-    let Some(batch) = moves::replacement(&cluster, lost, &hosts) else {
+    let has_failed = |record| moves::failed_replica(record, &hosts).is_some();
+    overdue.retain(|name| cluster.records.get(name).is_some_and(has_failed));
+    timers.failed.update(overdue);
+    let failed = timers.failed.longer_than(CONFIRMATION);
+    let (batch, cause) = match lost {
+        Some(lost) => (
+            moves::lost_host_replacement(&cluster, lost, &hosts, &failed),
+            "is still down",
+        ),
+        None => (
+            moves::failed_disk_replacement(&cluster, &hosts, &failed),
+            "still has no working replica",
+        ),
+    };
+    let Some(batch) = batch else {
         // `hive doctor volumes` explains why.
         sleep(BLOCKED_INTERVAL).await;
         return Ok(());
@@ -115,9 +177,11 @@ async fn replace_set(host: &Host, absent: &BTreeMap<String, Instant>) -> Result<
         {
             break;
         }
-        let to = &planned.to;
+        // The new replica gets the whole delay.
+        timers.stale.0.remove(name);
+        let (from, to) = (&planned.from, &planned.to);
         eprintln!(
-            "<4>hived: volume {name}: {lost} is still down, so {to} takes over its replica. EVENT=replaced VOLUME={name}"
+            "<4>hived: volume {name}: {from} {cause}, so {to} takes over its replica. EVENT=replaced VOLUME={name}"
         );
     }
     Ok(())

@@ -1,20 +1,15 @@
 //! The driver's interface to the host, which tests replace. Errors are the messages that Docker shows.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::PathBuf;
 
 use hive_volumes::Record;
 use hive_volumes::driver::users::Users;
 use hive_volumes::driver::{self, Next, Step};
 
-use super::containers;
+use crate::volumes::failover::takeover;
 use crate::volumes::host::Host;
 use crate::volumes::locks::Held;
-use crate::volumes::reconcile::{observe, role};
-use crate::volumes::storage::{self, mounts};
-
-/// For reading the mounts of all processes.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::volumes::reconcile::{observe, recovery, role};
 
 /// A host with mirrored volumes.
 pub trait Hands: Send + Sync + 'static {
@@ -92,8 +87,27 @@ impl Hands for Host {
             return Ok(Next::Refuse("this host's volumes go down".into()));
         }
         let seen = observe::quick(self, record).await?;
+        let (name, me) = (&record.identity.name, self.me());
+        if self.disk_failures.is_flagged(&record.identity.birthmark) {
+            let why =
+                format!("the disk of volume {name} on {me} has failed; see `hive doctor volumes`");
+            return Ok(Next::Wait(why));
+        }
+        if let Some(error) = recovery::file_system_error(self, record, &seen).await {
+            self.look_again(name.as_str());
+            return Ok(Next::Wait(format!(
+                "the file system of volume {name} on {me} has failed: {error}"
+            )));
+        }
         let here = observe::context(self, record, &seen).await?;
-        Ok(driver::to_mount(record, &here.borrow(), &seen, checked))
+        Ok(
+            match driver::to_mount(record, &here.borrow(), &seen, checked) {
+                Next::Wait(_) if takeover::is_due(self, record, &here.borrow(), &seen) => {
+                    Next::Do(Step::Promote)
+                }
+                next => next,
+            },
+        )
     }
 
     async fn to_unmount(&self, record: &Record) -> Result<Next, String> {
@@ -104,7 +118,11 @@ impl Hands for Host {
         held.says(step.to_string());
         match step {
             Step::Promote => {
-                role::promote(self, record, &observe::quick(self, record).await?).await?
+                let seen = observe::quick(self, record).await?;
+                if (seen.resource.as_ref()).is_some_and(|resource| resource.user().is_some()) {
+                    takeover::seize(self, record).await?;
+                }
+                role::promote(self, record, &seen).await?;
             }
             Step::Check => self.file_systems.check(&record.identity).await?,
             Step::Mount => role::mount(self, record).await?,
@@ -123,17 +141,7 @@ impl Hands for Host {
     }
 
     async fn in_containers(&self, record: &Record) -> Result<bool, String> {
-        let device = format!("{}:{}", mounts::MAJOR, record.identity.id);
-        let operation = format!(
-            "searching for containers that mount {}",
-            record.identity.device()
-        );
-        let unreadable = |error| storage::Error::io("reading", Path::new("/proc"), error);
-        let search = move || containers::have(&device).map_err(unreadable);
-        Ok(self
-            .executor
-            .blocking(operation, SEARCH_TIMEOUT, search)
-            .await?)
+        Ok(self.file_systems.is_in_containers(&record.identity).await?)
     }
 
     fn folder(&self, record: &Record) -> PathBuf {

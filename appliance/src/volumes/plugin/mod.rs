@@ -5,9 +5,8 @@
 //! it while it queries Docker, which in turn queries this driver.
 //!
 //! Containers can outlive dockerd, after a crash or with `live-restore`. They count as users until that
-//! [process](process) has exited *and* [no mount namespace](containers) has the volume.
+//! [process](process) has exited *and* [no mount namespace](containers_have) has the volume.
 
-mod containers;
 mod hands;
 mod linger;
 mod process;
@@ -24,7 +23,7 @@ use std::time::Duration;
 
 use hive_volumes::driver::users::Users;
 
-pub use containers::have as containers_have;
+pub use super::storage::containers::have as containers_have;
 pub use hands::Hands;
 pub use protocol::serve;
 

@@ -3,10 +3,12 @@
 //! One task reads the records, and each volume has its own [passes](pass), so a slow volume delays no other. While
 //! Raft is unavailable, resources are brought up, but nothing is demoted or unmounted.
 
+mod background;
 mod format;
 pub(super) mod observe;
 mod pass;
 pub mod power;
+pub(super) mod recovery;
 pub(super) mod repair;
 pub mod report;
 pub(super) mod role;
@@ -51,10 +53,13 @@ enum Event {
 /// Runs until the process exits.
 pub(super) async fn run(host: Arc<Host>) {
     tokio::spawn(watch_configs(Arc::clone(&host)));
+    tokio::spawn(background::limit_resyncs(Arc::clone(&host)));
+    tokio::spawn(background::verify(Arc::clone(&host)));
     watch_disks(&host);
     let (sender, mut events) = mpsc::channel(QUEUE_LENGTH);
     let mut schedule = Schedule::default();
     let (mut read_at, mut is_reading, mut has_records) = (Some(Instant::now()), false, false);
+    tokio::spawn(report::refresh(Arc::clone(&host)));
     loop {
         let now = Instant::now();
         if !is_reading && read_at.is_some_and(|at| at <= now) {
@@ -137,7 +142,10 @@ fn watch_disks(host: &Arc<Host>) {
             });
             if has_replica
                 && require_module().is_ok()
-                && let Err(error) = events::watch_disk_failures(|volume| host.look_again(volume))
+                && let Err(error) = events::watch_disk_failures(|volume| {
+                    host.disk_failed.notify_one();
+                    host.look_again(volume);
+                })
             {
                 eprintln!("<5>hived: following DRBD's events: {error}");
             }

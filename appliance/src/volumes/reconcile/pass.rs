@@ -1,27 +1,26 @@
 //! One reconcile pass of a volume: lock, read the record, observe, execute one step, and repeat.
 
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
 use hive_inventory::volumes::FileSystemReport;
+use hive_volumes::Record;
 use hive_volumes::backoff::Backoff;
+use hive_volumes::health::recovery as health;
 use hive_volumes::repair::{self as decided, Action};
-use hive_volumes::upkeep::{self, Next, Seen};
-use hive_volumes::{Module, Record};
-use tokio::time::{Instant, timeout};
+use hive_volumes::upkeep::{self, Here, Next, Seen};
+use tokio::time::Instant;
 
 use super::observe::{self, HereOwned};
-use super::{repair, report, role, steps};
+use super::{recovery, repair, report, role, steps};
 use crate::volumes::error::Result;
-use crate::volumes::failover::reboot;
 use crate::volumes::host::Host;
-use crate::volumes::locks::Held;
+use crate::volumes::locks::{Held, locked};
 
 /// Between passes that wait for another host or for the operator.
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
 /// More than any sequence of steps needs.
 const MAX_STEPS: u32 = 40;
-/// Between checks for a takeover while the lock is held elsewhere.
-const LOCK_POLL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Outcome {
@@ -45,7 +44,12 @@ pub(super) async fn run(
     oldest: Instant,
 ) -> Outcome {
     for _ in 0..MAX_STEPS {
-        let held = lock(host, name).await;
+        // LVM may hang on another volume's disk. Waiting for it here, without the lock, blocks no mount.
+        let listing = match host.store.cached_record(name) {
+            Some(record) => host.lvm.backing(&record).await.map(drop),
+            None => Ok(()),
+        };
+        let held = host.lock(name).await;
         if host.is_stopping() {
             return Outcome::Postponed;
         }
@@ -57,14 +61,16 @@ pub(super) async fn run(
         };
         let version = record.version;
         let finished = |retry| Outcome::Finished { version, retry };
-        let (seen, context) = match observe_or_reboot(host, &record).await {
+        let (seen, context) = match observe(host, &record, listing.map_err(Into::into)).await {
             Ok(observed) => observed,
             Err(error) => {
                 let delay = match role::release_if_unused(host, &record).await {
                     Ok(()) => backoff.observation_failed(error),
                     Err(also) => backoff.observation_failed(format_args!("{error}; {also}")),
                 };
-                report::publish(host, name, report::unseen(&record, host.me(), backoff));
+                let mut status = report::unseen(&record, host.me(), backoff);
+                status.trouble = report::hung_disk(host, &record).or(status.trouble);
+                report::publish(host, name, status);
                 return finished(Some(delay));
             }
         };
@@ -75,7 +81,14 @@ pub(super) async fn run(
         {
             eprintln!("<5>hived: volume {name}: forgetting removed peers: {error}");
         }
-        let overriding = match repair::next(host, &record, &here, &seen).await {
+        let findings = recovery::findings(host, &record).await;
+        locked(&host.findings).insert(name.to_owned(), findings);
+        let overriding = match recover(host, &held, &record, &here, &seen).await {
+            Continue(()) => continue,
+            Break(Some(error)) => Some(decided::Next::Instead(Next::Stuck(error))),
+            Break(None) => repair::next(host, &record, &here, &seen).await,
+        };
+        let overriding = match overriding {
             None => None,
             Some(decided::Next::Instead(next)) => Some(next),
             Some(decided::Next::Do(action)) => {
@@ -119,27 +132,42 @@ pub(super) async fn run(
     Outcome::Postponed
 }
 
-/// Waits for the lock. Its holder may be blocked on suspended I/O for good, so this keeps checking for a takeover.
-async fn lock(host: &Host, name: &str) -> Held {
-    loop {
-        if let Ok(held) = timeout(LOCK_POLL, host.lock(name)).await {
-            return held;
-        }
-        let record = host.store.get(name).await.ok().flatten();
-        if let Some(record) = record.filter(|record| record.identity.module == Module::Drbd84) {
-            // The pass reports the same errors.
-            let _ = observe_or_reboot(host, &record).await;
-        }
-    }
-}
-
-async fn observe_or_reboot(host: &Host, record: &Record) -> Result<(Seen, HereOwned)> {
+async fn observe(host: &Host, record: &Record, listing: Result<()>) -> Result<(Seen, HereOwned)> {
+    listing?;
     let seen = observe::full(host, record).await?;
     let context = observe::context(host, record, &seen).await?;
-    if upkeep::must_restart(record, &context.borrow(), &seen) {
-        reboot::after_takeover(host, record).await;
-    }
     Ok((seen, context))
+}
+
+/// Executes one action after a fault. Breaks if there is none, with the error that blocks reconciliation.
+async fn recover(
+    host: &Host,
+    held: &Held,
+    record: &Record,
+    here: &Here<'_>,
+    seen: &Seen,
+) -> ControlFlow<Option<String>> {
+    // Any step would hang too, and reconnecting would undo a takeover.
+    if let Some(error) = report::hung_disk(host, record) {
+        return Break(Some(error));
+    }
+    let (name, facts) = (
+        &record.identity.name,
+        recovery::facts(host, record, seen).await,
+    );
+    let action = match health::next(record, here.me, here.epoch, seen, &facts) {
+        None => return Break(None),
+        Some(health::Next::Blocked(error)) => return Break(Some(error)),
+        Some(health::Next::Do(action)) => action,
+    };
+    held.says(action.to_string());
+    match recovery::execute(host, record, here.file, action).await {
+        Ok(()) => {
+            eprintln!("<4>hived: volume {name}: {action}. EVENT=recovery VOLUME={name}");
+            Continue(())
+        }
+        Err(error) => Break(Some(format!("{action}: {error}"))),
+    }
 }
 
 async fn usage(host: &Host, record: &Record, seen: &Seen) -> Option<FileSystemReport> {

@@ -133,7 +133,7 @@ fn block_on(work: impl Future<Output = Result<(), String>>) -> Result<(), String
 }
 
 /// Brings resources up from the cached records, and returns the errors by volume. Connecting never loses data, however
-/// old the record is.
+/// old the record is, unless the replica's disk has failed.
 pub(super) async fn bring_up(host: &Host) -> BTreeMap<String, Error> {
     let (cached, start) = (host.store.cached(), Instant::now());
     let mut errors = BTreeMap::new();
@@ -141,6 +141,7 @@ pub(super) async fn bring_up(host: &Host) -> BTreeMap<String, Error> {
         // Whoever holds the lock brings the resource up too, and must not delay the other volumes.
         if record.state.part(host.me()).is_some()
             && record.state.removal.is_none()
+            && !host.disk_failures.is_flagged(&record.identity.birthmark)
             && let Ok(held) = timeout(RETRY, host.lock(name)).await
         {
             held.says(Step::Adjust.to_string());

@@ -1,18 +1,24 @@
 //! The host's volume report, and the journal entries and notices that follow from it.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use hive_inventory::volumes::{
-    FileSystemReport, ResourceReport, VOLUMES_VERSION, VolumePeerReport, VolumeReport,
+    Cause, FileSystemReport, ResourceReport, VOLUMES_VERSION, VolumePeerReport, VolumeReport,
     VolumesReport,
 };
 use hive_volumes::backoff::Backoff;
+use hive_volumes::health::stall;
 use hive_volumes::seen::{DiskState, Resource};
 use hive_volumes::upkeep::{Next, Seen};
 use hive_volumes::{PartKind, Record};
+use tokio::time::sleep;
 
 use crate::volumes::host::Host;
 
 /// The thin pool usage that causes a notice, in hundredths of a percent.
 const POOL_THRESHOLD: u32 = 8500;
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// An empty report.
 pub fn nothing() -> VolumesReport {
@@ -146,6 +152,42 @@ pub fn notices(report: &VolumesReport) -> Vec<String> {
         })
     });
     troubles.chain(pool).collect()
+}
+
+/// The error of a replica whose disk hangs.
+pub(super) fn hung_disk(host: &Host, record: &Record) -> Option<String> {
+    host.drbd.is_stalled(record.identity.id).then(|| {
+        Cause::DiskHung.message(&format!(
+            "{} on {} has completed no request for over {} s; check `dmesg` and `dmsetup info` there",
+            record.identity.backing(),
+            host.me(),
+            stall::TIMEOUT.as_secs()
+        ))
+    })
+}
+
+/// Keeps DRBD's state in the reports current, also while passes wait for Raft, LVM or a lock.
+pub(super) async fn refresh(host: Arc<Host>) {
+    loop {
+        sleep(REFRESH_INTERVAL).await;
+        let cached = host.store.cached();
+        let records = cached.records.volumes.iter();
+        for (name, record) in records.filter(|(_, r)| r.state.part(host.me()).is_some()) {
+            // A pass reports the error.
+            let now = host.drbd.resource(record).await.ok().flatten();
+            let old = (host.report.borrow().as_ref()).and_then(|r| r.volumes.get(name).cloned());
+            let Some(old) = old else { continue };
+            let mut new = VolumeReport {
+                resource: now.as_ref().map(resource),
+                ..old.clone()
+            };
+            let is_other = |text: &String| Cause::of(text) != Some(Cause::DiskHung);
+            new.trouble = hung_disk(&host, record).or(new.trouble.filter(is_other));
+            if new != old {
+                publish(&host, name, new);
+            }
+        }
+    }
 }
 
 /// Replaces a volume's report, and logs what changed.

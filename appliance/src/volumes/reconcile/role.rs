@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hive_system::drbd;
-use hive_volumes::upkeep::{self, Seen};
+use hive_volumes::upkeep::{self, Backing, Seen};
 use hive_volumes::{Module, PartKind, Record, lease};
 use tokio::time::timeout;
 
@@ -22,6 +22,10 @@ pub async fn promote(host: &Host, record: &Record, seen: &Seen) -> Result<()> {
         return Ok(());
     }
     let name = &record.identity.name;
+    if host.disk_failures.is_flagged(&record.identity.birthmark) {
+        let (volume, host) = (name.clone(), host.me().to_owned());
+        return Err(Error::DiskFailed { volume, host });
+    }
     if has_former_replica(host, record).await? {
         let (volume, host) = (name.clone(), host.me().to_owned());
         return Err(Error::FormerReplica { volume, host });
@@ -39,8 +43,10 @@ async fn has_former_replica(host: &Host, record: &Record) -> Result<bool> {
     if part.is_none_or(|part| part.kind != PartKind::Copy || part.back == 0) {
         return Ok(false);
     }
-    let backing = host.lvm.backing(record).await?.volume;
-    Ok(backing.is_none_or(|backing| !upkeep::is_made(record, host.me(), &backing)))
+    let is_made = |backing: Backing| upkeep::is_made(record, host.me(), &backing);
+    // LVM may hang on another volume's disk.
+    Ok(!host.lvm.last_backing(record).is_some_and(is_made)
+        && !host.lvm.backing(record).await?.volume.is_some_and(is_made))
 }
 
 /// Each attempt reads the record, then observes DRBD.

@@ -7,7 +7,7 @@ use hive_volumes::upkeep::{BLANK, Backing, Seen, Step};
 use hive_volumes::{Part, Record};
 use tokio::time::{sleep, timeout};
 
-use super::{format, role};
+use super::{format, recovery, role};
 use crate::volumes::drbd::node_id;
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
@@ -47,7 +47,10 @@ pub(super) async fn execute(
         }
         Step::WriteFile => configure(host, record, seen, file).await?,
         Step::Adjust | Step::ConnectAgain => host.drbd.adjust(record).await?,
-        Step::ConnectAndDiscard => run_drbd(drbd::connect_and_discard(name)).await?,
+        Step::ConnectAndDiscard => {
+            recovery::keep_if_diverged(host, record, seen).await?;
+            run_drbd(drbd::connect_and_discard(name)).await?;
+        }
         Step::ConnectAnew { peer, .. } => {
             attempted(peer);
             // An interruption leaves the connection `StandAlone`, which the next pass reconnects.

@@ -1,7 +1,9 @@
-//! Routes requests: for records to this host's engine or, on a worker, to a manager's `hived`; others to a peer.
+//! Routes requests: for records to this host's engine or, if that cannot serve them, to a manager's `hived`; others to
+//! a peer.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,7 +15,7 @@ use hive_volumes::peers::{Peers, Replication};
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::encoding::EncodedRecord;
 use super::error::{Error, Result};
@@ -27,6 +29,9 @@ use crate::volumes::locks::locked;
 
 /// For one request to a peer, including the TLS handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the local manager must have failed before others are tried. During an election they would fail too.
+/// Swarm marks a sick host down sooner, which keeps it from fencing a healthy one.
+const FALLBACK_DELAY: Duration = Duration::from_secs(25);
 
 /// The connections to Raft and to the other hosts.
 pub struct Access {
@@ -39,11 +44,8 @@ pub struct Access {
     view: watch::Receiver<View>,
     membership: PathBuf,
     last_manager: Mutex<Option<String>>,
-}
-
-enum Route {
-    Local,
-    Managers(Vec<String>),
+    /// The start of the local manager's failures.
+    failing_since: Mutex<Option<Instant>>,
 }
 
 /// The first label of a host name.
@@ -68,6 +70,7 @@ impl Access {
             view,
             membership: paths.record.clone(),
             last_manager: Mutex::default(),
+            failing_since: Mutex::default(),
         }
     }
 
@@ -119,8 +122,9 @@ impl Access {
 
     /// Reads all records.
     pub async fn read(&self) -> Result<Snapshot> {
-        let Route::Managers(managers) = self.route()? else {
-            return self.raft.read().await;
+        let managers = match self.route(self.raft.read()).await {
+            Break(result) => return result,
+            Continue(managers) => managers,
         };
         match self.forward(&managers, Request::Read).await? {
             Response::Read {
@@ -138,8 +142,9 @@ impl Access {
 
     /// A compare-and-swap at the version of `record`.
     pub async fn write(&self, record: &Record, state: &State) -> Result<Written> {
-        let Route::Managers(managers) = self.route()? else {
-            return self.raft.write(record, state).await;
+        let managers = match self.route(self.raft.write(record, state)).await {
+            Break(result) => return result,
+            Continue(managers) => managers,
         };
         let request = Request::Write {
             record: Box::new(EncodedRecord::new(record)?),
@@ -154,8 +159,9 @@ impl Access {
 
     /// Removes a record.
     pub async fn forget(&self, record: &Record) -> Result<()> {
-        let Route::Managers(managers) = self.route()? else {
-            return self.raft.forget(record).await;
+        let managers = match self.route(self.raft.forget(record)).await {
+            Break(result) => return result,
+            Continue(managers) => managers,
         };
         let record = Box::new(EncodedRecord::new(record)?);
         match self.forward(&managers, Request::Remove { record }).await? {
@@ -206,19 +212,42 @@ impl Access {
         self.send(full, body).await.ok()
     }
 
-    fn route(&self) -> Result<Route> {
-        let view = self.view.borrow();
-        match view.swarm.as_ref().map(|swarm| swarm.role) {
-            Some(SwarmRole::Manager) => Ok(Route::Local),
-            Some(SwarmRole::Worker) => {
-                let managers = view.peers.iter().filter(|peer| {
-                    peer.host != self.me && peer.heard && peer.role == Some(SwarmRole::Manager)
-                });
-                Ok(Route::Managers(managers.map(|p| p.host.clone()).collect()))
-            }
-            Some(SwarmRole::Lost) => Err(Error::NoQuorum),
-            Some(_) | None => Err(Error::NotInSwarm),
+    /// The result of the `local` request, or the managers to forward it to. Those may still have quorum if Docker hangs
+    /// here, or if only this host has lost the leader.
+    async fn route<T>(
+        &self,
+        local: impl Future<Output = Result<T>>,
+    ) -> ControlFlow<Result<T>, Vec<String>> {
+        let role = self.view.borrow().swarm.as_ref().map(|swarm| swarm.role);
+        let start = Instant::now();
+        let error = match role {
+            Some(SwarmRole::Worker) => return Continue(self.other_managers()),
+            Some(SwarmRole::Manager) => match local.await {
+                Err(error) => error,
+                result => {
+                    *locked(&self.failing_since) = None;
+                    return Break(result);
+                }
+            },
+            Some(SwarmRole::Lost) => Error::NoQuorum,
+            // This is also the role of a member whose Docker does not respond.
+            Some(SwarmRole::Joining) => Error::NotInSwarm,
+            Some(_) | None => return Break(Err(Error::NotInSwarm)),
+        };
+        let failing_for = locked(&self.failing_since).get_or_insert(start).elapsed();
+        let managers = self.other_managers();
+        match failing_for >= FALLBACK_DELAY && !managers.is_empty() {
+            true => Continue(managers),
+            false => Break(Err(error)),
         }
+    }
+
+    /// The reachable managers with quorum.
+    fn other_managers(&self) -> Vec<String> {
+        let view = self.view.borrow();
+        let managers = (view.peers.iter())
+            .filter(|p| p.host != self.me && p.heard && p.role == Some(SwarmRole::Manager));
+        managers.map(|peer| peer.host.clone()).collect()
     }
 
     /// Tries the manager that responded last, then the others. A write that arrives twice fails its second

@@ -25,7 +25,7 @@ pub struct Snapshot {
     pub records: Records,
     /// DRBD's shared secrets, by the name of their config.
     pub secrets: BTreeMap<String, String>,
-    /// The hosts that are neither down nor evicted; `None` if no lease has a holder.
+    /// The hosts that are neither down nor evicted; `None` without DRBD 8.4 volumes, and may be from an older manager.
     pub live: Option<BTreeSet<String>>,
 }
 
@@ -56,10 +56,8 @@ impl Raft {
                 secrets.insert(name.clone(), secret);
             }
         }
-        let has_holder = |record: &Record| {
-            record.identity.module == Module::Drbd84 && record.state.lease.holder.is_some()
-        };
-        let live = match records.volumes.values().any(has_holder) {
+        let is_pair = |record: &Record| record.identity.module == Module::Drbd84;
+        let live = match records.volumes.values().any(is_pair) {
             true => Some(self.live().await?),
             false => None,
         };

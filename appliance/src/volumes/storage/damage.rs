@@ -36,7 +36,7 @@ impl Damage {
     }
 }
 
-/// Classifies a failed mount. Volumes are mounted without options, so `EINVAL` means an invalid superblock (mount(2)).
+/// Classifies a failed mount. The mount options are fixed, so `EINVAL` means an invalid superblock (mount(2)).
 pub(super) fn of_mount(errno: Errno, error: Error) -> Error {
     match errno {
         Errno::UCLEAN | Errno::BADMSG | Errno::INVAL => Error::Damaged(Box::new(error)),

@@ -14,7 +14,7 @@ use hive_volumes::{FileSystem, Identity, VolumeName};
 use super::damage::{self, Damage};
 use super::error::{Error, Result, removed};
 use super::growth::{SizeFile, zero};
-use super::mounts;
+use super::{containers, mounts};
 use crate::paths::Paths;
 use crate::volumes::executor::Executor;
 
@@ -27,6 +27,8 @@ const MOUNT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Dirty pages are written to all replicas first.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
 const USAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// For reading the mounts of all processes.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct FileSystems {
     mount_points: PathBuf,
@@ -85,6 +87,44 @@ impl FileSystems {
             .blocking(operation, USAGE_TIMEOUT, usage)
             .await)
             .ok()?
+    }
+
+    /// Why the mounted file system no longer works.
+    pub async fn probe(&self, name: &VolumeName) -> Option<String> {
+        let at = self.mount_point(name);
+        let operation = format!("probing {}", at.display());
+        let probe = move || Ok::<_, Error>(mounts::probe(&at));
+        (self
+            .executor
+            .blocking(operation, USAGE_TIMEOUT, probe)
+            .await)
+            .ok()?
+    }
+
+    /// Whether the kernel shows the volume in a container.
+    pub async fn is_in_containers(&self, identity: &Identity) -> Result<bool> {
+        self.search(identity, "searching for", containers::have)
+            .await
+    }
+
+    /// Kills the containers that mount the volume, without Docker. Returns the number of their processes.
+    pub async fn kill_containers(&self, identity: &Identity) -> Result<usize> {
+        self.search(identity, "killing", containers::kill).await
+    }
+
+    async fn search<T: Send + 'static>(
+        &self,
+        identity: &Identity,
+        verb: &str,
+        function: fn(&str) -> std::io::Result<T>,
+    ) -> Result<T> {
+        let device = format!("{}:{}", mounts::MAJOR, identity.id);
+        let operation = format!("{verb} containers that mount {}", identity.device());
+        let search =
+            move || function(&device).map_err(|e| Error::io("reading", Path::new("/proc"), e));
+        self.executor
+            .blocking(operation, SEARCH_TIMEOUT, search)
+            .await
     }
 
     /// The error of a recent check or mount that found damage.

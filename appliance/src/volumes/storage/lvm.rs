@@ -36,6 +36,8 @@ pub struct Lvm {
     group_names: Coalesced<Vec<String>, Error>,
     /// When `hived` last changed each volume.
     changed: Mutex<BTreeMap<String, Instant>>,
+    /// Each volume's logical volume, from a listing that started at that time or later.
+    last: Mutex<BTreeMap<String, (Instant, Backing)>>,
 }
 
 /// What LVM has of a volume.
@@ -64,6 +66,7 @@ impl Lvm {
             listings: Mutex::default(),
             group_names: Coalesced::default(),
             changed: Mutex::default(),
+            last: Mutex::default(),
         }
     }
 
@@ -86,14 +89,30 @@ impl Lvm {
         let listing = self.list(&record.identity.group, oldest).await?;
         let mut volumes = listing.iter().flatten();
         let volume = volumes.find(|volume| volume.name == record.identity.name.as_str());
+        let volume = volume.map(|volume| Backing {
+            bytes: volume.bytes,
+            tags: volume.tags.clone(),
+            active: volume.active,
+        });
+        let (mut last, name) = (locked(&self.last), record.identity.name.to_string());
+        match &volume {
+            Some(volume) => last.insert(name, (oldest, volume.clone())),
+            None => last.remove(&name),
+        };
         Ok(Lookup {
-            volume: volume.map(|volume| Backing {
-                bytes: volume.bytes,
-                tags: volume.tags.clone(),
-                active: volume.active,
-            }),
+            volume,
             is_group_missing: has_replica && listing.is_none(),
         })
+    }
+
+    /// The volume's logical volume as it was last listed, unless `hived` has changed it since. This never waits for LVM.
+    pub fn last_backing(&self, record: &Record) -> Option<Backing> {
+        let name = record.identity.name.as_str();
+        let (time, backing) = locked(&self.last).get(name).cloned()?;
+        let is_valid = locked(&self.changed)
+            .get(name)
+            .is_none_or(|changed| *changed <= time);
+        is_valid.then_some(backing)
     }
 
     /// The volume's group, as recent as [`Self::backing`].
@@ -115,9 +134,9 @@ impl Lvm {
         Ok(groups)
     }
 
-    /// Runs a command that changes the volume `name`.
+    /// Runs a command that changes the volume `name`. It is never killed, which could leave a device suspended.
     pub async fn change(&self, name: &str, command: Program) -> Result<()> {
-        let result = self.executor.run(command, CHANGE_TIMEOUT).await;
+        let result = self.executor.run_to_end(command, CHANGE_TIMEOUT).await;
         // A failed command may have had some effect too.
         locked(&self.changed).insert(name.to_owned(), Instant::now());
         Ok(result.map(drop)?)

@@ -1,7 +1,9 @@
 //! What lies below and above a DRBD device: its logical volume, its file system, and the containers that use it.
 
+pub(super) mod containers;
 mod damage;
 mod error;
+mod failures;
 mod file_system;
 mod growth;
 pub(super) mod lvm;
@@ -9,6 +11,7 @@ pub(super) mod mounts;
 mod users;
 
 pub(super) use error::{Error, removed};
+pub(super) use failures::DiskFailures;
 pub(super) use file_system::FileSystems;
 pub(super) use lvm::Lvm;
 pub(super) use users::UserLists;

@@ -42,7 +42,9 @@ pub(super) fn mount(device: &str, file_system: FileSystem, at: &Path) -> Result<
     let mut builder = fs::DirBuilder::new();
     let created = builder.recursive(true).mode(MOUNT_POINT_MODE).create(at);
     created.map_err(|e| Error::io("creating", at, e))?;
-    rustix::mount::mount(device, at, file_system.name(), MountFlags::empty(), None)
+    // ext4 would otherwise continue after finding corruption. XFS always shuts down.
+    let options = (file_system == FileSystem::Ext4).then_some(c"errors=remount-ro");
+    rustix::mount::mount(device, at, file_system.name(), MountFlags::empty(), options)
         .map_err(|e| damage::of_mount(e, Error::io(&format!("mounting {device} at"), at, e)))?;
     let data = at.join(FOLDER);
     match fs::create_dir(&data) {
@@ -77,6 +79,28 @@ pub(super) fn usage(at: &Path) -> Option<FileSystemReport> {
     })
 }
 
+/// Why the file system at `at` no longer works. This neither reads nor writes the device.
+pub(super) fn probe(at: &Path) -> Option<String> {
+    // After a shutdown, both file systems fail this before they look for the attribute.
+    if rustix::fs::getxattr(at, "user.hive", &mut [0_u8; 0][..]) == Err(Errno::IO) {
+        return Some("it has shut down after an error".into());
+    }
+    let table = fs::read_to_string(MOUNTINFO).ok()?;
+    is_read_only(&table, at).then(|| "it has become read-only after an error".into())
+}
+
+/// By the options of the superblock. Linux 6.15 and later show `emergency_ro` for ext4.
+fn is_read_only(mountinfo: &str, at: &Path) -> bool {
+    let is_ours = |line: &&str| line.split(' ').nth(4).map(Path::new) == Some(at);
+    let options = mountinfo.lines().rfind(is_ours);
+    let options = options.and_then(|line| line.rsplit(' ').next());
+    options.is_some_and(|options| {
+        options
+            .split(',')
+            .any(|o| ["ro", "emergency_ro"].contains(&o))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,6 +118,19 @@ nonsense
         let paths = ["/var", "/var/lib/hive/volumes/web", "/srv/part", "/mnt"];
         let minors = paths.map(|at| find(table, Path::new(at)));
         assert_eq!(minors, [None, Some(1), None, Some(12)]);
+    }
+
+    #[test]
+    fn a_superblock_is_read_only_by_either_option() {
+        for (options, expected) in [
+            ("rw,errors=remount-ro", false),
+            ("ro,errors=remount-ro", true),
+            ("rw,emergency_ro", true),
+        ] {
+            let table = format!("90 30 147:1 / /v rw,relatime - ext4 /dev/drbd1 {options}\n");
+            assert_eq!(is_read_only(&table, Path::new("/v")), expected, "{options}");
+            assert!(!is_read_only(&table, Path::new("/w")));
+        }
     }
 
     #[test]

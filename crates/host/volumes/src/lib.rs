@@ -3,6 +3,7 @@
 //! No file is opened and no program started here. [`record`] is what the swarm's Raft knows of a
 //! volume, [`lease`] how Raft keeps two copies from going their own ways. [`replicas`], [`relocation`]
 //! and [`repair`] change which hosts hold a volume, and [`sets`] keeps together those that services use together.
+//! [`health`] handles hosts that are sick but still running.
 
 pub mod backoff;
 mod bytes;
@@ -10,6 +11,7 @@ pub mod driver;
 pub mod eviction;
 pub mod file_system;
 pub mod growth;
+pub mod health;
 pub mod inspection;
 pub mod lease;
 pub mod name;

@@ -314,6 +314,38 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_whose_disk_stays_failed_is_replaced_and_blocks_no_other() {
+        let mut records = [sample::pair("a", 1), sample::pair("b", 2)];
+        records[0].state = replicas::replace(&records[0], "p-hive0", "p-hive2", 0).unwrap();
+        let mut hosts = Inspections::from([
+            ("p-hive1".to_owned(), host(0, &records)),
+            ("p-hive2".to_owned(), host(0, &[])),
+            ("p-hive3".to_owned(), host(0, &[])),
+        ]);
+        let cluster = Cluster {
+            records: (records
+                .iter()
+                .map(|r| (r.identity.name.to_string(), r.clone())))
+            .collect(),
+            ..Cluster::default()
+        };
+        assert_eq!(moves::failed_replica(&records[0], &hosts), Some("p-hive2"));
+        assert_eq!(moves::failed_replica(&records[1], &hosts), None);
+        assert_eq!(moves::replacement(&cluster, "p-hive0", &hosts), None);
+        let failed = BTreeSet::from(["a".to_owned()]);
+        let batch = moves::lost_host_replacement(&cluster, "p-hive0", &hosts, &failed);
+        assert!(batch.unwrap().contains_key("b"));
+        let batch = moves::failed_disk_replacement(&cluster, &hosts, &failed).unwrap();
+        assert_eq!((&*batch["a"].from, &*batch["a"].to), ("p-hive2", "p-hive3"));
+        let source = hosts.get_mut("p-hive1").unwrap();
+        source.replicas.get_mut("a").unwrap().connected = true;
+        assert_eq!(
+            moves::failed_disk_replacement(&cluster, &hosts, &failed),
+            None
+        );
+    }
+
+    #[test]
     fn volumes_are_replaced_one_at_a_time() {
         let mut records = [sample::pair("a", 1), sample::pair("b", 2)];
         let hosts = Inspections::from([

@@ -72,6 +72,24 @@ pub struct NodeStatus {
     pub volumes: Option<VolumesReport>,
 }
 
+impl NodeStatus {
+    /// Withdraws the claims of a status that `hived` last confirmed `age` ago, if that is too long.
+    #[must_use]
+    pub fn with_age(mut self, age: Option<Duration>) -> Self {
+        if age.is_some_and(|age| age > STATUS_MAX_AGE) {
+            let cause = format!(
+                "hived has not updated this status for over {} s; see `systemctl status hived`",
+                STATUS_MAX_AGE.as_secs()
+            );
+            (self.ready, self.waiting_for, self.volumes) = (false, vec![cause], None);
+        }
+        self
+    }
+}
+
+/// `hived` confirms its status every five seconds.
+const STATUS_MAX_AGE: Duration = Duration::from_secs(30);
+
 /// A node's place in the site's swarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwarmStatus {

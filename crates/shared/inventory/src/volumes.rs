@@ -117,22 +117,25 @@ pub struct FileSystemReport {
 pub enum Cause {
     /// The kernel or the file system check found corruption.
     FileSystemDamaged,
+    /// The replica's disk completes no requests.
+    DiskHung,
 }
 
 impl Cause {
     const DAMAGED: &str = "file system damaged: ";
+    const HUNG: &str = "disk hung: ";
 
     /// A message of this class.
     pub fn message(self, detail: &str) -> String {
         match self {
             Self::FileSystemDamaged => format!("{}{detail}", Self::DAMAGED),
+            Self::DiskHung => format!("{}{detail}", Self::HUNG),
         }
     }
 
     /// The class of a message.
     pub fn of(message: &str) -> Option<Self> {
-        message
-            .starts_with(Self::DAMAGED)
-            .then_some(Self::FileSystemDamaged)
+        let causes = [Self::FileSystemDamaged, Self::DiskHung];
+        (causes.into_iter()).find(|cause| message.starts_with(&cause.message("")))
     }
 }

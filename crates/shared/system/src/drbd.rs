@@ -33,6 +33,49 @@ pub fn adjust(resource: &str) -> Program {
     drbdadm().args(["adjust", resource])
 }
 
+/// Creates a DRBD 8.4 resource and its device, for [`attach`].
+pub fn create_device(resource: &str, minor: u8) -> [Program; 2] {
+    let drbdsetup = |command| Program::new("drbdsetup").args([command, resource]);
+    let new_minor = drbdsetup("new-minor").args([&minor.to_string(), "0"]);
+    [drbdsetup("new-resource"), new_minor]
+}
+
+/// Attaches the disk without connecting.
+pub fn attach(resource: &str) -> Program {
+    drbdadm().args(["attach", resource])
+}
+
+/// Detaches the disk without writing to it.
+pub fn force_detach(resource: &str) -> Program {
+    drbdadm().args(["--", "--force", "detach", resource])
+}
+
+/// Drops the connection as a network failure would.
+pub fn force_disconnect(resource: &str) -> Program {
+    drbdadm().args(["--", "--force", "disconnect", resource])
+}
+
+/// Resumes suspended I/O. It fails if no disk is attached or connected.
+pub fn resume_io(resource: &str) -> Program {
+    drbdadm().args(["resume-io", resource])
+}
+
+/// Pauses resyncs until [`resume_sync`].
+pub fn pause_sync(resource: &str) -> Program {
+    drbdadm().args(["pause-sync", resource])
+}
+
+/// Undoes [`pause_sync`].
+pub fn resume_sync(resource: &str) -> Program {
+    drbdadm().args(["resume-sync", resource])
+}
+
+/// Starts an online verify. Only DRBD 9 takes a peer.
+pub fn verify(resource: &str, peer: Option<&str>) -> Program {
+    let target = peer.map_or(resource.to_owned(), |peer| format!("{resource}:{peer}"));
+    drbdadm().arg("verify").arg(target)
+}
+
 /// Takes it into use.
 pub fn primary(resource: &str) -> Program {
     drbdadm().args(["primary", resource])
@@ -128,6 +171,19 @@ pub fn generation_identifiers(minor: u8, device: &str) -> Program {
 /// Whether the output of [`generation_identifiers`] has the consistency flag, which follows four UUIDs.
 pub fn is_consistent(identifiers: &str) -> bool {
     identifiers.trim().split(':').nth(4) == Some("1")
+}
+
+/// Prints the generation identifiers of an attached DRBD 8.4 replica.
+pub fn attached_identifiers(resource: &str) -> Program {
+    drbdadm().args(["get-gi", resource])
+}
+
+/// The current UUID in those identifiers, if the replica began it without its peer. It has a bitmap UUID then.
+pub fn own_generation(identifiers: &str) -> Option<u64> {
+    let mut uuids = (identifiers.trim().split(':')).map(|uuid| u64::from_str_radix(uuid, 16).ok());
+    // The lowest bit means primary.
+    let (current, bitmap) = (uuids.next()?? & !1, uuids.next()?? & !1);
+    (bitmap != 0).then_some(current)
 }
 
 /// Marks a detached DRBD 8.4 replica as up to date and its peer as outdated, with `uuid` and no history.

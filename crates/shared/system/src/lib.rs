@@ -8,6 +8,7 @@ pub mod atomic;
 pub mod docker_http;
 pub mod drbd;
 pub mod file_system;
+pub mod heartbeat;
 pub mod lvm;
 mod program;
 

@@ -25,9 +25,9 @@
 //!    [`fence`] before the next write, and with that to another version: the admission is refused.
 //! 4. A change that was given up on and arrives late names an old version, and is refused.
 //!
-//! One gap is DRBD's: when the disk under one copy fails while both are connected, it goes on writing to the other one, and
-//! asks nobody. [`discount`] is written as soon as DRBD reports the event. If the host with the good copy is lost before that, and
-//! the failed disk works again after a restart, its copy may be taken for current.
+//! A failed or hung disk, and a holder that is connected but sick, are turned into a lost connection by
+//! [`takeover`](crate::health::takeover), which adds two more changes. [`discount`] covers peers of release 0.2.0, which
+//! stay connected without a disk.
 //!
 //! There is no clock in it. That the swarm calls the holder down only keeps hosts from taking volumes
 //! away from each other; if the swarm errs, the volume moves, and nothing is lost. What is *not*
@@ -45,6 +45,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::record::State;
+use crate::seen::{DiskState, Peer};
 
 /// Who may write, and whose copies have everything.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
@@ -91,6 +92,18 @@ pub enum Link {
         /// It is complete.
         up_to_date: bool,
     },
+}
+
+impl From<&Peer> for Link {
+    fn from(peer: &Peer) -> Self {
+        match peer.connection.is_up() {
+            true => Self::Connected {
+                primary: peer.primary,
+                up_to_date: peer.disk == DiskState::UpToDate,
+            },
+            false => Self::Cut,
+        }
+    }
 }
 
 /// Why a host does not get a volume.

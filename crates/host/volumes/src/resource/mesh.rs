@@ -21,7 +21,7 @@ pub(super) fn options(record: &Record, secret: &str) -> String {
         "resource \"{}\" {{\n{}{}{}",
         record.identity.name,
         section("options", &options),
-        section("disk", &DISK),
+        section("disk", &[&["on-io-error detach"][..], &DISK].concat()),
         section("net", &net(secret))
     )
 }

@@ -14,6 +14,8 @@ use crate::record::{Module, Part, PartKind, Record};
 pub const FENCE_HANDLER: &str = "/usr/bin/hived fence-peer";
 /// What DRBD 8.4 runs before it overwrites a replica, followed by the volume group, the volume and its minor.
 const RESYNC_HANDLER: &str = "/usr/bin/hived volumes before-resync";
+/// What DRBD 8.4 runs when a disk fails, followed by the volume, its instance ID and its minor.
+const IO_ERROR_HANDLER: &str = "/usr/bin/hived volumes disk-failed";
 /// DRBD takes secrets of up to 64 characters.
 const LONGEST_SECRET: usize = 64;
 
@@ -86,8 +88,7 @@ fn nowhere(part: Part, addresses: &BTreeMap<String, IpAddr>) -> IpAddr {
 /// done; zeroed areas stay unallocated in the thin pool. DRBD 8.4 does that only if the granularity fits in one
 /// request to the disk, often 128 KiB on NVMe. The kernel raises it to the chunk size of pools with larger chunks.
 /// `c-min-rate` is a host setting, in `global_common.conf`.
-const DISK: [&str; 8] = [
-    "on-io-error detach",
+const DISK: [&str; 7] = [
     "disk-flushes yes",
     "md-flushes yes",
     "c-plan-ahead 1",

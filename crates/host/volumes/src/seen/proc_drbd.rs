@@ -53,6 +53,37 @@ pub fn read(text: &str, peer: impl Fn(u8) -> String) -> Result<BTreeMap<u8, Reso
     Ok(found)
 }
 
+/// The I/O counters and flags of a device.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Activity {
+    /// `lo`: the open requests to the local disk.
+    pub open_requests: u64,
+    /// The sum of `dw`, `dr`, `al` and `bm`, which changes when that disk completes a request.
+    pub completed: u64,
+    /// The flag `u`: resyncs are paused on this host.
+    pub is_paused: bool,
+}
+
+/// The activity of each device, by minor.
+pub fn activities(text: &str) -> BTreeMap<u8, Activity> {
+    let lines = text.lines().zip(text.lines().skip(1));
+    let devices = lines.filter_map(|(head, counters)| {
+        let (minor, states) = head.trim_start().split_once(": cs:")?;
+        let counter = |key| {
+            let mut words = counters.split_whitespace();
+            words.find_map(|word| word.strip_prefix(key)?.parse::<u64>().ok())
+        };
+        let completed = ["dw:", "dr:", "al:", "bm:"].into_iter().filter_map(counter);
+        let activity = Activity {
+            open_requests: counter("lo:")?,
+            completed: completed.fold(0, u64::wrapping_add),
+            is_paused: states.split_whitespace().last()?.contains('u'),
+        };
+        Some((minor.parse().ok()?, activity))
+    });
+    devices.collect()
+}
+
 /// The module's version and API: `8.4.11` and 1. DRBD 9 answers with API 2, and tells nothing else here.
 pub fn version(text: &str) -> Option<(&str, u32)> {
     let rest = text.lines().next()?.strip_prefix("version: ")?;
@@ -159,6 +190,25 @@ mod tests {
         let all = read(alone, |_| "h1".to_owned()).unwrap();
         assert_eq!(all[&4].peers["h1"].connection, Connection::StandAlone);
         assert!(all[&4].suspended && all[&4].primary);
+    }
+
+    #[test]
+    fn the_counters_belong_to_the_line_above() {
+        let text = " 1: cs:Unconfigured
+ 2: cs:PausedSyncT ro:Secondary/Primary ds:Inconsistent/UpToDate C r--u--
+    ns:50 nr:60 dw:8 dr:1 al:2 bm:3 lo:4 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
+";
+        let activity = Activity {
+            open_requests: 4,
+            completed: 14,
+            is_paused: true,
+        };
+        assert_eq!(activities(text), BTreeMap::from([(2, activity)]));
+        assert!(
+            activities(MANY)
+                .values()
+                .all(|activity| !activity.is_paused)
+        );
     }
 
     #[test]

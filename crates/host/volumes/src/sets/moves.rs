@@ -7,7 +7,7 @@
 //!   after any of them leaves a host with all current replicas.
 //! - A move that would leave a service without a host is not made.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::labels::{groups, runnable};
 use super::pair::{self, Candidate};
@@ -16,6 +16,7 @@ use crate::inspection::Inspections;
 use crate::record::Record;
 use crate::relocation::{self, Move, Unfit};
 use crate::replicas;
+use crate::seen::DiskState;
 
 /// Moves that can be written now, by volume.
 pub type Batch = BTreeMap<String, Move>;
@@ -262,9 +263,15 @@ fn separately(
 /// still run the services when it returns. If no host can take a whole set, one volume moves alone: a second replica
 /// matters more than failover, and the survivor keeps all of them.
 pub fn replacement(cluster: &Cluster, lost: &str, hosts: &Inspections) -> Option<Batch> {
-    if hosts.contains_key(lost) {
-        return None;
-    }
+    lost_host_replacement(cluster, lost, hosts, &BTreeSet::new())
+}
+
+/// The new replicas that are being resynced, except for the volumes in `failed`.
+fn resyncing<'a>(
+    cluster: &'a Cluster,
+    hosts: &Inspections,
+    failed: &BTreeSet<String>,
+) -> Vec<&'a Record> {
     let is_resyncing = |record: &&Record| {
         let state = &record.state;
         let is_target = |host: &str| {
@@ -272,9 +279,56 @@ pub fn replacement(cluster: &Cluster, lost: &str, hosts: &Inspections) -> Option
             is_new && !state.lease.current.contains(host)
         };
         let has_source = state.copies().all(|host| hosts.contains_key(host));
-        replicas::require_pair(record).is_ok() && has_source && state.copies().any(is_target)
+        replicas::require_pair(record).is_ok()
+            && has_source
+            && state.copies().any(is_target)
+            && !failed.contains(record.identity.name.as_str())
     };
-    let resyncing = Vec::from_iter(cluster.records.values().filter(is_resyncing));
+    cluster.records.values().filter(is_resyncing).collect()
+}
+
+/// The host whose replica is not current and gets no resync, because it is disconnected or has no disk.
+pub fn failed_replica<'a>(record: &'a Record, hosts: &Inspections) -> Option<&'a str> {
+    let state = &record.state;
+    replicas::require_pair(record).ok()?;
+    let stale = state.copies().find(|h| !state.lease.current.contains(*h))?;
+    let source = replicas::peer(state, stale)?;
+    let is_connected = hosts.get(source)?.replica(record, source)?.connected;
+    let own = hosts
+        .get(stale)
+        .and_then(|host| host.replica(record, stale));
+    let is_diskless = own.is_some_and(|replica| replica.disk == DiskState::Diskless);
+    (!is_connected || is_diskless).then_some(stale)
+}
+
+/// The next batch that moves a set away from a running host, where the replica of a volume in `failed` has long been a
+/// [`failed_replica`].
+pub fn failed_disk_replacement(
+    cluster: &Cluster,
+    hosts: &Inspections,
+    failed: &BTreeSet<String>,
+) -> Option<Batch> {
+    let resyncing = resyncing(cluster, hosts, failed);
+    failed.iter().find_map(|name| {
+        let from = failed_replica(cluster.records.get(name)?, hosts)?;
+        let set = cluster.set_of(name);
+        let is_ours = |record: &&Record| set.volumes.contains(record.identity.name.as_str());
+        let batch = evacuate(cluster, &set, from, None, hosts).ok();
+        batch.filter(|batch| !batch.is_empty() && resyncing.iter().all(is_ours))
+    })
+}
+
+/// [`replacement`], without waiting for the resyncs of the volumes in `failed`.
+pub fn lost_host_replacement(
+    cluster: &Cluster,
+    lost: &str,
+    hosts: &Inspections,
+    failed: &BTreeSet<String>,
+) -> Option<Batch> {
+    if hosts.contains_key(lost) {
+        return None;
+    }
+    let resyncing = resyncing(cluster, hosts, failed);
     cluster.sets().iter().find_map(|set| {
         // The rest of an interrupted batch does not wait.
         if !(resyncing.iter()).all(|record| set.volumes.contains(record.identity.name.as_str())) {

@@ -294,13 +294,7 @@ pub fn view<'a>(record: &Record, here: &Here<'a>, seen: &Seen) -> Option<View<'a
     let resource = seen.resource.as_ref()?;
     let peer = record.state.copies().find(|host| *host != here.me);
     let peer = peer.and_then(|peer| resource.peers.get(peer));
-    let link = match peer {
-        Some(peer) if peer.connection.is_up() => Link::Connected {
-            primary: peer.primary,
-            up_to_date: peer.disk == crate::seen::DiskState::UpToDate,
-        },
-        _ => Link::Cut,
-    };
+    let link = peer.map_or(Link::Cut, Link::from);
     // A copy that came up without sight of its peer calls itself consistent, since DRBD can't know whether
     // it is old. Raft knows, and the fence that goes with a promotion makes it up to date.
     let by_raft = resource.disk == crate::seen::DiskState::Consistent

@@ -1,11 +1,11 @@
 # Written by hived from the swarm's record of this volume; it writes it anew when it is changed.
 resource "db" {
 	options {
-		on-no-data-accessible io-error;
+		on-no-data-accessible suspend-io;
 	}
 	disk {
 		fencing resource-and-stonith;
-		on-io-error detach;
+		on-io-error call-local-io-error;
 		disk-flushes yes;
 		md-flushes yes;
 		c-plan-ahead 1;
@@ -31,6 +31,7 @@ resource "db" {
 	handlers {
 		fence-peer "/usr/bin/hived fence-peer";
 		before-resync-target "/usr/bin/hived volumes before-resync drbdvg db 2";
+		local-io-error "/usr/bin/hived volumes disk-failed db 0000000000000002 2";
 	}
 	on "p-hive0" {
 		address ipv4 192.168.0.4:7002;

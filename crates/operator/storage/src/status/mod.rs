@@ -4,7 +4,7 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_inventory::volumes::{FileSystemReport, PoolReport, VolumeReport};
+use hive_inventory::volumes::{Cause, FileSystemReport, PoolReport, VolumeReport};
 use hive_records::Records;
 use serde::Serialize;
 
@@ -136,9 +136,12 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
         join(&mut volume, host, report);
     }
     let disk = |host: &String| seen_disk(host, &told);
+    let is_hung = |host: &String| {
+        volume.trouble.get(host).and_then(|text| Cause::of(text)) == Some(Cause::DiskHung)
+    };
     volume.up_to_date = copies
         .iter()
-        .filter(|host| disk(host) == Some("UpToDate"))
+        .filter(|host| disk(host) == Some("UpToDate") && !is_hung(host))
         .count();
     Some(volume)
 }

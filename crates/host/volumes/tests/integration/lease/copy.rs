@@ -45,6 +45,10 @@ pub enum Task {
     /// A broken hived looked at DRBD before it read.
     SeenComplete,
     Admitting(u64),
+    /// Waits for the lease of a connected primary.
+    Seizing(u64),
+    /// Has that lease, and disconnects next.
+    Seized,
 }
 
 #[derive(Debug, Clone)]
@@ -68,6 +72,19 @@ pub struct Host {
     pub pending: BTreeSet<u64>,
     pub task: Task,
     pub handler: Option<Handler>,
+    /// The connection stays down until hived connects.
+    pub standalone: bool,
+    /// The flag of a failed disk, which survives a power failure.
+    pub flagged: bool,
+    /// What the `local-io-error` handler has yet to do.
+    pub must_flag: bool,
+    pub must_disconnect: bool,
+    /// The fence that hived writes in place of a handler.
+    pub resuming: Option<u64>,
+    pub disk_hangs: bool,
+    /// Swarm marks the node down, and its containers keep running.
+    pub docker_hangs: bool,
+    pub hived_hangs: bool,
 }
 
 impl Host {
@@ -90,6 +107,14 @@ impl Host {
             pending: BTreeSet::new(),
             task: Task::Idle,
             handler: None,
+            standalone: false,
+            flagged: false,
+            must_flag: false,
+            must_disconnect: false,
+            resuming: None,
+            disk_hangs: false,
+            docker_hangs: false,
+            hived_hangs: false,
         }
     }
 
@@ -97,7 +122,14 @@ impl Host {
         self.up && self.role == Role::Primary
     }
 
+    /// Whether its containers can stop and unmount.
+    pub fn can_stop(&self) -> bool {
+        self.pending.is_empty() && !self.docker_hangs && !self.disk_hangs
+    }
+
     /// The power goes. Of what was not acknowledged, some is on the disk and some is not.
+    ///
+    /// The protocol assumes that the `local-io-error` handler gets to write its flag first.
     pub fn power_off(&mut self, mut kept: impl FnMut() -> bool) {
         self.disk.crashed_primary |= self.role == Role::Primary;
         for write in std::mem::take(&mut self.pending) {
@@ -109,7 +141,7 @@ impl Host {
         *self = Self {
             up: false,
             reaches_raft: self.reaches_raft,
-            wanted: false,
+            flagged: self.flagged || self.must_flag,
             disk,
             ..Self::new()
         };

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::lease::copy::{Handler, Handshake, Role, handshake};
+use crate::lease::copy::{Handler, Handshake, Host, Role, handshake};
 use crate::lease::world::{Fault, NAMES, Packet, World};
 
 impl World {
@@ -12,37 +12,6 @@ impl World {
             self.note(|| format!("h{host} loses sight of its peer"));
             self.hosts[host].lose_sight();
             self.filling = None;
-        }
-    }
-
-    /// The disk under a copy that nobody uses fails. DRBD lets go of it, stays connected and goes on with the other copy.
-    pub fn fail_disk(&mut self, host: usize) {
-        let [a, b] = &self.hosts;
-        let whole = a.disk.up_to_date && b.disk.up_to_date && self.filling.is_none();
-        if !self.connected() || !whole || self.failed.is_some() || self.hosts[host].primary() {
-            return;
-        }
-        self.note(|| format!("the disk of h{host} fails"));
-        self.failed = Some(host);
-        if self.hosts[1 - host].primary() {
-            self.goes_on_alone(1 - host);
-        }
-    }
-
-    /// Who writes while the peer has no disk begins a new generation.
-    fn goes_on_alone(&mut self, host: usize) {
-        let generation = self.number();
-        self.hosts[host].disk.generations.push(generation);
-    }
-
-    /// hived attaches the disk again, and it works: the copy is filled, or waits for its peer as it is.
-    pub fn attach(&mut self) {
-        let Some(host) = self.failed.take() else {
-            return;
-        };
-        self.note(|| format!("the disk of h{host} is attached again"));
-        if self.connected() {
-            self.fill(host);
         }
     }
 
@@ -59,8 +28,9 @@ impl World {
     pub fn connect(&mut self) {
         let [a, b] = &self.hosts;
         let idle = self.link && a.up && b.up && a.session.is_none() && b.session.is_none();
-        // hived attaches a disk before it lets DRBD connect.
-        if !idle || self.failed.is_some() {
+        // hived attaches a disk before it lets DRBD connect, and never a flagged one.
+        let is_held_back = |host: &Host| host.standalone || host.flagged || host.must_flag;
+        if !idle || self.failed.is_some() || is_held_back(a) || is_held_back(b) {
             return;
         }
         if a.primary() && b.primary() {
@@ -127,11 +97,12 @@ impl World {
 
     pub fn write(&mut self, host: usize) {
         let busy = self.calm && !self.hosts[host].pending.is_empty();
-        if !self.hosts[host].primary() || self.hosts[host].frozen || busy {
+        let me = &self.hosts[host];
+        if !me.primary() || me.frozen || me.disk_hangs || busy {
             return;
         }
         let write = self.number();
-        self.hosts[host].disk.writes.insert(write);
+        self.store(host, write);
         match self.hosts[host].session {
             Some(session) => {
                 self.hosts[host].pending.insert(write);
@@ -163,13 +134,21 @@ impl World {
             return;
         }
         // Without a disk it says that it could not write, and DRBD goes on with the other copy.
-        if self.failed != Some(host) {
-            self.hosts[host].disk.writes.insert(packet.write);
-        }
+        self.store(host, packet.write);
         self.wire[1 - host].push_back(Packet {
             arrived: true,
             ..packet
         });
+    }
+
+    /// Once its handler has ended, a failed disk must get no write while the record lists it.
+    fn store(&mut self, host: usize, write: u64) {
+        let me = &self.hosts[host];
+        if self.failed != Some(host) {
+            self.hosts[host].disk.writes.insert(write);
+        } else if !me.must_disconnect && self.raft.newest().lease.current.contains(NAMES[host]) {
+            self.violate(format!("h{host} is current and lacks write {write}"));
+        }
     }
 
     pub fn acknowledge(&mut self, host: usize, write: u64) {
@@ -178,8 +157,8 @@ impl World {
         // can have taken over. So who is connected need not know what is newest; both must have this one.
         if self.hosts[host].session.is_none() {
             self.check(host, "acknowledges");
-        } else if !self.hosts[host].disk.writes.contains(&write) {
-            self.violate(format!("h{host} acknowledges what it lacks"));
+        } else if !self.hosts.iter().any(|h| h.disk.writes.contains(&write)) {
+            self.violate(format!("h{host} acknowledges what no disk has"));
         }
         let other = &self.hosts[1 - host];
         if other.primary() && other.peer_outdated && !other.frozen {
@@ -206,7 +185,8 @@ impl World {
         if self.hosts[host].session.is_some() && !self.connected() {
             self.notice(host);
         }
-        if !self.hosts[host].disk.up_to_date || self.failed == Some(host) {
+        let me = &self.hosts[host];
+        if !me.disk.up_to_date || me.flagged || self.failed == Some(host) {
             return false;
         }
         if self.connected() {
@@ -214,9 +194,6 @@ impl World {
                 return false;
             }
             self.is_primary(host);
-            if self.failed.is_some() {
-                self.goes_on_alone(host);
-            }
             return true;
         }
         if broken {

@@ -1,14 +1,16 @@
 //! What hived and the handler do on a host, a step at a time, so that everything can happen in between.
 
-use hive_volumes::lease::{Link, acquire, admit, discount, fence, overtaken, release};
+use hive_volumes::health::takeover::{may_fence, seize};
+use hive_volumes::lease::{Link, acquire, admit, discount, fence, release};
 
 use crate::lease::copy::{Role, Task};
 use crate::lease::world::{Fault, NAMES, World};
 
 impl World {
     /// Reads the record: sometimes from a manager that lags behind.
-    fn read(&mut self, host: usize) -> Option<usize> {
-        if !self.hosts[host].reaches_raft || !self.hosts[host].up {
+    pub fn read(&mut self, host: usize) -> Option<usize> {
+        let me = &self.hosts[host];
+        if !me.reaches_raft || !me.up || me.hived_hangs {
             return None;
         }
         let newest = self.raft.history.len() - 1;
@@ -18,7 +20,7 @@ impl World {
     }
 
     pub fn hived_step(&mut self, host: usize) {
-        if !self.hosts[host].up {
+        if !self.hosts[host].up || self.hosts[host].hived_hangs {
             return;
         }
         let task = self.hosts[host].task.clone();
@@ -31,8 +33,12 @@ impl World {
                 None => Task::Idle,
             },
             Task::Release(index) => self.release(host, index),
+            Task::Seized => {
+                self.disconnect(host);
+                self.read(host).map_or(Task::Idle, Task::Acquire)
+            }
             // It gives up waiting; the change may take effect all the same.
-            Task::Acquiring(_) | Task::Releasing(_) | Task::Admitting(_) => {
+            Task::Acquiring(_) | Task::Releasing(_) | Task::Admitting(_) | Task::Seizing(_) => {
                 match self.random.chance(200) {
                     true => Task::Idle,
                     false => task,
@@ -48,7 +54,7 @@ impl World {
         if me.handler.is_some_and(|handler| handler.promotes) {
             return Task::Idle;
         }
-        if role == Role::Primary && !wanted && !frozen && me.pending.is_empty() {
+        if role == Role::Primary && !wanted && !frozen && me.can_stop() {
             self.note(|| format!("h{host} demotes"));
             self.hosts[host].role = Role::Secondary;
             return Task::Idle;
@@ -56,6 +62,9 @@ impl World {
         let Some(index) = self.read(host) else {
             return Task::Idle;
         };
+        if self.recover_replica(host) {
+            return Task::Idle;
+        }
         let state = &self.raft.history[index];
         match (role, wanted) {
             (Role::Secondary, true) => return Task::Acquire(index),
@@ -83,6 +92,14 @@ impl World {
     fn acquire(&mut self, host: usize, index: usize) -> Task {
         let view = self.view(host);
         let state = self.raft.history[index].clone();
+        if self.hosts[host].role == Role::Secondary
+            && view.holder_down
+            && self.fault != Some(Fault::NoTakeover)
+            && let Some(next) = seize(&state, &view)
+        {
+            self.note(|| format!("h{host} seizes the lease at {index}"));
+            return Task::Seizing(self.ask(host, index, next, false));
+        }
         let mut next = acquire(&state, &view);
         if self.fault == Some(Fault::StalePromoted) && next.is_err() {
             next = Ok(state.changed(|next| next.lease.holder = Some(NAMES[host].to_owned())));
@@ -102,9 +119,7 @@ impl World {
     fn admit(&mut self, host: usize, index: usize) -> Task {
         let view = self.view(host);
         let state = &self.raft.history[index];
-        let discounts = self.fault != Some(Fault::Undiscounted);
-        let discounted = || discount(state, &view).filter(|_| discounts);
-        match admit(state, &view).or_else(discounted) {
+        match admit(state, &view).or_else(|| discount(state, &view)) {
             Some(next) => {
                 self.note(|| format!("h{host} judges its peer's copy at {index}"));
                 Task::Admitting(self.ask(host, index, next, false))
@@ -155,8 +170,14 @@ impl World {
         }
         let Some(index) = self.read(host) else { return };
         let epoch = self.view(host).epoch;
-        let refused = self.hosts[host].refused;
         let state = self.raft.history[index].clone();
+        let is_sick = !may_fence(&state, NAMES[host], &self.local(host));
+        if is_sick && self.fault != Some(Fault::SickHostFences) {
+            if handler.promotes {
+                self.handler_says(host, false);
+            }
+            return;
+        }
         match fence(&state, NAMES[host], epoch) {
             Ok(next) => {
                 self.note(|| format!("h{host} fences at {index}"));
@@ -164,13 +185,6 @@ impl World {
                 self.set_ticket(host, Some(ticket));
             }
             Err(_) if handler.promotes => self.handler_says(host, false),
-            Err(_) if overtaken(self.raft.newest(), NAMES[host], epoch, refused) => {
-                // Connected again in the meantime? Then DRBD has sorted it out.
-                match self.hosts[host].frozen {
-                    true => self.power_off(host),
-                    false => self.hosts[host].handler = None,
-                }
-            }
             Err(_) => {}
         }
     }
@@ -191,10 +205,19 @@ impl World {
         if !fenced || !same {
             return;
         }
-        self.alone(host);
-        if handler.promotes {
+        if handler.promotes && self.failed != Some(host) {
+            self.alone(host);
             self.is_primary(host);
         } else {
+            self.resume(host);
+        }
+    }
+
+    /// The fence is written. I/O stays suspended without a disk.
+    fn resume(&mut self, host: usize) {
+        let me = &self.hosts[host];
+        if me.frozen && !me.must_flag && !me.flagged && self.failed != Some(host) {
+            self.alone(host);
             for write in std::mem::take(&mut self.hosts[host].pending) {
                 self.acknowledge(host, write);
             }
@@ -228,6 +251,14 @@ impl World {
             if applied {
                 self.handler_says(host, true);
             }
+            return;
+        }
+        if applied && me.resuming == Some(change.ticket) {
+            self.hosts[host].handler = None;
+            return self.resume(host);
+        }
+        if me.task == Task::Seizing(change.ticket) {
+            self.hosts[host].task = if applied { Task::Seized } else { Task::Idle };
             return;
         }
         let mine = match me.task {

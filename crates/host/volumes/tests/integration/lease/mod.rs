@@ -1,5 +1,5 @@
 //! The lease of volumes with two copies, against crashes, cut links, late and lost answers, records that
-//! lag behind and swarms made anew. `HIVE_SEEDS=100000` runs that many; `HIVE_SEED=n` runs one and prints
+//! lag behind, swarms made anew, and the faults of [`sick`] hosts. `HIVE_SEEDS=100000` runs that many; `HIVE_SEED=n` runs one and prints
 //! what happened.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -9,6 +9,7 @@ mod drbd;
 mod hived;
 mod raft;
 pub mod random;
+mod sick;
 mod world;
 
 use std::time::Instant;
@@ -22,24 +23,30 @@ const STEPS: u64 = 3000;
 /// Things that happen until all must be well again.
 const SETTLING: u64 = 4000;
 
-fn run(seed: u64, fault: Option<Fault>, trace: bool) -> World {
+fn initial_state() -> State {
     let state: State = serde_json::from_str(include_str!("../../golden/state-1.json")).unwrap();
     let text = serde_json::to_string(&state).unwrap();
     let text = text.replace("p-hive", "h");
-    let state = first(serde_json::from_str(&text).unwrap());
-    let mut world = World::new(seed, state, fault, trace);
+    first(serde_json::from_str(&text).unwrap())
+}
+
+fn run(seed: u64, fault: Option<Fault>, trace: bool) -> World {
+    let mut world = World::new(seed, initial_state(), fault, trace);
     for _ in 0..STEPS {
         world.step();
         if world.violation.is_some() {
             return world;
         }
     }
-    settle(&mut world);
+    if settle(&mut world) && world.violation.is_none() {
+        world.lasting_fault();
+    }
     world
 }
 
-/// Everything is mended: one host has the volume in use, and both have all there is.
-fn settle(world: &mut World) {
+/// Everything is mended: one host has the volume in use, and both have all there is. Returns false if hive
+/// waits for the operator instead.
+fn settle(world: &mut World) -> bool {
     world.calm = true;
     world.link = true;
     world.note(|| "all is mended".to_owned());
@@ -47,6 +54,7 @@ fn settle(world: &mut World) {
         world.hosts[host].reaches_raft = true;
         world.hosts[host].up = true;
         world.hosts[host].wanted = host == 0;
+        world.heal(host);
     }
     let mut mended = false;
     for _ in 0..SETTLING {
@@ -56,7 +64,9 @@ fn settle(world: &mut World) {
             host.up = true;
         }
         let [a, b] = &world.hosts;
-        let all = world.raft.newest().lease.current.len() == 2;
+        let lease = &world.raft.newest().lease;
+        let is_held = lease.holder.as_deref() == Some("h0") && lease.epoch == world.raft.epoch;
+        let all = lease.current.len() == 2 && is_held && world.failed.or(world.filling).is_none();
         let equal = a.disk.writes == b.disk.writes && a.pending.is_empty();
         let used = a.role == Role::Primary && !a.frozen && !b.primary();
         mended = world.connected() && all && equal && used;
@@ -64,12 +74,16 @@ fn settle(world: &mut World) {
             break;
         }
     }
+    if !mended && world.needs_operator() {
+        return false;
+    }
     if !mended {
         let lease = world.raft.newest().lease.clone();
         world.violate(format!("not well when all is mended: {lease:?}"));
     }
     world.check(0, "has settled");
     world.check(1, "has settled");
+    true
 }
 
 fn tell(seed: u64) -> ! {
@@ -98,7 +112,7 @@ fn no_acknowledged_write_is_lost_over_many_seeds() {
     }
     let seeds = number("HIVE_SEEDS").unwrap_or(2000);
     let start = Instant::now();
-    let (mut writes, mut promotions, mut takeovers) = (0, 0, 0);
+    let (mut writes, mut promotions, mut takeovers, mut manual) = (0, 0, 0, 0);
     for seed in 0..seeds {
         let world = run(seed, None, false);
         if world.violation.is_some() {
@@ -107,21 +121,28 @@ fn no_acknowledged_write_is_lost_over_many_seeds() {
         writes += world.acked.len();
         promotions += world.promotions;
         takeovers += world.takeovers;
+        manual += u64::from(!world.lasting);
     }
     println!(
-        "{seeds} seeds, {writes} acknowledged writes, {promotions} promotions, {takeovers} takeovers, {:.1} s",
+        "{seeds} seeds, {writes} acknowledged writes, {promotions} promotions, {takeovers} takeovers, {manual} need the operator, {:.1} s",
         start.elapsed().as_secs_f64()
     );
     // A simulation in which nothing happens proves nothing.
     assert!(promotions > 2 * seeds && takeovers > seeds / 10 && writes > 0);
+    assert!(manual <= seeds / 10);
 }
 
 fn caught(fault: Fault) {
+    caught_as(fault, "lacks write");
+}
+
+fn caught_as(fault: Fault, violation: &str) {
     let noticed = (0..3000).find_map(|seed| {
         let what = run(seed, Some(fault), false).violation?;
-        what.contains("lacks write").then_some((seed, what))
+        what.contains(violation).then_some((seed, what))
     });
     let (seed, what) = noticed.unwrap_or_else(|| panic!("{fault:?} is not noticed in 3000 seeds"));
+    assert_eq!(run(seed, None, false).violation, None);
     println!("{fault:?}: seed {seed}: {what}");
 }
 
@@ -151,17 +172,48 @@ fn a_record_from_before_recover_that_is_believed_is_noticed() {
 }
 
 #[test]
-fn a_copy_without_a_disk_that_stays_current_is_noticed() {
-    caught(Fault::Undiscounted);
+fn the_removal_of_a_safeguard_for_acknowledged_writes_is_noticed() {
+    use Fault::{AbortWithoutKill, Reattached, StaysConnected, Unflagged};
+    for fault in [Unflagged, StaysConnected, Reattached, AbortWithoutKill] {
+        caught(fault);
+    }
 }
 
-/// The rarest of them: it takes a new swarm between a fence and the peer's noticing.
-const PEER_UNASKED: u64 = 6335;
+#[test]
+fn the_removal_of_a_safeguard_against_a_sick_host_is_noticed() {
+    use Fault::{NoResume, NoTakeover, NoWithdrawal, SickHostFences};
+    for fault in [NoWithdrawal, SickHostFences, NoTakeover, NoResume] {
+        caught_as(fault, sick::NO_SERVICE);
+    }
+}
+
+/// Too rare for a random search: the swarm forgets a fence before the peer has noticed the lost connection.
+fn recover_after_a_fence(fault: Option<Fault>) -> Option<String> {
+    let mut world = World::new(0, initial_state(), fault, false);
+    world.calm = true;
+    world.connect();
+    let run_alone = |world: &mut World, host: usize| {
+        world.hosts[host].wanted = true;
+        for _ in 0..100 {
+            world.hived_step(host);
+            world.handler_step(host);
+            world.raft_step();
+        }
+    };
+    run_alone(&mut world, 0);
+    let before_fence = world.raft.history.len();
+    world.link = false;
+    world.notice(0);
+    run_alone(&mut world, 0);
+    world.write(0);
+    world.raft.recover(world.raft.history.len() - before_fence);
+    run_alone(&mut world, 1);
+    world.violation
+}
 
 #[test]
 fn a_peer_that_is_not_asked_after_recover_is_noticed() {
-    let broken = run(PEER_UNASKED, Some(Fault::PeerUnasked), false);
-    let what = broken.violation.unwrap();
+    let what = recover_after_a_fence(Some(Fault::PeerUnasked)).unwrap();
     assert!(what.contains("lacks write"), "{what}");
-    assert_eq!(run(PEER_UNASKED, None, false).violation, None);
+    assert_eq!(recover_after_a_fence(None), None);
 }

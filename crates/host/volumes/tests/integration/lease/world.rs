@@ -24,8 +24,22 @@ pub enum Fault {
     EpochIgnored,
     /// After `recover`, DRBD's word for it that both are connected is enough.
     PeerUnasked,
-    /// A copy whose disk failed stays current.
-    Undiscounted,
+    /// A replica whose disk failed is not flagged.
+    Unflagged,
+    /// It stays connected, as in release 0.2.0.
+    StaysConnected,
+    /// It is attached again instead of being recreated.
+    Reattached,
+    /// It is not withdrawn, and neither is one whose disk hangs.
+    NoWithdrawal,
+    /// A sick primary fences its peer.
+    SickHostFences,
+    /// A connected primary keeps its lease.
+    NoTakeover,
+    /// Suspended I/O is ended without killing the containers.
+    AbortWithoutKill,
+    /// Only the fence handler resumes I/O.
+    NoResume,
 }
 
 pub const NAMES: [&str; 2] = ["h0", "h1"];
@@ -47,12 +61,17 @@ pub struct World {
     pub wire: [VecDeque<Packet>; 2],
     /// The host whose copy is being filled.
     pub filling: Option<usize>,
-    /// The host whose disk failed; it does not use the volume.
+    /// The host whose disk fails all requests.
     pub failed: Option<usize>,
     pub numbers: u64,
     pub acked: BTreeSet<u64>,
+    /// No new faults happen.
     pub calm: bool,
+    /// Faults do not end by themselves.
+    pub lasting: bool,
     pub recovers: bool,
+    /// Hosts also fall sick.
+    pub sickens: bool,
     pub fault: Option<Fault>,
     pub violation: Option<String>,
     pub trace: Option<Vec<String>>,
@@ -64,7 +83,9 @@ impl World {
     pub fn new(seed: u64, first: State, fault: Option<Fault>, trace: bool) -> Self {
         let mut random = Random::new(seed);
         let recovers = random.chance(300);
+        let sickens = random.chance(if recovers { 200 } else { 700 });
         Self {
+            sickens,
             random,
             raft: Raft {
                 history: vec![first],
@@ -79,6 +100,7 @@ impl World {
             numbers: 0,
             acked: BTreeSet::new(),
             calm: false,
+            lasting: false,
             recovers,
             fault,
             violation: None,
@@ -113,9 +135,8 @@ impl World {
             None => Link::Cut,
             Some(_) => Link::Connected {
                 primary: peer.up && peer.session == me.session && peer.role == Role::Primary,
-                up_to_date: self.filling.is_none()
-                    && self.failed.is_none()
-                    && (!peer.up || peer.disk.up_to_date),
+                // The peer's failed disk is never reported, since its handler disconnects first.
+                up_to_date: self.filling.is_none() && (!peer.up || peer.disk.up_to_date),
             },
         };
         let ignored = self.fault == Some(Fault::EpochIgnored);
@@ -139,7 +160,7 @@ impl World {
                     && peer.disk.up_to_date
                     && self.failed.is_none()),
             // The swarm calls a host down that it does not hear, too.
-            holder_down: !peer.up || !peer.reaches_raft,
+            holder_down: !peer.up || !peer.reaches_raft || peer.docker_hangs,
         }
     }
 
@@ -159,38 +180,24 @@ impl World {
     /// One thing happens.
     pub fn step(&mut self) {
         let host = self.random.index(2);
-        if !self.calm && !self.is_unnoticed() {
+        if !self.calm {
             self.mishap(host);
+            self.sicken(host);
         }
-        match self.random.index(8) {
+        match self.random.index(9) {
             0 => self.notice(host),
             1 => self.connect(),
-            2 if self.failed.is_some() => self.attach(),
             2 => self.filled(),
             3 => self.write(host),
             4 => self.deliver(host),
             5 => self.raft_step(),
             6 => self.handler_step(host),
+            7 => self.health_step(host),
             _ => self.hived_step(host),
         }
     }
 
-    /// Whether a copy without a disk still counts as current, or is about to. DRBD does not wait until the record is true, so
-    /// nothing else may go wrong meanwhile (see the head of the module).
-    fn is_unnoticed(&self) -> bool {
-        let Some(failed) = self.failed else {
-            return false;
-        };
-        let changes = self.raft.queue.iter().map(|change| &change.state);
-        let mut states = changes.chain([self.raft.newest()]);
-        let counts = states.any(|state| state.lease.current.contains(NAMES[failed]));
-        counts && self.fault != Some(Fault::Undiscounted)
-    }
-
     fn mishap(&mut self, host: usize) {
-        if self.random.chance(6) {
-            self.fail_disk(host);
-        }
         if self.random.chance(12) {
             self.link = !self.link;
             let link = self.link;
@@ -232,7 +239,7 @@ impl World {
             self.filling = None;
         }
         // It may work again after a restart.
-        self.failed = self.failed.filter(|failed| *failed != host);
+        self.failed = self.failed.filter(|failed| self.lasting || *failed != host);
     }
 }
 

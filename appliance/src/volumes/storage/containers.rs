@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 
 use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Whether a directory of the file system on `device` (`MAJOR:MINOR`) is mounted anywhere. Mounts of the whole file
 /// system are `hived`'s own, or propagated from it.
@@ -34,6 +35,30 @@ pub fn have(device: &str) -> io::Result<bool> {
         }
     }
     Ok(false)
+}
+
+/// Kills the processes of the containers that [`have`] `device`, and returns how many are left from before.
+pub(super) fn kill(device: &str) -> io::Result<usize> {
+    let mut count = 0;
+    for entry in fs::read_dir("/proc")? {
+        let entry = entry?;
+        let pid = (entry.file_name().to_str()).and_then(|name| Pid::from_raw(name.parse().ok()?));
+        let read = |file| fs::read_to_string(entry.path().join(file)).unwrap_or_default();
+        // A bind mount in the host's namespace must not kill the host's own processes.
+        if let Some(pid) = pid
+            && is_container(&read("cgroup"))
+            && has_directory(&read("mountinfo"), device)
+        {
+            count += usize::from(kill_process(pid, Signal::KILL).is_ok());
+        }
+    }
+    Ok(count)
+}
+
+/// By the control groups of Docker's `systemd` and `cgroupfs` drivers.
+fn is_container(cgroup: &str) -> bool {
+    let is_scope = |name: &str| name.starts_with("docker-") && name.ends_with(".scope");
+    (cgroup.trim().split('/')).any(|name| name == "docker" || is_scope(name))
 }
 
 /// In the text of a `mountinfo` (proc_pid_mountinfo(5)).
@@ -66,6 +91,15 @@ mod tests {
         let both = format!("{whole}{folder}nonsense\n");
         assert!(has_directory(&both, "147:11"));
         assert!(!has_directory(&both, "147:1"));
+    }
+
+    #[test]
+    fn docker_itself_is_not_a_container() {
+        assert!(is_container(
+            "0::/containers.slice/docker-0a.scope/init.scope\n"
+        ));
+        assert!(!is_container("0::/system.slice/docker.service\n"));
+        assert!(!is_container("0::/system.slice/docker-registry.service\n"));
     }
 
     /// Mounts a directory in a new namespace, as a container would.

@@ -1,0 +1,166 @@
+//! Collects the inputs of [`hive_volumes::health::recovery`], and executes its actions.
+
+use std::time::Duration;
+
+use hive_system::{drbd, lvm};
+use hive_volumes::health::Limit;
+use hive_volumes::health::findings::{DIVERGED_TAG, VolumeFindings};
+use hive_volumes::health::recovery::{Action, Facts};
+use hive_volumes::storage::{self, Kind, SnapshotName};
+use hive_volumes::upkeep::{BLANK, Seen};
+use hive_volumes::{Record, replicas};
+use tokio::time::{Instant, sleep};
+
+use super::role;
+use crate::calendar;
+use crate::volumes::error::Result;
+use crate::volumes::host::Host;
+use crate::volumes::locks::locked;
+
+/// For killed processes to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+const EXIT_POLL: Duration = Duration::from_millis(250);
+
+pub(super) async fn facts(host: &Host, record: &Record, seen: &Seen) -> Facts {
+    let (identity, now) = (&record.identity, calendar::now());
+    let has_failed = host.disk_failures.is_flagged(&identity.birthmark);
+    let has_source = async {
+        let peer = replicas::peer(&record.state, host.me())?;
+        let replica = host.access().inspect(peer).await?.replica(record, peer)?;
+        replica.is_promotable().then_some(())
+    };
+    let failures = host.disk_failures.times(&identity.birthmark);
+    Facts {
+        file_system_error: file_system_error(host, record, seen).await,
+        is_out_of_remounts: Limit::REMOUNTS.is_reached(&remounts(host, record), now),
+        has_failed,
+        keeps_failing: Limit::DISK_FAILURES.is_reached(&failures, now),
+        has_source: has_failed && has_source.await.is_some(),
+    }
+}
+
+/// Why the mounted file system no longer works. It is not probed while its I/O is blocked.
+pub async fn file_system_error(host: &Host, record: &Record, seen: &Seen) -> Option<String> {
+    let is_blocked = seen.resource.as_ref()?.suspended || host.drbd.is_stalled(record.identity.id);
+    seen.mount.filter(|_| !is_blocked)?;
+    host.file_systems.probe(&record.identity.name).await
+}
+
+fn remounts(host: &Host, record: &Record) -> Vec<u64> {
+    let remounts = locked(&host.remounts);
+    (remounts.get(&record.identity.birthmark).cloned()).unwrap_or_default()
+}
+
+/// The caller holds the volume's lock. `file` is the wanted resource file.
+pub(super) async fn execute(
+    host: &Host,
+    record: &Record,
+    file: &str,
+    action: Action,
+) -> Result<()> {
+    let identity = &record.identity;
+    let (name, group) = (identity.name.as_str(), identity.group.as_str());
+    match action {
+        Action::Remount => {
+            unmount(host, record).await?;
+            let mut remounts = locked(&host.remounts);
+            let times = remounts.entry(identity.birthmark.clone()).or_default();
+            times.push(calendar::now());
+        }
+        Action::Unmount => unmount(host, record).await?,
+        Action::Demote => role::demote(host, record).await?,
+        Action::Attach => {
+            host.drbd.files.write(&identity.name, file)?;
+            host.drbd.attach(record).await?;
+        }
+        Action::Recreate => {
+            host.drbd.files.write(&identity.name, file)?;
+            host.drbd.run(drbd::down(name)).await?;
+            if let Err(error) = snapshot_before_resync(host, record).await {
+                eprintln!("<4>hived: volume {name} resyncs without a snapshot: {error}");
+            }
+            host.lvm.change(name, lvm::tag(group, name, BLANK)).await?;
+        }
+        Action::ClearFailure => host.disk_failures.clear(&identity.birthmark)?,
+    }
+    Ok(())
+}
+
+async fn unmount(host: &Host, record: &Record) -> Result<()> {
+    let (identity, start) = (&record.identity, Instant::now());
+    // A mount that is left in a container would keep the dead superblock in use.
+    while host.file_systems.kill_containers(identity).await? > 0 {
+        if start.elapsed() >= EXIT_TIMEOUT {
+            let at = host.file_systems.mount_point(&identity.name);
+            return Err(crate::volumes::storage::Error::Busy(at).into());
+        }
+        sleep(EXIT_POLL).await;
+    }
+    Ok(host.file_systems.unmount(&identity.name).await?)
+}
+
+/// A replica that is inconsistent already may have a snapshot from before its interrupted resync.
+async fn snapshot_before_resync(host: &Host, record: &Record) -> Result<()> {
+    let identity = &record.identity;
+    let query = drbd::generation_identifiers(identity.id, &identity.backing());
+    if drbd::is_consistent(&host.drbd.query(query).await?) {
+        snapshot(host, record, Kind::Resync, &[]).await?;
+    }
+    Ok(())
+}
+
+/// Keeps a replica as a former one if it has continued on its own, before DRBD discards its changes.
+pub(super) async fn keep_if_diverged(host: &Host, record: &Record, seen: &Seen) -> Result<()> {
+    let (identity, name) = (&record.identity, record.identity.name.as_str());
+    let identifiers = host.drbd.query(drbd::attached_identifiers(name)).await?;
+    let Some(generation) = drbd::own_generation(&identifiers) else {
+        return Ok(());
+    };
+    let once = format!("hive.uuid.{generation}");
+    let group = host.lvm.group(record).await?;
+    if (group.snapshots(identity).iter()).any(|snapshot| snapshot.storage.has_tag(&once)) {
+        return Ok(());
+    }
+    let mut peers = seen
+        .resource
+        .iter()
+        .flat_map(|resource| resource.peers.values());
+    let has_writes = peers.any(|peer| peer.out_of_sync > 0);
+    let tags = Vec::from_iter(
+        [&*once]
+            .into_iter()
+            .chain(has_writes.then_some(DIVERGED_TAG)),
+    );
+    let former = snapshot(host, record, Kind::Former, &tags).await?;
+    eprintln!(
+        "<4>hived: volume {name}: the replica has diverged, and is kept as {former}. EVENT=diverged VOLUME={name}"
+    );
+    Ok(())
+}
+
+async fn snapshot(host: &Host, record: &Record, kind: Kind, tags: &[&str]) -> Result<SnapshotName> {
+    let (identity, now) = (&record.identity, calendar::now());
+    let (name, snapshot) = (identity.name.as_str(), SnapshotName::generated(kind, now));
+    let (instance, created) = (identity.tag(), storage::created_tag(now));
+    let tags = [&[instance.as_str(), &created], tags].concat();
+    let logical_volume = snapshot.logical_volume(name);
+    let create = lvm::snapshot(&identity.group, name, &logical_volume, &tags, false);
+    host.lvm.change(name, create).await?;
+    Ok(snapshot)
+}
+
+pub(super) async fn findings(host: &Host, record: &Record) -> VolumeFindings {
+    let (identity, now) = (&record.identity, calendar::now());
+    let group = host.lvm.group(record).await.unwrap_or_default();
+    let mut snapshots = group.snapshots(identity);
+    snapshots.retain(|snapshot| snapshot.storage.has_tag(DIVERGED_TAG));
+    let failures = host.disk_failures.times(&identity.birthmark);
+    VolumeFindings {
+        disk_failures: Limit::DISK_FAILURES.recent(&failures, now),
+        remounts: Limit::REMOUNTS.recent(&remounts(host, record), now),
+        diverged: snapshots
+            .into_iter()
+            .map(|snapshot| snapshot.name)
+            .collect(),
+    }
+}

@@ -1,0 +1,230 @@
+//! How a host cleans up after a dead file system or a failed disk. [`next`] takes precedence over reconciliation.
+
+use std::fmt;
+
+use hive_inventory::volumes::Cause;
+
+use super::Limit;
+use crate::lease;
+use crate::record::Record;
+use crate::seen::DiskState;
+use crate::upkeep::{BLANK, Seen, is_made};
+
+/// What the host knows about a volume beyond [`Seen`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Facts {
+    /// Why the mounted file system no longer works.
+    pub file_system_error: Option<String>,
+    /// [`Limit::REMOUNTS`] is used up.
+    pub is_out_of_remounts: bool,
+    /// See [`Local::has_failed`](super::takeover::Local::has_failed).
+    pub has_failed: bool,
+    /// [`Limit::DISK_FAILURES`] is used up.
+    pub keeps_failing: bool,
+    /// The peer reports a replica that could be promoted. It is queried only if `has_failed`.
+    pub has_source: bool,
+}
+
+/// A change on this host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    /// Kill the volume's containers and unmount it. Their next start checks and mounts it again.
+    Remount,
+    /// The same for a device that has lost its disk, without counting towards [`Limit::REMOUNTS`].
+    Unmount,
+    /// `drbdadm secondary`.
+    Demote,
+    /// Attach the disk without connecting, so that the operator can accept the replica.
+    Attach,
+    /// Take a snapshot, then discard the replica so that it is resynced in full. A disk that drops out may also lose
+    /// its write cache, which DRBD's bitmap does not track.
+    Recreate,
+    /// Remove the flag of the failed disk.
+    ClearFailure,
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Remount => "stopping the containers of the dead file system and unmounting it",
+            Self::Unmount => "stopping its containers and unmounting it",
+            Self::Demote => "demoting the volume",
+            Self::Attach => "attaching the failed disk",
+            Self::Recreate => "recreating the replica whose disk failed",
+            Self::ClearFailure => "clearing the disk failure",
+        })
+    }
+}
+
+/// The result of [`next`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// This action, then observe again.
+    Do(Action),
+    /// Nothing can be done now, for this reason.
+    Blocked(String),
+}
+
+/// The next action of host `me`, or `None` if reconciliation may continue.
+pub fn next(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts) -> Option<Next> {
+    aborted(record, seen)
+        .or_else(|| dead_file_system(record, seen, facts))
+        .or_else(|| failed_disk(record, me, epoch, seen, facts))
+}
+
+/// A DRBD 8.4 primary without a disk or a peer fails all I/O once it is no longer suspended.
+fn aborted(record: &Record, seen: &Seen) -> Option<Next> {
+    let resource = seen.resource.as_ref()?;
+    let is_aborted = record.identity.module == crate::Module::Drbd84
+        && resource.primary
+        && !resource.suspended
+        && resource.disk == DiskState::Diskless
+        && !resource.peers.values().any(|peer| peer.connection.is_up());
+    is_aborted.then_some(Next::Do(match seen.mount {
+        Some(_) => Action::Unmount,
+        None => Action::Demote,
+    }))
+}
+
+fn dead_file_system(record: &Record, seen: &Seen, facts: &Facts) -> Option<Next> {
+    let error = seen.mount.and(facts.file_system_error.as_ref())?;
+    if !facts.is_out_of_remounts {
+        return Some(Next::Do(Action::Remount));
+    }
+    let (name, count) = (&record.identity.name, Limit::REMOUNTS.count);
+    Some(Next::Blocked(Cause::FileSystemDamaged.message(&format!(
+        "volume {name} has failed again after {count} remounts within an hour ({error})"
+    ))))
+}
+
+fn failed_disk(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts) -> Option<Next> {
+    if !facts.has_failed {
+        return None;
+    }
+    let (state, name) = (&record.state, &record.identity.name);
+    let resource = seen.resource.as_ref();
+    let is_discarded = match &seen.backing {
+        None => !seen.no_group,
+        Some(backing) => backing.tags.iter().any(|tag| tag == BLANK),
+    };
+    let peer = state.copies().find(|host| *host != me);
+    let Some(peer) = peer.filter(|_| !is_discarded && state.removal.is_none()) else {
+        return Some(Next::Do(Action::ClearFailure));
+    };
+    // A former replica is set aside without being connected.
+    let backing = seen.backing.as_ref()?;
+    if state.part(me).is_none() || !is_made(record, me, backing) || !backing.active {
+        return None;
+    }
+    let blocked = |cause: String| Some(Next::Blocked(format!("the disk on {me} failed; {cause}")));
+    if resource.is_some_and(|resource| resource.primary) {
+        return blocked("its containers are being stopped".into());
+    }
+    if lease::void(state, me, epoch) && facts.has_source {
+        if !facts.keeps_failing {
+            return Some(Next::Do(Action::Recreate));
+        }
+        return blocked(format!(
+            "after {} failures within a day the replica is no longer resynced. Check `dmesg` and replace the disk, \
+             or reboot {me} to try it again",
+            Limit::DISK_FAILURES.count
+        ));
+    }
+    if resource.is_none_or(|resource| resource.disk == DiskState::Diskless) {
+        return Some(Next::Do(Action::Attach));
+    }
+    blocked(format!(
+        "its replica may lack acknowledged writes, and waits for the one on {peer}. To continue without those \
+         writes, run `hive volumes accept {name} --on {me}`"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sample;
+    use crate::seen::proc_drbd;
+    use crate::upkeep::{Backing, Mount};
+
+    fn seen(record: &Record, state: &str) -> Seen {
+        Seen {
+            backing: Some(Backing {
+                bytes: 1,
+                tags: vec![record.identity.tag()],
+                active: true,
+            }),
+            resource: proc_drbd::resource(&format!(" 2: cs:{state}"), record, "p-hive0").unwrap(),
+            ..Seen::default()
+        }
+    }
+
+    fn decide(record: &Record, seen: &Seen, facts: &Facts) -> String {
+        match next(record, "p-hive0", record.state.lease.epoch, seen, facts) {
+            Some(Next::Do(action)) => format!("{action:?}"),
+            Some(Next::Blocked(why)) => why,
+            None => String::new(),
+        }
+    }
+
+    #[test]
+    fn a_failed_primary_is_cleaned_up_and_recreated_only_from_a_current_source() {
+        let mut record = sample::pair("db", 2);
+        let mut facts = Facts {
+            has_failed: true,
+            has_source: true,
+            ..Facts::default()
+        };
+        let mut aborted = seen(
+            &record,
+            "StandAlone ro:Primary/Unknown ds:Diskless/DUnknown r-----",
+        );
+        aborted.mount = Some(Mount { grown_to: 1 });
+        assert_eq!(decide(&record, &aborted, &facts), "Unmount");
+        aborted.mount = None;
+        assert_eq!(decide(&record, &aborted, &facts), "Demote");
+        let mut down = seen(&record, "Unconfigured");
+        assert_eq!(decide(&record, &down, &facts), "Attach", "still current");
+        record.state.lease.current.remove("p-hive0");
+        assert_eq!(decide(&record, &down, &facts), "Recreate");
+        facts.has_source = false;
+        let alone = seen(
+            &record,
+            "StandAlone ro:Secondary/Unknown ds:Consistent/DUnknown r-----",
+        );
+        assert!(decide(&record, &alone, &facts).ends_with("accept db --on p-hive0`"));
+        (facts.has_source, facts.keeps_failing) = (true, true);
+        assert!(decide(&record, &down, &facts).contains("no longer resynced"));
+        down.backing.as_mut().unwrap().tags.push(BLANK.into());
+        assert_eq!(decide(&record, &down, &facts), "ClearFailure");
+    }
+
+    #[test]
+    fn a_missing_volume_group_does_not_clear_the_failure() {
+        let absent = Seen {
+            no_group: true,
+            ..Seen::default()
+        };
+        let facts = Facts {
+            has_failed: true,
+            ..Facts::default()
+        };
+        assert_eq!(decide(&sample::pair("db", 2), &absent, &facts), "");
+    }
+
+    #[test]
+    fn a_dead_file_system_is_remounted_a_limited_number_of_times() {
+        let record = sample::pair("db", 2);
+        let mut seen = seen(
+            &record,
+            "Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----",
+        );
+        seen.mount = Some(Mount { grown_to: 1 });
+        let mut facts = Facts::default();
+        assert_eq!(decide(&record, &seen, &facts), "");
+        facts.file_system_error = Some("Input/output error".into());
+        assert_eq!(decide(&record, &seen, &facts), "Remount");
+        facts.is_out_of_remounts = true;
+        let cause = Cause::of(&decide(&record, &seen, &facts));
+        assert_eq!(cause, Some(Cause::FileSystemDamaged));
+    }
+}
