@@ -34,6 +34,10 @@ metrics! {
     FAILOVER_BLOCKED "hive_service_failover_blocked" ["service", "host", "cause"] "Why a service with fewer than two usable hosts cannot run on this one";
     DRBD_HEALTHY "hive_drbd_healthy" ["volume", "host"] "Whether the DRBD resource is connected and up to date";
     OUT_OF_SYNC "hive_drbd_out_of_sync_bytes" ["volume", "host"] "Out-of-sync data";
+    REPLICAS_DIFFER "hive_drbd_replicas_differ" ["volume", "host"] "Whether connected, up-to-date replicas have out-of-sync blocks";
+    DISK_FAILURES "hive_drbd_disk_failures" ["volume", "host"] "Failures of the replica's disk in the last day";
+    DIVERGED "hive_volume_diverged_replicas" ["volume", "host"] "Former replicas with writes that the volume lacks";
+    REMOUNTS "hive_volume_remounts" ["volume", "host"] "Remounts of the failed file system in the last hour";
     VOLUME_USED "hive_volume_used_ratio" ["volume"] "File system usage";
     POOL_DATA "hive_pool_data_used_ratio" ["host"] "Thin pool data usage";
     POOL_METADATA "hive_pool_metadata_used_ratio" ["host"] "Thin pool metadata usage";
@@ -127,8 +131,12 @@ impl Samples {
             });
             let connected =
                 peers().all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"));
+            let differ = peers().any(|peer| {
+                peer.connection == "Connected" && peer.disk == "UpToDate" && peer.out_of_sync > 0
+            });
+            *self.at(REPLICAS_DIFFER, &[name, host]) = (usable && differ).into();
             *self.at(DRBD_HEALTHY, &[name, host]) =
-                (usable && connected && volume.trouble.is_none()).into();
+                (usable && connected && !differ && volume.trouble.is_none()).into();
             *self.at(OUT_OF_SYNC, &[name, host]) =
                 peers().map(|peer| peer.out_of_sync).max().unwrap_or(0) as f64;
             if let Some(mounted) = &volume.mounted {
@@ -193,6 +201,11 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         *samples.at(HOST_READY, &[host]) = status.is_some_and(|status| status.ready).into();
         if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
             samples.add_volumes(host, volumes);
+        }
+        for (name, found) in &report.volume_findings {
+            *samples.at(DISK_FAILURES, &[name, host]) = found.disk_failures as f64;
+            *samples.at(DIVERGED, &[name, host]) = found.diverged.len() as f64;
+            *samples.at(REMOUNTS, &[name, host]) = found.remounts as f64;
         }
         if let Some(machine) = &report.machine {
             samples.add_machine(host, machine, now);

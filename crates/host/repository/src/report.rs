@@ -6,7 +6,8 @@ use std::time::Duration;
 use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
-use hive_system::docker_http;
+use hive_system::{docker_http, heartbeat};
+use hive_volumes::health::findings::{self, Findings};
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,8 @@ pub struct Report {
     pub images: Option<Vec<String>>,
     /// The services with mirrored volumes. Only the leader reports them.
     pub failover: Option<Vec<Readiness>>,
+    /// The past faults of the host's volumes.
+    pub volume_findings: Findings,
 }
 
 /// A running container of a service.
@@ -69,6 +72,8 @@ impl Report {
             report.tasks = tasks(host).unwrap_or_default();
             report.services = services(host).ok();
             report.images = images(host).ok();
+            let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
+            report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
             report.failover = report.services.as_ref().and_then(|_| failover(host));
         }
         if is_repository(&host.me) {
@@ -83,7 +88,9 @@ impl Report {
 }
 
 pub fn status(host: &Host) -> Option<NodeStatus> {
-    files::read_json(&host.path(RUN_STATUS)).ok()?
+    let path = host.path(RUN_STATUS);
+    let status: NodeStatus = files::read_json(&path).ok()??;
+    Some(status.with_age(heartbeat::age(&path)))
 }
 
 /// The report of every host, or the reason why there is none.

@@ -40,6 +40,10 @@ const RULES: &[Rule] = rules! {
     HiveVirtualIpMisplaced VIP_HOLDERS IsNot(1.0), Some("address"), "virtual IP {} is not on exactly one host";
     HiveLogErrors LOG_ERRORS Above(0.0), Some("service"), "service {} logged errors in the last 8 hours";
     HiveVolumeDegraded DRBD_HEALTHY Is(0.0), Some("volume"), "volume {} is degraded";
+    HiveReplicasDiffer REPLICAS_DIFFER Is(1.0), Some("volume"), "the replicas of volume {} differ";
+    HiveVolumeDiverged DIVERGED Above(0.0), Some("volume"), "a former replica has writes that volume {} lacks";
+    HiveVolumeRemounted REMOUNTS Above(0.0), Some("volume"), "the file system of volume {} failed in the last hour";
+    HiveDiskKeepsFailing DISK_FAILURES Above(1.0), Some("host"), "a disk of {} failed repeatedly in the last day";
     HiveVolumeFilling VOLUME_USED Above(0.9), Some("volume"), "volume {} is more than 90% full";
     HiveDiskFilling DISK_USED Above(0.85), Some("host"), "/var on {} is more than 85% full";
     HivePoolFilling POOL_DATA Above(0.85), Some("host"), "the thin pool on {} is more than 85% full";

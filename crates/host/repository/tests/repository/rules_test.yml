@@ -22,6 +22,10 @@ tests:
       - {series: 'hive_log_errors{job="j", instance="2", service="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_drbd_healthy{job="j", instance="1", volume="a"}', values: 1+0x4 0+0x4 1+0x4}
       - {series: 'hive_drbd_healthy{job="j", instance="2", volume="a"}', values: 1+0x4 0+0x4 1+0x4}
+      - {series: 'hive_drbd_replicas_differ{job="j", instance="1", volume="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_volume_diverged_replicas{job="j", instance="1", volume="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_volume_remounts{job="j", instance="1", volume="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_drbd_disk_failures{job="j", instance="1", host="a"}', values: 1+0x4 2+0x4 1+0x4}
       - {series: 'hive_volume_used_ratio{job="j", instance="1", volume="a"}', values: 0.9+0x4 0.91+0x4 0.9+0x4}
       - {series: 'hive_volume_used_ratio{job="j", instance="2", volume="a"}', values: 0.9+0x4 0.91+0x4 0.9+0x4}
       - {series: 'hive_disk_used_ratio{job="j", instance="1", host="a"}', values: 0.85+0x4 0.86+0x4 0.85+0x4}
@@ -74,6 +78,18 @@ tests:
       - {alertname: HiveVolumeDegraded, eval_time: 6m}
       - {alertname: HiveVolumeDegraded, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'volume a is degraded'}}]}
       - {alertname: HiveVolumeDegraded, eval_time: 13m}
+      - {alertname: HiveReplicasDiffer, eval_time: 6m}
+      - {alertname: HiveReplicasDiffer, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'the replicas of volume a differ'}}]}
+      - {alertname: HiveReplicasDiffer, eval_time: 13m}
+      - {alertname: HiveVolumeDiverged, eval_time: 6m}
+      - {alertname: HiveVolumeDiverged, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'a former replica has writes that volume a lacks'}}]}
+      - {alertname: HiveVolumeDiverged, eval_time: 13m}
+      - {alertname: HiveVolumeRemounted, eval_time: 6m}
+      - {alertname: HiveVolumeRemounted, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'the file system of volume a failed in the last hour'}}]}
+      - {alertname: HiveVolumeRemounted, eval_time: 13m}
+      - {alertname: HiveDiskKeepsFailing, eval_time: 6m}
+      - {alertname: HiveDiskKeepsFailing, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'a disk of a failed repeatedly in the last day'}}]}
+      - {alertname: HiveDiskKeepsFailing, eval_time: 13m}
       - {alertname: HiveVolumeFilling, eval_time: 6m}
       - {alertname: HiveVolumeFilling, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, volume: a}, exp_annotations: {summary: 'volume a is more than 90% full'}}]}
       - {alertname: HiveVolumeFilling, eval_time: 13m}
