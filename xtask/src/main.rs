@@ -38,7 +38,7 @@ cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
-cargo xtask bench failover  PostgreSQL outage when a follower or the leader loses power, beside the CLI in HIVE_BASELINE
+cargo xtask bench failover  PostgreSQL outage after a power failure (beside the CLI in HIVE_BASELINE) and on a sick host
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
@@ -71,7 +71,9 @@ fn main() -> ExitCode {
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),
-        ["bench", "failover"] => test::e2e("failover", "postgresql"),
+        ["bench", "failover"] => {
+            test::e2e("failover", "postgresql").and_then(|()| test::e2e("sick", "sick::"))
+        }
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),

@@ -92,6 +92,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance follow_engines").only("eviction::"),
         all("tests failover").only("postgresql::").cluster(),
     ]),
+    ("sick", "three VMs: Docker, hived, links, disks and file systems fail under PostgreSQL", &[
+        all("tests failover").only("sick::").cluster(),
+    ]),
     ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
     ("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),

@@ -1,7 +1,8 @@
-//! `hive test` with power cuts, on three VMs.
+//! Power cuts and sick hosts under a service, on three VMs.
 #![allow(clippy::unwrap_used)]
 
 mod https;
 mod postgresql;
+mod sick;
 #[path = "../runner/site.rs"]
 mod site;

@@ -1,0 +1,103 @@
+//! Faults of a host's daemons and links.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use hive_tests::cluster::HOSTS;
+
+use super::database::{Database, Roles};
+
+pub const IS_PRIMARY: &str = "grep ro:Primary/ /proc/drbd";
+/// Sets `$image` to the database's, which every host with a replica has.
+pub const IMAGE: &str =
+    "image=$(docker images --format '{{.Repository}} {{.ID}}' | awk '$1 ~ /db$/ {print $2; exit}')";
+
+pub fn hung_docker(db: &Database) -> Option<Duration> {
+    let roles = db.roles();
+    let boot = db.boot_id(roles.primary);
+    let gap = db.under_load(roles.third, || {
+        (db.cluster).sh(
+            roles.primary,
+            "systemctl kill -s STOP --kill-whom=main docker",
+        );
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    (db.cluster).sh(
+        roles.secondary,
+        "journalctl -q -b -t hived | grep EVENT=takeover",
+    );
+    db.wait_for_reboot(roles.primary, &boot);
+    Some(gap)
+}
+
+pub fn hung_daemon(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    let sh = |script| db.cluster.sh(primary, script);
+    let (pid, container) = (sh("systemctl show -p MainPID hived"), sh("container db"));
+    // systemd has a watchdog too, also on a machine without one in hardware.
+    sh("ls -l /proc/1/fd | grep /dev/watchdog");
+    let gap = db.under_load(third, || {
+        // A heartbeat that is old already, since the watchdog would act before it ages.
+        sh("systemctl kill -s STOP --kill-whom=main hived; echo 0 >/run/hive/status.heartbeat");
+        let status = sh("hived status --json");
+        assert!(
+            status.contains("\"ready\": false") && status.contains("has not updated"),
+            "{status}"
+        );
+        db.wait(primary, "hived status --json | grep '\"ready\": true'");
+    });
+    assert_ne!(sh("systemctl show -p MainPID hived"), pid);
+    assert_eq!(sh("container db"), container);
+    Some(gap)
+}
+
+pub fn broken_link(db: &Database) -> Option<Duration> {
+    let leader = |host| db.wait(host, "docker node ls | grep Leader | grep -o 'p-hive[0-9]'");
+    // With the third host as the leader, the replicas stay connected.
+    let third = db.roles().third;
+    loop {
+        let old = leader(third);
+        if old == third {
+            break;
+        }
+        db.cluster.sh(&old, "systemctl restart docker");
+        db.wait_until_healthy();
+    }
+    let roles = db.roles();
+    let boot = db.boot_id(roles.primary);
+    let address = db.cluster.sh(third, "docker info -f '{{.Swarm.NodeAddr}}'");
+    let rules = format!(
+        "nft 'add table inet t; add chain inet t i {{ type filter hook input priority 0; }}; \
+         add rule inet t i ip saddr {address} drop'"
+    );
+    let gap = db.under_load(third, || {
+        db.cluster.sh(roles.primary, &rules);
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    db.wait_for_reboot(roles.primary, &boot);
+    Some(gap)
+}
+
+pub fn no_false_takeover(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    let events = "cat /proc/sys/kernel/random/boot_id
+        journalctl -q -b -t hived | grep -E 'EVENT=(takeover|overtaken|aborted|disconnected|withdrawn|recovery)' || :";
+    let before = db.cluster.everywhere(events);
+    let container = db.cluster.sh(primary, "container db");
+    // The holes of a sparse file fill the page cache as a large table does.
+    let scan = "truncate -s 3G /srv/big; timeout 45 sh -c 'while :; do cat /srv/big; done' >/dev/null; rm /srv/big";
+    db.under_load(third, || {
+        (db.cluster).everywhere("systemd-run timeout 45 sha256sum /dev/zero");
+        db.cluster
+            .sh(primary, &format!("inside db sh -c \"{scan}\""));
+    });
+    assert_eq!(db.cluster.sh(primary, "container db"), container);
+    db.under_load(third, || {
+        drop(db.cluster.sh(primary, "systemctl restart docker"))
+    });
+    db.wait_until_healthy();
+    // A takeover would have happened by now.
+    sleep(Duration::from_secs(20));
+    assert_eq!(db.cluster.each(&HOSTS, events), before);
+    None
+}

@@ -1,0 +1,170 @@
+//! Faults of disks and file systems.
+
+use std::fs;
+use std::time::Duration;
+
+use hive_tests::cluster::HOSTS;
+use hive_tests::said;
+
+use super::database::{Database, Roles, VOLUME};
+use super::hosts::{IMAGE, IS_PRIMARY};
+
+const FAIL_DISK: &str = "dmsetup wipe_table --force drbdvg-db_data";
+const IS_SUSPENDED: &str = "grep -E 'ro:Primary/Unknown .* s[-a-z]{5}$' /proc/drbd";
+
+fn series(metric: &str, host: &str, value: u32) -> String {
+    format!(r#"{metric}{{volume="{VOLUME}",host="{host}"}} {value}"#)
+}
+
+pub fn dead_file_system(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    let gap = db.under_load(third, || {
+        (db.cluster).sh(
+            primary,
+            "xfs_io -x -c shutdown /var/lib/hive/volumes/db_data",
+        );
+        db.wait_for_metric(third, &series("hive_volume_remounts", primary, 1));
+    });
+    Some(gap)
+}
+
+pub fn failed_primary_disk(db: &Database) -> Option<Duration> {
+    let roles = db.roles();
+    let boot = db.boot_id(roles.primary);
+    let gap = db.under_load(roles.third, || {
+        db.cluster.sh(roles.primary, FAIL_DISK);
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    db.wait_for_metric(
+        roles.third,
+        &series("hive_drbd_disk_failures", roles.primary, 1),
+    );
+    db.wait_for_metric(roles.third, &series("hive_drbd_healthy", roles.primary, 0));
+    (db.cluster).sh(roles.primary, "lvchange --refresh drbdvg/db_data");
+    db.wait_until_healthy();
+    assert_eq!(db.boot_id(roles.primary), boot);
+    let errors = "lacks 'force disconnect' \"$(journalctl -q -b -t hived)\"";
+    db.cluster.sh(roles.primary, errors);
+    Some(gap)
+}
+
+pub fn hung_disk(db: &Database) -> Option<Duration> {
+    let roles = db.roles();
+    let boot = db.boot_id(roles.primary);
+    let gap = db.under_load(roles.third, || {
+        let hang = "dmsetup suspend --nolockfs --noflush drbdvg-db_data";
+        let other =
+            "timeout 35 docker run --rm --network none -v spare:/srv $image touch /srv/written";
+        (db.cluster).sh(
+            roles.primary,
+            &format!("{IMAGE}; {hang}; sleep 12; {other}"),
+        );
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    db.wait_for_reboot(roles.primary, &boot);
+    let log = "journalctl -q -b -1 -t hived | grep -c -e 'disk hung: ' -e EVENT=withdrawn";
+    assert_eq!(db.cluster.sh(roles.primary, log), "2");
+    Some(gap)
+}
+
+/// The secondary's only disk drops out, with its Docker and `/var`, while the third host is off. After a power
+/// failure, the primary returns last.
+pub fn failed_disk_without_quorum(db: &Database) -> Option<Duration> {
+    let roles = db.roles();
+    let (primary, secondary, third) = (roles.primary, roles.secondary, roles.third);
+    let cluster = &db.cluster;
+    cluster.ok(&["fault", "power-cut", third]);
+    cluster.sh(secondary, "systemctl kill -s STOP --kill-whom=main docker");
+    cluster.sh(secondary, FAIL_DISK);
+    let insert = r#"id=${EPOCHREALTIME/./}
+        timeout 20 docker exec $(container db) psql -qc "INSERT INTO kept VALUES ($id)"; echo $id"#;
+    let mut count = 0;
+    while let Ok(id) = cluster.try_sh(primary, insert) {
+        db.acknowledge(&id);
+        count += 1;
+        assert!(count < 10, "writes continue with one replica");
+    }
+    println!("{count} rows were acknowledged before the handler had disconnected");
+    cluster.sh(primary, IS_SUSPENDED);
+    db.wait(primary, "hived status --json | grep '\"suspended\": true'");
+    cluster.sh(secondary, "rm /var/lib/hive/failed-disks/*; sync -f /var");
+    let boots = [primary, secondary].map(|host| db.boot_id(host));
+    cluster.ok(&["fault", "power-cut", primary, secondary]);
+    cluster.ok(&["fault", "restore", "--no-wait", secondary, third]);
+    db.wait_for_reboot(secondary, &boots[1]);
+    db.wait_for_reboot(third, "");
+    let advice = format!("hive volumes accept {VOLUME} --on {secondary}");
+    db.eventually(&advice, || {
+        let text = said(&cluster.hive(&["doctor", "volumes"]));
+        text.contains(&advice)
+            .then(|| println!("{text}"))
+            .ok_or(text)
+    });
+    assert!(cluster.try_sh(secondary, IS_PRIMARY).is_err());
+    assert_eq!(
+        db.lease(third, VOLUME).unwrap()["current"],
+        serde_json::json!([primary])
+    );
+    cluster.ok(&["fault", "restore", "--no-wait", primary]);
+    db.wait_for_reboot(primary, &boots[0]);
+    db.wait_until_healthy();
+    cluster.sh(
+        secondary,
+        "lacks HiveFailedDisk \"$(ls /sys/firmware/efi/efivars)\"",
+    );
+    None
+}
+
+pub fn dead_fence_handler(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    // The handler waits for hived, which is stopped until the handler has been killed.
+    let script = format!(
+        "nft 'add table inet t; add chain inet t i {{ type filter hook input priority 0; }}; \
+             add rule inet t i tcp dport 7001-7255 drop; add rule inet t i tcp sport 7001-7255 drop'
+         systemctl kill -s STOP --kill-whom=main hived
+         handler() {{ pid=$(pgrep -xf '/usr/bin/hived fence-peer'); }}
+         within 15 handler; kill -9 $pid; {IS_SUSPENDED}
+         systemctl kill -s CONT --kill-whom=main hived"
+    );
+    let gap = db.under_load(third, || {
+        db.cluster.sh(primary, &script);
+        db.wait(
+            primary,
+            "journalctl -q -b -t hived | grep 'resuming I/O without the fence handler'",
+        );
+    });
+    db.cluster.sh(primary, "nft delete table inet t");
+    Some(gap)
+}
+
+/// A scheduled verify finds a block that differs. That disk then fails for good, and its replica moves.
+pub fn verify_and_replace(db: &Database) -> Option<Duration> {
+    let (roles, cluster) = (db.roles(), &db.cluster);
+    let damage = "dd if=/dev/urandom of=/dev/drbdvg/db_data bs=4k seek=45000 count=1 oflag=direct";
+    cluster.sh(roles.secondary, damage);
+    let overdue =
+        "for file in /var/lib/hive/verified/*; do echo 0 >$file; done; ls /var/lib/hive/verified/*";
+    db.wait(HOSTS[0], overdue);
+    db.wait_for_metric(
+        roles.third,
+        &series("hive_drbd_replicas_differ", roles.primary, 1),
+    );
+    db.wait_for_metric(roles.third, &series("hive_drbd_healthy", roles.primary, 0));
+    let path = cluster.path("inventory/hive.yml");
+    let (text, module) = (fs::read_to_string(&path).unwrap(), "module: kernel\n");
+    fs::write(
+        path,
+        text.replace(module, &format!("{module}      replace_after: 30s\n")),
+    )
+    .unwrap();
+    cluster.ok(&["build-volumes"]);
+    let gap = db.under_load(roles.third, || {
+        cluster.sh(roles.secondary, FAIL_DISK);
+        db.eventually("a replica on the third host", || {
+            let current = db.lease(roles.third, VOLUME)?["current"].to_string();
+            current.contains(roles.third).then_some(()).ok_or(current)
+        });
+    });
+    cluster.sh(roles.secondary, "lvchange --refresh drbdvg/db_data");
+    Some(gap)
+}
