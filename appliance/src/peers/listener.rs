@@ -25,7 +25,8 @@ use super::strangers::Strangers;
 use super::tls::{Tls, TlsError};
 use super::trust::Stranger;
 use super::{
-    Answers, CONNECTION, HANDSHAKE, LONGEST_MESSAGE, MESSAGE_PATH, OPERATORS_PATH, Questions, plain,
+    Answers, CONNECTION, HANDSHAKE, LONGEST_MESSAGE, MESSAGE_PATH, OPERATORS_PATH, Questions,
+    key_query, plain,
 };
 
 /// Connections at once. The packet filter lets so few strangers come this far that most places are left to the stage's
@@ -34,18 +35,17 @@ const CONNECTIONS: usize = 64;
 /// Pause before another try to listen.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Listens until the process ends. `hives` are the addresses of the seed.
+/// Listens until the process ends. `hives` are the swarm nodes of the seed, and `hosts` all its addresses.
 pub async fn run(
     own: SocketAddr,
     hives: BTreeMap<String, IpAddr>,
-    guests: BTreeSet<String>,
+    hosts: BTreeSet<IpAddr>,
     tls: Tls,
     inbox: Slot,
     questions: Arc<Questions>,
     strangers: Arc<Strangers>,
 ) {
     let (places, hives) = (Arc::new(Semaphore::new(CONNECTIONS)), Arc::new(hives));
-    let guests = Arc::new(guests);
     let listener = loop {
         match bind(own).await {
             Ok(listener) => break listener,
@@ -71,12 +71,21 @@ pub async fn run(
         let taken = Instant::now();
         let (tls, inbox, strangers) = (tls.clone(), inbox.clone(), Arc::clone(&strangers));
         let served = (inbox, Arc::clone(&questions));
-        let (hives, guests) = (Arc::clone(&hives), Arc::clone(&guests));
+        let (hives, from) = (Arc::clone(&hives), plain(from.ip()));
+        let keys = questions.get(OPERATORS_PATH);
+        let keys = keys.filter(|_| hosts.contains(&from)).cloned();
         tokio::spawn(async move {
-            let from = plain(from.ip());
-            if let Some((name, stream)) = accept(stream, from, &hives, &tls, &strangers).await {
-                let is_guest = guests.contains(&name);
-                serve(stream, taken, name, is_guest, &served).await;
+            match keys {
+                Some(keys) if key_query::is_next(&stream).await => {
+                    // The client repeats its query.
+                    drop(key_query::respond(stream, &keys).await);
+                }
+                _ => {
+                    let accepted = accept(stream, from, &hives, &tls, &strangers).await;
+                    if let Some((name, stream)) = accepted {
+                        serve(stream, taken, name, &served).await;
+                    }
+                }
             }
             drop(place);
         });
@@ -135,16 +144,12 @@ async fn serve(
     stream: TlsStream<TcpStream>,
     taken: Instant,
     name: String,
-    is_guest: bool,
     (inbox, questions): &(Slot, Arc<Questions>),
 ) {
     let service = service_fn(|request| {
         let name = name.clone();
         async move {
             let (status, text) = match questions.get(request.uri().path()) {
-                _ if is_guest && request.uri().path() != OPERATORS_PATH => {
-                    (StatusCode::FORBIDDEN, Vec::new())
-                }
                 Some(answers) => answer(request, name, answers).await,
                 None => (take(request, name, taken, inbox).await, Vec::new()),
             };

@@ -15,6 +15,7 @@
 mod caller;
 pub mod certificate;
 mod inbox;
+pub(crate) mod key_query;
 mod listener;
 mod questioner;
 #[cfg(test)]
@@ -46,7 +47,7 @@ const LONGEST_ANSWER: usize = 4 << 20;
 pub const FOLLOW_PATH: &str = "/v1/follow";
 /// Where questions about mirrored volumes go.
 pub const VOLUMES_PATH: &str = "/v1/volumes";
-/// Where the list of operators is served. A host outside the swarm may use no other path.
+/// Where the signed list of ssh keys is served, also without TLS: see [`key_query`].
 pub(crate) const OPERATORS_PATH: &str = "/v1/operators";
 /// Where messages go.
 const MESSAGE_PATH: &str = "/v1/message";
@@ -100,13 +101,12 @@ impl Peers {
         Self::start_with_guests(site, &[])
     }
 
-    /// Also lets `guests`, the stage's hosts outside the swarm, query [`OPERATORS_PATH`].
+    /// Also lets `guests`, the stage's hosts outside the swarm, send a [`key_query`].
     pub(crate) fn start_with_guests(
         site: &Site<'_>,
         guests: &[Peer],
     ) -> Result<(Self, Inbox), String> {
-        let hosts = site.hives.iter().chain(guests);
-        let names: BTreeSet<String> = hosts.clone().map(|h| h.host.clone()).collect();
+        let names: BTreeSet<String> = site.hives.iter().map(|h| h.host.clone()).collect();
         let tls = Tls::new(site.me, names, site.identity, site.clock)?;
         let strangers = Arc::new(Strangers::default());
         let own = site.hives.iter().find(|hive| hive.host == site.me);
@@ -115,12 +115,15 @@ impl Peers {
         if let Some(own) = own {
             let (tls, strangers) = (tls.clone(), Arc::clone(&strangers));
             let questions = Arc::new(site.questions.clone());
-            let guests = guests.iter().map(|guest| guest.host.clone()).collect();
-            let hives = hosts
+            let hosts = site.hives.iter().chain(guests);
+            let hosts = hosts.map(|host| host.address).collect();
+            let hives = site
+                .hives
+                .iter()
                 .map(|hive| (hive.host.clone(), hive.address))
                 .collect();
             tokio::spawn(listener::run(
-                own, hives, guests, tls, inbox, questions, strangers,
+                own, hives, hosts, tls, inbox, questions, strangers,
             ));
         }
         let from = own.map(|own| own.ip());

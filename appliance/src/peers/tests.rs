@@ -93,6 +93,34 @@ async fn a_question_is_answered_over_one_connection_and_only_to_hives_of_the_sit
     );
 }
 
+#[tokio::test]
+async fn the_key_list_is_served_without_tls_only_to_addresses_of_the_seed() {
+    let (port, hives, guest) = (free_port(), [hive(51), hive(52)], hive(53));
+    let mut questions = questions();
+    questions.insert(OPERATORS_PATH, questions[VOLUMES_PATH].clone());
+    let site = Site {
+        me: &hives[0].host,
+        hives: &hives,
+        identity: &Authority::new("ours").identity(&hives[0].host).identity,
+        port,
+        clock,
+        questions,
+    };
+    let _listens = Peers::start_with_guests(&site, std::slice::from_ref(&guest)).unwrap();
+    let query = |from: u8| key_query::send(hive(from).address, (hives[0].address, port).into());
+    // The listener may not be up yet.
+    for _ in 0..100 {
+        if query(52).await.is_ok() {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    for (from, is_served) in [(52, true), (53, true), (54, false)] {
+        let response = query(from).await.unwrap_or_default();
+        assert_eq!(response == b" asks volumes ", is_served, "{from}");
+    }
+}
+
 fn grant(nonce: u64) -> Message {
     Message::Grant { nonce }
 }

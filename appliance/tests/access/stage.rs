@@ -18,7 +18,7 @@ name: test
 stages:
   private: {provider: qemu, cidr: 10.77.0.0/24, number_of_hosts: 3, number_of_managers: 1, separate_repository: false}
 ";
-const TREE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../images/node/tree");
+pub const TREE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../images/node/tree");
 const IMAGE_FILES: &str = "usr/lib/hive etc/hive/*.yml etc/systemd/system/hive*";
 
 pub struct Stage {

@@ -6,6 +6,7 @@ use std::io::Read as _;
 use hive_testkit::wait;
 
 use super::desk::{SSH, Team, assert_has};
+use crate::stage::TREE;
 
 const CLONE: &str = "git clone -q ../../origin .";
 const SYNC: &str = "hive operators sync";
@@ -174,6 +175,10 @@ pub fn an_administrator_leaves(team: &Team) {
     team.ok("alice", "sed -i /bob:/d inventory/hive.yml");
     team.fails("alice", "hive plan", "a former administrator");
     team.stage.set_reachable("p-hive1", false);
+    team.stage.sh(
+        1,
+        "cp /etc/ssh/authorized_keys.d/admin /etc/ssh/keys-of-the-seed",
+    );
     team.fails("alice", SYNC, "bob can log in with the stage's old keys");
     team.fails(
         "alice",
@@ -182,6 +187,29 @@ pub fn an_administrator_leaves(team: &Team) {
     );
     assert!(!team.logs_in("bob", 0));
     team.stage.set_reachable("p-hive1", true);
+    // The peers have another CA and another seed key by now, and no command runs.
+    let logs_in_with_key_of = |who: &str| {
+        let script = format!(
+            "grep -v IdentityFile .hive/private/ssh_config >~/config
+             ssh -F ~/config -o BatchMode=yes -i ../../{who}/site/.hive/private/id_ed25519 p-hive1 true"
+        );
+        team.run("alice", &script).0 == 0
+    };
+    let accepted = || ["bob", "alice"].map(logs_in_with_key_of);
+    wait("the old shared key to be refused", || {
+        (!logs_in_with_key_of("bob")).then_some(())
+    });
+    assert_eq!(accepted(), [false, true]);
+    assert!(team.logs_in("ci", 1));
+    // A boot writes the keys of the old seed, and sshd starts before a peer responds.
+    team.stage.sh(
+        1,
+        "systemctl stop hived; cp /etc/ssh/keys-of-the-seed /etc/ssh/authorized_keys.d/admin",
+    );
+    assert_eq!(accepted(), [true, false]);
+    team.stage.sh(1, &format!("$(sed -n 's/^ExecStartPre=-//p' {TREE}/etc/systemd/system/ssh.service.d/20-key-list.conf)"));
+    assert_eq!(accepted(), [false, true]);
+    team.stage.sh(1, "systemctl start hived");
     assert_has(
         &team.ok("alice", &format!("{SYNC}; share")),
         &["hive cannot rotate", "registry and Zabbix passwords"],

@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::engine::{Engine, Error, Result};
 use crate::history::{self, Entry, Outcome};
+use crate::key_list;
 use crate::lock::{Attempt, Holder, Lock, POLL, RENEWAL};
 use crate::operators::{Operator, Role, authorized_keys_file};
 use crate::read_only;
@@ -56,6 +57,10 @@ pub struct Release {
 pub fn run(root: &Path, arguments: &[&str]) -> ExitCode {
     let result = match arguments {
         ["supported"] => Ok(ExitCode::SUCCESS),
+        ["restore-keys"] => match key_list::update(root, None) {
+            Ok(_) => Ok(ExitCode::SUCCESS),
+            Err(error) => Err(error.into()),
+        },
         ["serve", name, role, key, services @ ..] => serve(
             root,
             key,

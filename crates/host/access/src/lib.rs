@@ -1,11 +1,12 @@
 //! Who may change a stage, one at a time, and the record of it.
 //!
-//! Seeds list the [`operators`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
+//! Seeds list the [`operators`] in a [`key_list`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
 //! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
 
 mod engine;
 pub mod gate;
 pub mod history;
+pub mod key_list;
 pub mod lock;
 pub mod operators;
 mod process;

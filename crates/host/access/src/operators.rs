@@ -10,13 +10,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hive_inventory::seed::{SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
-/// Starts the comment line that holds the revision and the signature.
-const HEADER: &str = "# hive-operators ";
-/// Starts the comment of an operator's key.
-const COMMENT: &str = " hive-operator:";
 /// The number of base64 characters that identify a key in its forced command.
 const KEY_END: usize = 32;
 /// The key types that age can encrypt to.
@@ -131,71 +126,6 @@ pub fn authorized_keys_file(root: &Path) -> io::Result<PathBuf> {
     Ok(root.join("etc/ssh/authorized_keys.d").join(admin.trim()))
 }
 
-/// The operators' lines, signed so that a host can take a newer list from any peer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct List {
-    /// The stage's key revision.
-    pub revision: u64,
-    signature: String,
-    lines: Vec<String>,
-}
-
-impl List {
-    /// Renders and signs the lines.
-    pub fn new(operators: &[Operator], revision: u64, key: &SigningKey) -> Self {
-        let lines = operators.iter().flat_map(|operator| {
-            let line =
-                |key: &String| format!("{}{key}{COMMENT}{}", operator.options(key), operator.name);
-            operator.keys.iter().map(line)
-        });
-        let mut list = Self {
-            revision,
-            signature: String::new(),
-            lines: lines.collect(),
-        };
-        list.signature = key.sign_manifest(&list.message());
-        list
-    }
-
-    /// Not JSON, so that it cannot pass for an upgrade manifest.
-    fn message(&self) -> String {
-        format!("{HEADER}{}\n{}", self.revision, self.lines.join("\n"))
-    }
-
-    /// Whether the stage's seed key signed it.
-    pub fn is_signed_by(&self, key: &VerifyingKey) -> bool {
-        key.verifies_manifest(&self.message(), &self.signature)
-    }
-
-    /// The lines for `authorized_keys`.
-    pub fn into_lines(mut self) -> Vec<String> {
-        self.lines
-            .insert(0, format!("{HEADER}{} {}", self.revision, self.signature));
-        self.lines
-    }
-
-    /// The list within the text of `authorized_keys`.
-    pub fn find(text: &str) -> Option<Self> {
-        let header = text.lines().find_map(|line| line.strip_prefix(HEADER))?;
-        let (revision, signature) = header.split_once(' ')?;
-        let lines = text.lines().filter(|line| line.contains(COMMENT));
-        Some(Self {
-            revision: revision.parse().ok()?,
-            signature: signature.to_owned(),
-            lines: lines.map(str::to_owned).collect(),
-        })
-    }
-
-    /// An older `authorized_keys` without the operators' lines that this list lacks; `None` if it needs no change.
-    pub fn prune(&self, text: &str) -> Option<String> {
-        Self::find(text).filter(|older| older.revision < self.revision)?;
-        let is_kept =
-            |line: &&str| !line.contains(COMMENT) || self.lines.iter().any(|kept| kept == line);
-        let pruned = String::from_iter(text.lines().filter(is_kept).flat_map(|line| [line, "\n"]));
-        (pruned != text).then_some(pruned)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -221,36 +151,5 @@ mod tests {
         ] {
             assert_eq!(public_key(&text), None, "{text}");
         }
-    }
-
-    #[test]
-    fn only_a_newer_list_prunes_and_it_adds_nobody() {
-        let (signer, _) = SigningKey::generate().unwrap();
-        let operator = |name: &str, byte| Operator {
-            name: name.into(),
-            role: Role::Viewer,
-            keys: vec![key(byte)],
-            services: Vec::new(),
-        };
-        let old = List::new(&[operator("stays", 1), operator("leaves", 2)], 1, &signer);
-        let text = format!(
-            "{} shared\n{}\n",
-            key(0),
-            old.clone().into_lines().join("\n")
-        );
-        assert_eq!(List::find(&text), Some(old));
-        let next = [operator("stays", 1), operator("joins", 3)];
-        assert_eq!(List::new(&next, 1, &signer).prune(&text), None);
-        let mut new = List::new(&next, 2, &signer);
-        let pruned = new.prune(&text).unwrap();
-        let has = |name| pruned.contains(name);
-        assert_eq!(
-            ["shared", "stays", "leaves", "joins"].map(has),
-            [true, true, false, false]
-        );
-        assert_eq!(new.prune(&pruned), None);
-        assert!(new.is_signed_by(&signer.verifying_key()));
-        new.lines.pop();
-        assert!(!new.is_signed_by(&signer.verifying_key()));
     }
 }

@@ -7,7 +7,8 @@ use std::fs;
 use std::io::ErrorKind;
 
 use anyhow::Context as _;
-use hive_access::operators::{List, Operator, Role};
+use hive_access::key_list::{List, StageKeys};
+use hive_access::operators::{Operator, Role};
 use hive_builder::cache::sha256_hex;
 use hive_inventory::seed::SigningKey;
 use hive_site::Stage;
@@ -208,14 +209,21 @@ pub(crate) fn revision(context: &ContextFolder, stage: &Stage) -> Result<u64> {
     Ok(rotation::revision(context)? + u64::from(is_changed))
 }
 
-/// The operators' lines of `authorized_keys`; none for a stage that never had any.
+/// The operators' lines of `authorized_keys`, which follow the `shared` ones; none for a stage that never had any.
 pub(crate) fn authorized_keys(
     context: &ContextFolder,
     stage: &Stage,
+    shared: &[String],
     key: &SigningKey,
 ) -> Result<Vec<String>> {
     if stage.operators.is_empty() && Roster::load(context)?.is_none() {
         return Ok(Vec::new());
     }
-    Ok(List::new(&stage.operators, revision(context, stage)?, key).into_lines())
+    let keys = StageKeys {
+        revision: revision(context, stage)?,
+        shared: shared.to_vec(),
+        revoked: rotation::revoked_admin_keys(context)?,
+        successors: rotation::seed_key_successors(context)?,
+    };
+    Ok(List::new(&stage.operators, keys, key).into_lines())
 }

@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
+use hive_access::key_list;
 use hive_inventory::encryption::RECOVERY_KEYS;
 use hive_inventory::seed::{SigningKey, fingerprint};
 use hive_site::Stage;
@@ -28,6 +29,8 @@ use crate::{host_key, ssh_files};
 pub const DIRECTORY: &str = "rotation";
 const REVISION: &str = "key_revision";
 const REVOKED_ADMIN_KEYS: &str = "revoked_admin_keys";
+/// One line per replaced seed key: its signature of the next one.
+const SEED_KEY_SUCCESSORS: &str = "seed_key_successors";
 /// Ends the name of a certificate that the role `hive-certificate` issued.
 const ISSUED: &str = "-server-cert.pem";
 
@@ -123,6 +126,11 @@ pub(crate) fn revoked_admin_keys(context: &ContextFolder) -> Result<Vec<String>>
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
+pub(crate) fn seed_key_successors(context: &ContextFolder) -> Result<Vec<String>> {
+    let text = read(&context.path(SEED_KEY_SUCCESSORS))?.unwrap_or_default();
+    Ok(text.split_whitespace().map(str::to_owned).collect())
+}
+
 /// The base64 part of an OpenSSH public key.
 pub fn key_data(line: &str) -> Option<&str> {
     let is_base64 = |data: &&str| {
@@ -210,8 +218,13 @@ impl Rotation {
                 rotation.old = seed_key::public(context)?
                     .map(|key| key.to_text())
                     .unwrap_or_default();
-                // Without the old key no seed can be signed until the switch.
-                if !context.path("seed-key.pk8").exists() {
+                if context.path("seed-key.pk8").exists() {
+                    let old = seed_key::find_or_make(context)?;
+                    let mut successors = seed_key_successors(context)?;
+                    successors.push(key_list::successor(&old, &key.verifying_key()));
+                    add(SEED_KEY_SUCCESSORS.as_ref(), &line(&successors.join("\n")));
+                } else {
+                    // Without the old key no seed can be signed until the switch.
                     rotation.step = Step::Switch;
                 }
             }

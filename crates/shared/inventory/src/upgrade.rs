@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::seed::Seed;
 
+/// Locked while the host's seed, images or partitions are changed.
+pub const RUN_LOCK: &str = "/run/hive/upgrade.lock";
 /// Start of the name of the boot entry for a trial boot. The timeout in seconds follows.
 pub const TRIAL_ENTRY: &str = "hive_trial-";
 /// Below `/run`: exists once the running image has been accepted.

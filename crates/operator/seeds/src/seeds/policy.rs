@@ -54,8 +54,8 @@ pub(super) fn add(
     if let Some(rotation) = overlapping(Key::Admin)? {
         seed.admin_keys = vec![rotation.old, rotation.new];
     }
-    seed.admin_keys
-        .extend(roster::authorized_keys(context, stage, &keys.seed)?);
+    let operators = roster::authorized_keys(context, stage, &seed.admin_keys, &keys.seed)?;
+    seed.admin_keys.extend(operators);
     if let Some(rotation) = overlapping(Key::Ca)? {
         // Running containers trust only the CA that they started with.
         if identity.authority == rotation.new {

@@ -39,7 +39,7 @@ const LOCAL: [&str; 22] = [
 ];
 /// File names, at any depth.
 const LOCAL_NAMES: [&str; 2] = ["seed.sha256", "pending_ssh_config"];
-const PUBLIC: [&str; 13] = [
+const PUBLIC: [&str; 14] = [
     "ca/cacert.pem",
     "cloud.json",
     "id_ed25519.pub",
@@ -50,6 +50,7 @@ const PUBLIC: [&str; 13] = [
     "log_relay_supported",
     "revoked_admin_keys",
     "seed-key.pub",
+    "seed_key_successors",
     "subnets.json",
     "swarm.json",
     "tls_logging_supported",
