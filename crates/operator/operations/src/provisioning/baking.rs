@@ -6,6 +6,7 @@ use hive_builder::cache::Cache;
 use hive_builder::namespace::this_program;
 use hive_builder::oci::{self, Image, ImageSpec};
 use hive_builder::site_layer;
+use hive_inventory::encryption::DiskEncryption;
 use hive_site::Stage;
 
 use crate::admin_key::AdminKey;
@@ -75,6 +76,11 @@ pub fn run(
     request.keys = Some(site_keys::find_or_make_public(&context, &stage.site)?);
     if folder.variables.is_true("verbose") {
         output::say(&format!("cache: {}", cache.root().display()));
+    }
+    if stage.options.disk_encryption == Some(DiskEncryption::Tpm) {
+        output::say(
+            "`encryption.disks: true` protects a disk without its machine, but not a stolen machine; see docs/guide/configure/encryption.md",
+        );
     }
     let program = std::env::current_exe().context("finding the path of this program")?;
     make_folder(&request.out).with_context(|| format!("making {}", request.out.display()))?;
