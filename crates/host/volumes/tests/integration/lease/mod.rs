@@ -1,6 +1,6 @@
-//! The lease of volumes with two copies, against crashes, cut links, late and lost answers, records that
-//! lag behind, swarms made anew, and the faults of [`sick`] hosts. `HIVE_SEEDS=100000` runs that many; `HIVE_SEED=n` runs one and prints
-//! what happened.
+//! Simulates the lease of a DRBD 8.4 volume under crashes, partitions, late and lost responses, stale reads, swarm
+//! recoveries and the faults of [`sick`] hosts. `HIVE_SEEDS=100000` runs that many seeds; `HIVE_SEED=n` replays one and
+//! prints its trace.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
