@@ -1,4 +1,4 @@
-//! A host's disks, certificates and last upgrade, for metrics and alerts.
+//! A host's disks, certificates, killed containers and last upgrade, for metrics and alerts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hive_inventory::disk::PACKAGE_DATE;
+use hive_inventory::kills::{KILLS, Kill};
 use hive_inventory::node::NodeStatus;
 use hive_system::{Failure, Program};
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,7 @@ pub struct Machine {
     pub package_date: Option<i64>,
     /// The alert setting, if this host has it.
     pub max_image_age_days: Option<u32>,
+    pub kills: Vec<Kill>,
 }
 
 impl Machine {
@@ -61,7 +63,9 @@ impl Machine {
         };
         let smart = files::read_json(&host.path(SMART));
         let date = fs::read_to_string(host.path(PACKAGE_DATE)).unwrap_or_default();
+        let kills = files::read_json(&host.path(KILLS));
         Self {
+            kills: kills.ok().flatten().unwrap_or_default(),
             package_date: date.trim().parse().ok(),
             max_image_age_days: crate::alerts::max_image_age_days(&host.root),
             disk_used: space.map(|space| 1.0 - space.free as f64 / space.total.max(1) as f64),

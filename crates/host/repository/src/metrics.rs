@@ -9,6 +9,9 @@ use crate::host::{Host, short_name};
 use crate::machine::{Machine, max_image_age};
 use crate::report::Stage;
 
+/// How long a kill is counted, and so how long its alert lasts.
+const KILL_WINDOW_SECONDS: u64 = 3600;
+
 /// A gauge.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct Metric {
@@ -48,6 +51,7 @@ metrics! {
     RESTORE_UNFINISHED "hive_restore_unfinished" ["target"] "Whether a restore failed or was interrupted";
     QUORUM_AT_RISK "hive_swarm_quorum_at_risk" [] "Whether a manager is unreachable and another failure would cost quorum";
     DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
+    CONTAINER_KILLS "hive_container_kills" ["service", "host", "cause"] "Containers killed in the last hour for exhausting a resource";
     SMART_HEALTHY "hive_smart_healthy" ["host", "device"] "Whether the disk passes its SMART self-assessment";
     ROLLED_BACK "hive_upgrade_rolled_back" ["host"] "Whether the last upgrade failed and was rolled back";
     IMAGE_AGE "hive_image_age_seconds" ["host"] "Age of the newest package in the host image";
@@ -103,6 +107,11 @@ impl Samples {
             *self.at(DISK_USED, &[host]) = used;
         }
         *self.at(ROLLED_BACK, &[host]) = machine.rolled_back.into();
+        for kill in &machine.kills {
+            if kill.time.abs_diff(now.as_second().unsigned_abs()) < KILL_WINDOW_SECONDS {
+                *self.at(CONTAINER_KILLS, &[kill.owner(), host, kill.cause.name()]) += 1.0;
+            }
+        }
         for (device, passed) in &machine.smart {
             *self.at(SMART_HEALTHY, &[host, device]) = (*passed).into();
         }
@@ -238,4 +247,42 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         }
     }
     samples
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::alerts::rules::evaluate;
+
+    #[test]
+    fn kills_are_counted_and_raise_an_alert_for_an_hour() {
+        let kills = r#"{"kills": [
+            {"time": 1000, "container": "a", "name": "web.1.x", "service": "web", "cause": "memory"},
+            {"time": 2000, "container": "b", "name": "web.1.y", "service": "web", "cause": "memory"},
+            {"time": 1000, "container": "c", "name": "manual", "cause": "disk"}]}"#;
+        let machine: Machine = serde_json::from_str(kills).unwrap();
+        let at = |second| {
+            let mut samples = Samples::default();
+            samples.add_machine(
+                "h0",
+                &machine,
+                jiff::Timestamp::from_second(second).unwrap(),
+            );
+            (
+                samples.render(),
+                Vec::from_iter(evaluate(&samples).into_keys()),
+            )
+        };
+        let series = r#"hive_container_kills{service="web",host="h0",cause="memory"}"#;
+        let (text, alerts) = at(2000);
+        assert!(text.contains(&format!("{series} 2\n")), "{text}");
+        assert_eq!(
+            alerts,
+            ["HiveContainerKilled manual", "HiveContainerKilled web"]
+        );
+        let (text, alerts) = at(4600);
+        assert!(text.contains(&format!("{series} 1\n")), "{text}");
+        assert_eq!(alerts, ["HiveContainerKilled web"]);
+        assert!(at(5600).1.is_empty());
+    }
 }

@@ -3,7 +3,7 @@
 mod delivery;
 mod ledger;
 mod message;
-mod rules;
+pub(crate) mod rules;
 mod settings;
 mod watcher;
 

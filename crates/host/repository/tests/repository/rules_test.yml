@@ -50,7 +50,12 @@ tests:
       - {series: 'hive_image_outdated{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="1", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="2", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
+      - {series: 'hive_container_kills{job="j", instance="1", service="a", host="a", cause="memory"}', values: _x5 1+0x4 stale}
+      - {series: 'hive_container_kills{job="j", instance="2", service="a", host="a", cause="memory"}', values: _x5 1+0x4 stale}
     alert_rule_test:
+      - {alertname: HiveContainerKilled, eval_time: 6m}
+      - {alertname: HiveContainerKilled, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'a container of a was killed for exhausting a resource in the last hour'}}]}
+      - {alertname: HiveContainerKilled, eval_time: 13m}
       - {alertname: HiveHostDown, eval_time: 6m}
       - {alertname: HiveHostDown, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'host a is down'}}]}
       - {alertname: HiveHostDown, eval_time: 13m}
