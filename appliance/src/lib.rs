@@ -27,6 +27,7 @@ pub mod esp;
 mod failover;
 pub mod follow;
 pub mod follow_status;
+pub mod guard;
 pub mod handover;
 pub mod health;
 mod host_ports;

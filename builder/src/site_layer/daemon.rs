@@ -130,6 +130,7 @@ mod tests {
             of("docker/daemon.json"),
             r#"{
   "bip": "172.31.254.129/25",
+  "cgroup-parent": "containers.slice",
   "iptables": true,
   "log-driver": "json-file",
   "log-opts": {
