@@ -25,6 +25,8 @@ hived layer begin NAME | commit NAME [REVISION] | reset NAME
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
 hived docker-mtu         write the network's MTU into Docker's configuration
 hived docker-prepare     the same, and keep the image store that is in use (docker.service)
+hived guard              kill containers that exhaust the host (hive-guard.service)
+hived guard kills        print the last day's kills as JSON
 hived wireguard-wait     wait for the WireGuard tunnels, and print those that stay down
 hived volumes up         start the mirrored volumes at boot (hive-volumes.service)
 hived volumes down       unmount and stop them at shutdown
@@ -84,10 +86,15 @@ fn main() -> ExitCode {
         ["handover", "end"] => handover::end(&paths),
         ["health", "serve"] => hive_appliance::health::serve(&paths),
         ["health", "stop"] => hive_appliance::health::stop(&paths),
+        ["guard"] => hive_appliance::guard::run(&paths).map_err(|e| e.to_string()),
+        ["guard", "kills"] => hive_appliance::guard::kills(&paths)
+            .map_err(|e| e.to_string())
+            .and_then(|text| say(&text)),
         ["disks"] => mirrored_disk::run(&paths),
         ["wireguard-wait"] => hive_appliance::wireguard::wait(&paths).and_then(|text| say(&text)),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
         ["docker-prepare"] => hive_appliance::docker_storage::keep_store(&paths)
+            .and(hive_appliance::guard::set_cgroup_parent(&paths))
             .map_err(|e| format!("updating /etc/docker/daemon.json: {e}"))
             .and(hive_appliance::docker_network::configure_mtu(&paths)),
         ["volumes", "up"] => power::up(&paths),
