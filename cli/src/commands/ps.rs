@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hive_operations::args::Global;
+use hive_operations::cluster::kills::Kills;
 use hive_operations::cluster::tasks::{Running, service_name};
 use hive_operations::cluster::{self, rows, session};
 
@@ -40,20 +41,26 @@ impl Ps {
                 let wanted = |name: &str| self.services.iter().any(|s| s == name);
                 running.services.retain(|s| wanted(service_name(s)));
             }
-            print(&running, self.all, self.json)?;
+            let kills = Kills::read(&cluster, &running, self.services.is_empty()).await;
+            print(&running, &kills, self.all, self.json)?;
             Ok(ExitCode::SUCCESS)
         })
     }
 }
 
-/// Prints tasks, as a table or as JSON.
-pub fn print(running: &Running, all: bool, json: bool) -> Result<()> {
+/// Prints tasks and kills, as text or as JSON.
+pub fn print(running: &Running, kills: &Kills, all: bool, json: bool) -> Result<()> {
     let rows = rows::rows(running, all);
+    kills.errors.iter().for_each(|error| output::warn(error));
     if json {
-        return output::json("tasks", &rows);
+        return output::data(&output::json_members([
+            ("tasks", serde_json::to_value(&rows)?),
+            ("kills", serde_json::to_value(&kills.rows)?),
+        ])?);
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    output::data(&rows::text(&rows, now.unwrap_or_default().as_secs()))?;
+    let now = now.unwrap_or_default().as_secs();
+    output::data(&(rows::text(&rows, now) + &kills.text(now)))?;
     for note in rows::without_tasks(running) {
         output::say(&note);
     }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use hive_operations::args::Global;
+use hive_operations::cluster::kills::Kills;
 use hive_operations::cluster::{self, session};
 use hive_operations::stack::listing::{check, read, services, stacks, tasks};
 
@@ -106,7 +107,8 @@ impl Ps {
         session::run(async {
             let cluster = cluster::of_stage(global).await?;
             let running = tasks(&cluster, &self.name).await?;
-            ps::print(&running, self.all, self.json)?;
+            let kills = Kills::read(&cluster, &running, false).await;
+            ps::print(&running, &kills, self.all, self.json)?;
             Ok(ExitCode::SUCCESS)
         })
     }

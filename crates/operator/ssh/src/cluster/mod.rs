@@ -18,6 +18,7 @@ mod standing;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context;
 use futures_util::StreamExt;
@@ -31,7 +32,7 @@ pub use link::Link;
 
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result, Usage};
-use crate::ssh_files;
+use crate::{remote, ssh_files};
 use socket_folder::SocketFolder;
 use standing::{Standing, no_manager};
 
@@ -113,6 +114,23 @@ impl Cluster {
         );
         (*manager, _) = next.await?;
         Ok(manager.clone())
+    }
+
+    /// What a command prints on the host with this short name.
+    ///
+    /// # Errors
+    /// The host is unknown, or the command fails or takes too long.
+    pub async fn output(
+        &self,
+        host: &str,
+        words: &[&str],
+        timeout: Duration,
+    ) -> anyhow::Result<String> {
+        let known = self.hosts.iter().find(|(_, short)| short == host);
+        let (full, _) =
+            known.with_context(|| format!("host {host} is not in the stage's ssh_config"))?;
+        let command = remote::on_host(&self.config, full, timeout.as_secs(), words);
+        tokio::time::timeout(timeout, remote::told(command)).await?
     }
 
     /// A connection to a host by its full or short name, or by what its engine calls it.

@@ -1,5 +1,6 @@
 //! The swarm that a command works on, and its [`tasks`].
 
+pub mod kills;
 pub mod rows;
 pub mod tasks;
 
