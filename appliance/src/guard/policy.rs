@@ -24,11 +24,11 @@ pub(super) struct Limits {
 
 impl Limits {
     pub fn for_host(memory: u64) -> Self {
-        let reserve = (256 * MIB + memory / 16).min(4096 * MIB).min(memory / 2);
+        let reserve = (320 * MIB + memory / 16).min(4096 * MIB).min(memory / 2);
         Self {
             high: memory - reserve,
             max: memory - reserve + reserve / 4,
-            protected: reserve * 2 / 3,
+            protected: reserve * 3 / 5,
         }
     }
 }
@@ -53,10 +53,12 @@ impl Slice {
     /// pressure too, so it counts only when little memory is left for the cache.
     pub fn shortage(&self, pressure: f64) -> Option<Cause> {
         let limit = self.memory_limit;
-        let left = limit.saturating_sub(self.memory);
+        let mut left = limit.saturating_sub(self.memory);
         // The host's own processes can exceed their reserve. Containers give way only if they are the larger part.
-        let is_host_short = self.host_available < limit / 20 && self.memory > self.host_memory / 2;
-        let is_thrashing = pressure >= 0.6 && (left < limit / 10 || is_host_short);
+        if self.memory > self.host_memory / 2 {
+            left = left.min(self.host_available);
+        }
+        let is_thrashing = pressure >= 0.6 && left < limit / 10;
         if left < (limit / 32).min(256 * MIB) || is_thrashing {
             return Some(Cause::Memory);
         }
@@ -136,7 +138,7 @@ mod tests {
 
     #[test]
     fn the_reserve_scales_with_the_host() {
-        for (memory, reserve) in [(400, 200), (1536, 352), (16_384, 1280), (262_144, 4096)] {
+        for (memory, reserve) in [(400, 200), (1536, 416), (16_384, 1344), (262_144, 4096)] {
             let limits = Limits::for_host(memory * MIB);
             assert_eq!(memory - limits.high / MIB, reserve);
             assert!(limits.high < limits.max && limits.max + limits.protected < memory * MIB);
@@ -161,7 +163,7 @@ mod tests {
         assert_eq!(shortage(950, 100, 0, 0.3), None);
         assert_eq!(shortage(950, 100, 0, 0.7), Some(Cause::Memory));
         assert_eq!(shortage(980, 100, 0, 0.0), Some(Cause::Memory));
-        assert_eq!(shortage(800, 10, 0, 0.7), Some(Cause::Memory));
+        assert_eq!(shortage(800, 10, 0, 0.0), Some(Cause::Memory));
         assert_eq!(shortage(300, 10, 0, 1.0), None, "a host process leaks");
         assert_eq!(shortage(0, 900, 960, 0.0), Some(Cause::Processes));
     }
