@@ -17,6 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::site::full_name;
 use super::watch::Watch;
+use super::zones::Zones;
 use super::{Decision, View, for_good, record};
 use crate::calendar;
 use crate::peers::{Inbox, Peers};
@@ -54,6 +55,7 @@ struct Life {
     /// When peers were heard last, in seconds since 1970.
     heard: BTreeMap<String, u64>,
     ingress: Ingress,
+    zones: Zones,
 }
 
 /// The site's ingress network, which the leader makes once.
@@ -83,6 +85,7 @@ impl Host {
             told: Vec::new(),
             heard: BTreeMap::new(),
             ingress: Ingress::default(),
+            zones: Zones::default(),
         };
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -103,6 +106,9 @@ impl Host {
                 Some(answer) = seen.recv() => match life.watch.current(answer) {
                     Some(local) => {
                         life.ingress(&local, &self.engine).await;
+                        if let Some(zones) = life.zones.poll(&local, &self.engine).await {
+                            life.member.set_zones(zones);
+                        }
                         Event::Swarm(local)
                     }
                     None => continue,

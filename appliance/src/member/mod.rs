@@ -8,6 +8,7 @@ mod life;
 mod record;
 pub(crate) mod site;
 mod watch;
+mod zones;
 
 use std::path::Path;
 use std::sync::Arc;

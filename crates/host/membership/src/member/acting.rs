@@ -106,6 +106,16 @@ impl Member {
         }
         self.local = local;
         self.track_promotion(now);
+        if let (
+            Some(liveness),
+            Local::Manager {
+                quorum: Some(quorum),
+                ..
+            },
+        ) = (&mut self.liveness, &self.local)
+        {
+            liveness.observe(now, &quorum.nodes);
+        }
         self.postponed
             .retain(|_, postponed| now < postponed.until + SETTLED);
         let lost = matches!(self.local, Local::Manager { quorum: None, .. });

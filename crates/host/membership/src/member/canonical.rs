@@ -44,6 +44,7 @@ impl Member {
         self.hello_at = Duration::ZERO;
         self.said = None;
         self.repair = Repair::default();
+        self.liveness = None;
         self.told.clear();
         self.postponed.retain(|_, postponed| postponed.until > now);
         for postponed in self.postponed.values_mut() {

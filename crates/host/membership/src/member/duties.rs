@@ -5,6 +5,11 @@
 //! number is mended before anything else. A dead manager whose host is back makes way first (with one
 //! of three dead, two of two are as good as two of three), then the new entry is promoted, and the
 //! dead one, a worker by now, goes last.
+//!
+//! A manager that stays down is exchanged for a worker in the same order: its demotion lowers the quorum or leaves it, and
+//! the promotion that follows does not raise it. A manager moves to another zone in the opposite order, and only while
+//! all managers are up. Only the first step of either is special. The second corrects an even number, as older releases
+//! do too, and they change nothing once the number is right.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,6 +33,12 @@ struct View<'a> {
     quorum: &'a Quorum,
     /// The node that a hive says it is now, by its first label.
     claims: BTreeMap<&'a str, &'a str>,
+    /// By short host name. Hosts without a zone count as one zone.
+    zones: &'a BTreeMap<String, String>,
+    /// The IDs of the nodes that have been down for long.
+    dead: BTreeSet<&'a str>,
+    /// The IDs of those that have been up for long.
+    stable: BTreeSet<&'a str>,
 }
 
 impl<'a> View<'a> {
@@ -69,7 +80,38 @@ impl<'a> View<'a> {
         self.quorum.nodes.iter().filter(|node| node.manager)
     }
 
-    /// Workers that can be promoted, in the order of the inventory; those that are drained last.
+    /// The number of running managers in a node's zone.
+    fn managers_beside(&self, node: &Node) -> usize {
+        let zone = self.zones.get(&node.host);
+        let running = self
+            .managers()
+            .filter(|other| (other.ready || other.reachable) && self.hive(other).is_some());
+        running
+            .filter(|other| self.zones.get(&other.host) == zone)
+            .count()
+    }
+
+    /// The first step of exchanging a dead manager, or of moving a manager to a zone that has two fewer.
+    fn exchange(&self, candidates: &[&Node]) -> Option<Action> {
+        // A worker's `ready` lags, so its hived must be heard too.
+        let is_fit = |node: &&&Node| !node.drained && self.claims.contains_key(node.host.as_str());
+        let mut fit = candidates.iter().filter(is_fit);
+        let ours = || self.managers().filter(|node| self.hive(node).is_some());
+        if let Some(dead) = ours().find(|node| self.dead.contains(node.id.as_str())) {
+            let is_promoting = self.managers().any(|node| node.ready && !node.reachable);
+            return (fit.next().is_some() && !is_promoting)
+                .then(|| Action::Demote(dead.id.clone()));
+        }
+        let most = ours().map(|node| self.managers_beside(node)).max()?;
+        let next = fit.find(|node| {
+            self.stable.contains(node.id.as_str()) && self.managers_beside(node) + 2 <= most
+        })?;
+        let is_healthy = self.managers().all(|node| node.ready && node.reachable);
+        is_healthy.then(|| Action::Promote(next.id.clone()))
+    }
+
+    /// Workers that can be promoted: from the zones with the fewest managers, then in the order of the inventory; those
+    /// that are drained last.
     fn candidates(&self) -> Vec<&'a Node> {
         let hosts: BTreeSet<&str> = self.managers().map(|node| node.host.as_str()).collect();
         let fit = |node: &&Node| {
@@ -83,7 +125,7 @@ impl<'a> View<'a> {
         nodes.sort_by_key(|node| {
             let mut hives = self.config.hives.iter();
             let place = hives.position(|hive| short(&hive.name) == node.host);
-            (node.drained, place)
+            (node.drained, self.managers_beside(node), place)
         });
         nodes.dedup_by_key(|node| &node.host);
         nodes
@@ -106,7 +148,8 @@ impl<'a> View<'a> {
         most - (1 - most % 2)
     }
 
-    /// Which manager is dispensable most: a dead one, one that should be none or is drained, never this one gladly.
+    /// Which manager is dispensable most: a dead one, one that should be none or is drained, one of the fullest zone,
+    /// never this one gladly.
     fn dispensable(&self) -> Option<&'a Node> {
         self.managers()
             .filter(|node| self.hive(node).is_some())
@@ -118,6 +161,7 @@ impl<'a> View<'a> {
                     // Where there is a single manager, only its disk has the swarm, and who is drained may be about to get
                     // another.
                     node.drained,
+                    self.managers_beside(node),
                     node.id != self.me,
                     self.config
                         .hives
@@ -170,6 +214,8 @@ fn plan(view: &View<'_>, postponed: impl Fn(&Action) -> bool) -> Vec<Action> {
         actions.extend(view.dispensable().map(demote));
     } else if managers + 2 <= target && candidates.len() >= 2 {
         actions.push(promote(candidates[0]));
+    } else {
+        actions.extend(view.exchange(&candidates));
     }
     let nodes = &view.quorum.nodes;
     actions.extend(nodes.iter().filter_map(|node| labels(view, node)));
@@ -245,7 +291,11 @@ impl Member {
         };
         let mut claims: BTreeMap<&str, &str> = self.hellos(now).filter_map(claim).collect();
         claims.insert(self.short_me(), mine);
+        let liveness = self.liveness.as_ref();
         let view = View {
+            zones: &self.zones,
+            dead: liveness.map(|nodes| nodes.dead(now)).unwrap_or_default(),
+            stable: liveness.map(|nodes| nodes.stable(now)).unwrap_or_default(),
             config: &self.config,
             me: mine,
             quorum,

@@ -58,6 +58,7 @@ mod founding;
 mod granting;
 mod joining;
 mod knowing;
+mod liveness;
 mod orders;
 mod peers;
 mod place;
@@ -81,6 +82,7 @@ use acting::Postponed;
 use founding::Round;
 use granting::Release;
 use joining::TokenAsk;
+use liveness::Liveness;
 use peers::Peer;
 use repair::Repair;
 
@@ -138,6 +140,10 @@ pub struct Member {
     /// A manager with quorum says that this node is not in the list; until then.
     unlisted_until: Option<Duration>,
     repair: Repair,
+    /// `None` only in simulations of older releases.
+    liveness: Option<Liveness>,
+    /// By short host name.
+    zones: BTreeMap<String, String>,
     said: Option<Hello>,
     hello_at: Duration,
     told: BTreeSet<String>,
@@ -176,6 +182,8 @@ impl Member {
             lost_at: None,
             unlisted_until: None,
             repair: Repair::default(),
+            liveness: Some(Liveness::default()),
+            zones: BTreeMap::new(),
             said: None,
             hello_at: Duration::ZERO,
             told: BTreeSet::new(),
@@ -298,6 +306,19 @@ impl Member {
     /// The durable part, as it was handed out to be stored.
     pub fn record(&self) -> &Record {
         &self.record
+    }
+
+    /// Sets the zones over which the managers are spread, by short host name.
+    pub fn set_zones(&mut self, zones: BTreeMap<String, String>) {
+        self.zones = zones;
+    }
+
+    /// The same host as in releases up to 0.2.0, which exchange no manager. It must not be given zones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_exchanges(mut self) -> Self {
+        self.liveness = None;
+        self
     }
 
     /// The same hive with a broken protocol.

@@ -50,6 +50,9 @@ fn all(config: &Config, nodes: Vec<Node>, claims: &[(&'static str, &'static str)
         config,
         me: "n0",
         quorum: &quorum,
+        zones: &BTreeMap::new(),
+        dead: BTreeSet::new(),
+        stable: BTreeSet::new(),
         claims: claims.iter().copied().collect(),
     };
     plan(&view, |_| false)
@@ -150,6 +153,9 @@ fn a_replaced_manager_that_docker_does_not_demote_is_removed() {
         config: &site,
         me: "n0",
         quorum: &quorum,
+        zones: &BTreeMap::new(),
+        dead: BTreeSet::new(),
+        stable: BTreeSet::new(),
         claims: BTreeMap::from([("b", "n2")]),
     };
     let (demote, remove) = (Action::Demote("n1".into()), Action::Remove("n1".into()));

@@ -70,7 +70,8 @@ impl World {
             .hives
             .iter()
             .filter(|hive| hive.member == Membership::Manager)
-            .count();
+            .count()
+            .min(7);
         let managers = group.entries.values().filter(|entry| entry.manager).count();
         if managers != fit - (1 - fit % 2) || group.members().count() != managers {
             return Some(format!("{managers} managers"));

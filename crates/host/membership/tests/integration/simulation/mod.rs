@@ -4,6 +4,7 @@
 mod chaos;
 mod checks;
 mod docker;
+mod exchange;
 mod machine;
 mod network;
 mod persons;

@@ -66,6 +66,10 @@ pub struct World {
     pub weather: Weather,
     pub calm: bool,
     pub fault: Option<Fault>,
+    /// The hosts that run a release that exchanges no manager.
+    pub older: BTreeSet<usize>,
+    /// What the swarm's placement policy has.
+    pub zones: BTreeMap<String, String>,
     pub steps: u64,
     pub made: u64,
     /// Whether a person ordered `recover` since all was one the last time.
@@ -90,6 +94,18 @@ impl World {
         if seed % 7 == 3 {
             weather.failed_promotions = 500;
         }
+        Self {
+            fault,
+            trace: trace.then(Vec::new),
+            ..Self::start_site(random, hives, weather)
+        }
+    }
+
+    pub fn of_site(seed: u64, hives: Vec<HiveEntry>, weather: Weather) -> Self {
+        Self::start_site(Random::new(seed), hives, weather)
+    }
+
+    fn start_site(random: Random, hives: Vec<HiveEntry>, weather: Weather) -> Self {
         let count = hives.len();
         let mut world = Self {
             now: 0,
@@ -102,7 +118,9 @@ impl World {
             sequence: 0,
             weather,
             calm: false,
-            fault,
+            fault: None,
+            older: BTreeSet::new(),
+            zones: BTreeMap::new(),
             steps: 0,
             made: 0,
             recovered: false,
@@ -110,7 +128,7 @@ impl World {
             written: false,
             orders: 0,
             recoveries: 0,
-            trace: trace.then(Vec::new),
+            trace: None,
             violation: None,
         };
         for host in 0..count {
