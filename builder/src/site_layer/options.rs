@@ -1,13 +1,13 @@
 //! The site layer files for [`HostOptions`].
 
-use hive_inventory::encryption::ETC_DISK_ENCRYPTION;
-use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_NETWORK, HostOptions};
+use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
+use hive_inventory::options::{
+    ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_KERNEL_ARGUMENTS, ETC_NETWORK, HostOptions,
+};
 
 use super::{LayerFile, firewall};
 
 const DRBD_COMMON: &str = include_str!("../../../images/node/tree/etc/drbd.d/global_common.conf");
-/// The site's part of the kernel command line. As a layer file it is an input of the image step.
-const KERNEL_ARGUMENTS: &str = "hive/kernel-arguments";
 /// `/etc/shadow` is rebuilt at every boot. sshd accepts no passwords.
 const SET_PASSWORD: &str = r#"[Service]
 ExecStartPost=/bin/sh -c 'echo "$$(cat /etc/hive/admin):$$(cat /etc/hive/console-password)" | /usr/sbin/chpasswd --encrypted'
@@ -24,11 +24,13 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         .console
         .iter()
         .map(|console| format!("console={console}"));
+    let is_bound = options.disk_encryption == Some(DiskEncryption::SecureBoot);
     let arguments: Vec<String> = console
         .chain(options.kernel_arguments.iter().cloned())
+        .chain(is_bound.then(|| NO_CREDENTIALS.to_owned()))
         .collect();
     if !arguments.is_empty() {
-        files.push(LayerFile::text(KERNEL_ARGUMENTS, arguments.join(" ")));
+        files.push(LayerFile::text(ETC_KERNEL_ARGUMENTS, arguments.join(" ")));
     }
     if let Some(hash) = &options.console_password {
         let drop_in = "systemd/system/systemd-sysusers.service.d/20-console-password.conf";
@@ -60,7 +62,7 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
 
 /// Appends the site's kernel arguments. Its console replaces the default, since the kernel uses only one serial port.
 pub(crate) fn command_line(base: &str, layer: &[LayerFile]) -> String {
-    let file = layer.iter().find(|file| file.path == KERNEL_ARGUMENTS);
+    let file = layer.iter().find(|file| file.path == ETC_KERNEL_ARGUMENTS);
     let site = String::from_utf8_lossy(file.map_or(&[], |file| &file.content));
     let has_console = site
         .split(' ')

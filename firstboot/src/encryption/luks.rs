@@ -16,6 +16,9 @@ const TPM: &str = "/dev/tpmrm0";
 const CRYPTSETUP: &str = "/usr/sbin/cryptsetup";
 const CRYPTENROLL: &str = "/usr/bin/systemd-cryptenroll";
 const MODPROBE: &str = "/usr/sbin/modprobe";
+/// PCR 7 is the Secure Boot state. PCR 12 has what the image's stub takes from outside the signed file, such as kernel
+/// arguments in SMBIOS strings. PCR 15 is zero until [`Luks::extend_pcr`].
+pub(super) const SECURE_BOOT_PCRS: &[u8] = &[7, 12, 15];
 
 /// The kernel has the drivers of firmware-described TPMs built in, and probes them before it starts init.
 pub(super) fn has_tpm() -> bool {
@@ -76,23 +79,19 @@ impl<'a> Luks<'a> {
         self.load_modules()?;
         let mut arguments = vec!["luksFormat", "--batch-mode", "--type=luks2"];
         arguments.extend(KEY_SLOT_OPTIONS);
-        arguments.extend(["--sector-size=512", "--key-file=-", "--label", label]);
+        // cryptsetup chooses the disk's physical sector size. The partition ends on a MiB, also after it has grown.
+        arguments.extend(["--key-file=-", "--label", label]);
         arguments.push(&self.partition);
         self.run(CRYPTSETUP, &arguments, key).map(drop)
     }
 
     /// Adds a key slot for the TPM, and then removes its earlier one.
-    ///
-    /// PCR 7 is the Secure Boot state. PCR 15 is zero until [`Self::extend_pcr`].
-    pub fn enroll(&self, key: &str, binds: bool) -> Result<(), String> {
+    pub fn enroll(&self, key: &str, pcrs: &[u8]) -> Result<(), String> {
+        let pcrs = Vec::from_iter(pcrs.iter().map(u8::to_string)).join("+");
         let arguments = [
             "--unlock-key-file=/proc/self/fd/0",
             &format!("--tpm2-device={TPM}"),
-            if binds {
-                "--tpm2-pcrs=7+15"
-            } else {
-                "--tpm2-pcrs="
-            },
+            &format!("--tpm2-pcrs={pcrs}"),
             "--wipe-slot=tpm2",
             &self.partition,
         ];
@@ -104,14 +103,14 @@ impl<'a> Luks<'a> {
         self.run(CRYPTENROLL, &arguments, "").map(drop)
     }
 
-    /// Whether all the TPM's key slots depend on PCRs.
-    pub fn is_bound(&self) -> Result<bool, String> {
+    /// Whether all the TPM's key slots depend on exactly these PCRs.
+    pub fn is_bound_to(&self, pcrs: &[u8]) -> Result<bool, String> {
         let arguments = ["luksDump", "--dump-json-metadata", &self.partition];
         let output = self.run(CRYPTSETUP, &arguments, "")?;
         let header: Value = serde_json::from_slice(&output.stdout).map_err(|e| e.to_string())?;
         let tokens = header["tokens"].as_object().into_iter().flatten();
-        let mut pcrs = tokens.filter_map(|(_, token)| token["tpm2-pcrs"].as_array());
-        Ok(pcrs.all(|pcrs| !pcrs.is_empty()))
+        let mut lists = tokens.filter_map(|(_, token)| token["tpm2-pcrs"].as_array());
+        Ok(lists.all(|list| list == pcrs))
     }
 
     pub fn extend_pcr(&self) -> Result<(), String> {

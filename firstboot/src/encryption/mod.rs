@@ -30,7 +30,7 @@ use crate::root_program::RootPrograms;
 use crate::seed_choice::Chosen;
 use crate::seed_source::is_seed_file;
 use crate::state::State;
-use luks::{Luks, has_tpm};
+use luks::{Luks, SECURE_BOOT_PCRS, has_tpm};
 pub use store::Store;
 
 const SECURE_BOOT: &str =
@@ -117,7 +117,7 @@ pub fn create(
         "check the kernel log for disk errors",
     )?;
     // `finish` binds it to Secure Boot, whose state may differ in the installer.
-    luks.enroll(&key, false)
+    luks.enroll(&key, &[])
         .and_then(|()| luks.open_with_tpm())
         .explain(
             "cannot protect the disk's key with the TPM",
@@ -155,7 +155,7 @@ pub fn unlock(
         let cause = match has_tpm().then(|| luks.open_with_tpm()) {
             Some(Ok(())) => break Opener::Tpm,
             Some(Err(error)) => format!(
-                "the TPM does not release its key, as after a change of the TPM or of Secure Boot ({error})"
+                "the TPM does not release its key, as after a change of the TPM, of Secure Boot or of the firmware's kernel arguments ({error})"
             ),
             None => NO_TPM.to_owned(),
         };
@@ -277,15 +277,16 @@ fn update_key_slot(
             "cannot enroll the TPM ({error}), so the next boot may need the recovery key; if it does, clear the TPM in the firmware settings"
         )
     };
+    let pcrs = if binds { SECURE_BOOT_PCRS } else { &[] };
     match opener {
-        Opener::Tpm if luks.is_bound().map_err(failed)? == binds => return Ok(()),
+        Opener::Tpm if luks.is_bound_to(pcrs).map_err(failed)? => return Ok(()),
         Opener::Tpm => {}
         // systemd-cryptenroll keeps a slot with the same policy, even if another TPM sealed it.
         Opener::RecoveryKey => luks.remove_tpm_slot().map_err(failed)?,
     }
     let mut result = Err("the host has no recovery key".to_owned());
     for key in keys {
-        result = result.or_else(|_| luks.enroll(key, binds));
+        result = result.or_else(|_| luks.enroll(key, pcrs));
     }
     result.map_err(failed)
 }

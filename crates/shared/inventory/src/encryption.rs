@@ -14,6 +14,10 @@ pub const PACKAGES: [&str; 5] = [
     "systemd-cryptsetup",
 ];
 
+/// The kernel argument of [`DiskEncryption::SecureBoot`] images. Credentials in SMBIOS strings can add units and root's
+/// password, and change no PCR.
+pub const NO_CREDENTIALS: &str = "systemd.import_credentials=no";
+
 /// On the host: exists only in an encrypted state partition.
 pub const DIRECTORY: &str = "/var/lib/hive/encryption";
 /// In [`DIRECTORY`], and in the host's directory on the operator's machine: one key per line, newest first.
@@ -36,7 +40,7 @@ const KEY_LETTERS: usize = 32;
 pub enum DiskEncryption {
     /// The machine's TPM, whatever has booted.
     Tpm,
-    /// The TPM, only while the Secure Boot state is unchanged.
+    /// The TPM, only while the Secure Boot state and the firmware's kernel arguments are unchanged.
     SecureBoot,
 }
 

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::encryption::DiskEncryption;
 use crate::firewall::Firewall;
 
+/// Below `/etc`: the site's part of the kernel command line. As a layer file it is an input of the image step.
+pub const ETC_KERNEL_ARGUMENTS: &str = "hive/kernel-arguments";
+
 /// Below `/etc`: [`NetworkOptions`] as JSON.
 pub const ETC_NETWORK: &str = "hive/network.json";
 
