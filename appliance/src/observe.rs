@@ -8,6 +8,7 @@ use hive_inventory::cloud::{ETC_PLATFORM, Platform};
 use hive_inventory::follow::FollowReport;
 use hive_inventory::node::{BootReport, DiskReport};
 use hive_inventory::seed::Seed;
+use hive_upgrade::agent::Agent;
 
 use crate::assess::Observed;
 use crate::paths::Paths;
@@ -31,7 +32,10 @@ pub fn observe(paths: &Paths, engine: Option<String>) -> Observed {
         .unwrap_or_default();
     Observed {
         host: line(Path::new("/proc/sys/kernel/hostname")),
-        boot: boot_report(&paths.boot_report),
+        boot: boot_report(&paths.boot_report).map(|mut boot| {
+            boot.notices.extend(Agent::new(paths.root()).notices());
+            boot
+        }),
         root,
         root_uuid,
         docker: docker::version(&paths.docker, engine).map_err(|e| e.to_string()),

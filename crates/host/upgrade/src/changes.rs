@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
+use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
 use hive_inventory::node::{NodeStatus, SwarmRole};
-use hive_inventory::options::ETC_CONSOLE_PASSWORD;
+use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_KERNEL_ARGUMENTS, ETC_SECURE_BOOT};
 use hive_inventory::seed::Seed;
 use hive_inventory::wireguard::{INTERFACE, KEY_FILE, Step};
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,49 @@ pub fn docker_major<'a>(old: &'a Contents, new: &'a Contents) -> Option<(&'a str
         version.rsplit(':').next()?.split('.').next()
     };
     major(old).zip(major(new)).filter(|(old, new)| old != new)
+}
+
+/// How a signed image gives away a disk key that is bound to Secure Boot. All images of one signing key have the same PCRs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Weakness {
+    /// It lacks `disks: secure-boot`, so the TPM releases the key after the boot too.
+    Unbound,
+    /// It is from release 0.2.0, and takes systemd credentials from SMBIOS strings.
+    ImportsCredentials,
+}
+
+/// Whether the text of [`ETC_DISK_ENCRYPTION`] says `secure-boot`.
+pub(crate) fn is_bound(setting: &str) -> bool {
+    serde_json::from_str(setting).ok() == Some(DiskEncryption::SecureBoot)
+}
+
+/// The weakness of an image with these settings.
+pub(crate) fn weakness(settings: &Map) -> Option<Weakness> {
+    let text = |path| settings.get(path).map_or("", String::as_str);
+    if !settings.contains_key(ETC_SECURE_BOOT) {
+        None
+    } else if !is_bound(text(ETC_DISK_ENCRYPTION)) {
+        Some(Weakness::Unbound)
+    } else {
+        let mut arguments = text(ETC_KERNEL_ARGUMENTS).split_whitespace();
+        (!arguments.any(|word| word == NO_CREDENTIALS)).then_some(Weakness::ImportsCredentials)
+    }
+}
+
+/// What the operator must know before an upgrade to an image with `disks: secure-boot`.
+pub fn secure_boot_warning(old: &Contents, new: &Contents) -> Option<String> {
+    let setting = new.settings.get(ETC_DISK_ENCRYPTION)?;
+    let is_encrypted = old.settings.contains_key(ETC_DISK_ENCRYPTION);
+    let weakness = weakness(&old.settings).filter(|_| is_encrypted && is_bound(setting))?;
+    let mut warning = match weakness {
+        Weakness::Unbound => "the running image undoes `disks: secure-boot`, so each host removes it once the new one is accepted, and cannot roll back",
+        Weakness::ImportsCredentials => "the running image lets SMBIOS strings bypass `disks: secure-boot`, and stays installed for a rollback",
+    }
+    .to_owned();
+    if old.settings.get(ETC_SECURE_BOOT) == new.settings.get(ETC_SECURE_BOOT) {
+        warning += ". Its copies and install media unlock the disks until you replace the Secure Boot key; see docs/guide/configure/encryption.md";
+    }
+    Some(warning)
 }
 
 /// The parts of a seed that differ. The swarm's ID does not count: a member has it on disk.
@@ -195,6 +239,32 @@ mod tests {
         assert_eq!(docker_major(&old, &with("docker.io", "26.2.0-1")), None);
         let new = with("docker-ce", "5:29.1.0-1~debian.13");
         assert_eq!(docker_major(&old, &new), Some(("26", "29")));
+    }
+
+    #[test]
+    fn a_signed_image_that_bypasses_the_binding_causes_a_warning() {
+        let image = |signer: Option<&str>, mode: &str, arguments: &str| {
+            let mut contents = Contents::default();
+            let settings = &mut contents.settings;
+            settings.extend(signer.map(|signer| (ETC_SECURE_BOOT.into(), signer.into())));
+            settings.insert(ETC_DISK_ENCRYPTION.into(), format!("{mode:?}"));
+            settings.insert(ETC_KERNEL_ARGUMENTS.into(), arguments.into());
+            contents
+        };
+        let new = image(Some("a"), "secure-boot", NO_CREDENTIALS);
+        for (old, expected) in [
+            (new.clone(), [false; 3]),
+            (image(None, "tpm", ""), [false; 3]),
+            (image(Some("a"), "tpm", ""), [true, false, true]),
+            (image(Some("b"), "tpm", ""), [true, false, false]),
+            (image(Some("a"), "secure-boot", ""), [false, true, true]),
+        ] {
+            let warning = secure_boot_warning(&old, &new).unwrap_or_default();
+            let parts = ["cannot roll back", "SMBIOS", "replace the Secure Boot key"];
+            assert_eq!(parts.map(|part| warning.contains(part)), expected);
+            let unbound = image(Some("a"), "tpm", "");
+            assert_eq!(secure_boot_warning(&old, &unbound), None);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod probe;
 mod seed;
 mod seed_keys;
 mod trial;
+mod unsafe_images;
 mod wireguard;
 
 use std::fs::{self, File};
@@ -16,6 +17,7 @@ use hive_firstboot::state::write_lasting;
 use hive_inventory::disk::{BOOT_REPORT, RUN_SEED, RUN_STATUS};
 use hive_inventory::node::BootReport;
 use hive_inventory::seed::{Member, Seed};
+use hive_inventory::upgrade::RUN_LOCK;
 use hive_system::Program;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
@@ -85,6 +87,13 @@ impl Agent {
             ["serve"] => self.serve(&mut BufReader::new(Input), &mut io::stdout().lock()),
             ["supervise"] => self.supervise(),
             ["revert-seed"] => self.lock().and_then(|_lock| self.revert_seed()),
+            ["prune-images"] => {
+                let _lock = self.lock()?;
+                for version in self.prune_images(|_| true)? {
+                    println!("removed image {version}");
+                }
+                Ok(())
+            }
             ["rollback"] => {
                 println!("the next boot uses image {}", self.select_previous()?);
                 Ok(())
@@ -156,8 +165,8 @@ impl Agent {
 
     /// Excludes other agents while this one changes the host.
     fn lock(&self) -> Result<File> {
-        let file = File::create(self.path("/run/hive/upgrade.lock"))
-            .context("locking the host; this needs root")?;
+        let file =
+            File::create(self.path(RUN_LOCK)).context("locking the host; this needs root")?;
         file.lock()?;
         Ok(file)
     }
@@ -241,6 +250,7 @@ impl Agent {
             .truncate(false)
             .open(&path)?;
         let transfer = Transfer::prepare(&disk, &running, manifest, &spool)?;
+        self.remove(unsafe_images::NOTICES)?;
         respond(output, Ok(transfer.missing()))?;
         transfer.install(&mut input)?;
         fs::remove_file(path)?;

@@ -15,6 +15,7 @@ use hive_system::Program;
 
 use super::probe::Baseline;
 use super::{Agent, RESTARTING, UNCHECKED};
+use crate::changes::Weakness;
 use crate::protocol::{HostState, NextImage, SAVED_SWARM, TRIAL, Trial};
 use crate::slots::esp::Esp;
 use crate::uki;
@@ -171,7 +172,14 @@ impl Agent {
             )?;
         }
         self.store(&format!("/run/{RUN_ACCEPTED}"), &())?;
-        trial.map_or(Ok(()), |_| self.remove(TRIAL))
+        if trial.is_none() {
+            return Ok(());
+        }
+        // The trial ends afterwards, so that a boot after a power failure repeats this.
+        if let Err(error) = self.prune_images(|weakness| weakness == Weakness::Unbound) {
+            eprintln!("removing the previous image: {error:#}");
+        }
+        self.remove(TRIAL)
     }
 
     /// In a trial boot, accepts the image once it is healthy, or reboots at the timeout.

@@ -33,7 +33,7 @@ pub struct Esp<'a> {
     pub(crate) volume: Volume<Window<'a, dyn Disk + 'a>>,
 }
 
-pub(super) fn uki_path(version: &str) -> String {
+pub(crate) fn uki_path(version: &str) -> String {
     format!("{UKIS}/{}.efi", uki_name(version))
 }
 

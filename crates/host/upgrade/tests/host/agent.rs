@@ -2,9 +2,11 @@
 
 use std::fs;
 
-use hive_firstboot::blockdev::FileDisk;
+use hive_firstboot::blockdev::{Disk as _, FileDisk};
 use hive_firstboot::etc_layer::{SiteLayer, render};
 use hive_firstboot::state::write_lasting;
+use hive_inventory::encryption::NO_CREDENTIALS;
+use hive_inventory::options::ETC_SECURE_BOOT;
 use hive_inventory::seed::Seed;
 use hive_inventory::upgrade::ESP_FAILURE;
 use hive_upgrade::agent::Agent;
@@ -239,6 +241,64 @@ fn failing_images_fall_back_and_accepted_ones_stay() {
             .unwrap_err()
             .contains("Secure Boot")
     );
+}
+
+#[test]
+fn signed_images_that_bypass_the_binding_are_reported_and_removed() {
+    let host = Host::new();
+    host.write("var/lib/hive/encryption/recovery-keys", "");
+    let upgrade = |from: &str, to: &str, root, mode: &str, arguments: &str| {
+        let mode = format!("{mode:?}");
+        let settings = [
+            (&*format!("hive/etc/{ETC_SECURE_BOOT}"), "signer"),
+            ("hive/etc/hive/disk-encryption.json", &mode),
+            ("hive/etc/hive/kernel-arguments", arguments),
+        ];
+        let image = host.site.bake_with(to, root, &settings);
+        host.site.stage(&host.disk, from, &image).unwrap();
+        host.try_image(to, false).unwrap();
+        host.write("etc/hive/disk-encryption.json", &mode);
+    };
+    let is_on_disk = |version: &str| {
+        let table = hive_firstboot::gpt::read(&host.disk).unwrap().table;
+        // Clusters are allocated from the start, and the images are small.
+        let mut disk = vec![0; 16 << 20];
+        let offset = table.named("esp").unwrap().offset();
+        host.disk.read_at(offset, &mut disk).unwrap();
+        let text = format!(r#""image_version":"{version}""#);
+        memchr::memmem::find(&disk, text.as_bytes()).is_some()
+    };
+    upgrade("a", "tpm", 2, "tpm", "");
+    assert_eq!(host.boot(true), "tpm");
+    assert_eq!(host.agent.notices(), [""; 0]);
+
+    // The fallback stays until the image is accepted.
+    upgrade("tpm", "released", 3, "secure-boot", "");
+    assert_eq!(host.boot(false), "released");
+    assert!(host.agent.notices()[0].contains("image tpm"));
+    assert!(host.agent.run(&["prune-images"]).is_err() && is_on_disk("tpm"));
+    assert_eq!(host.boot(true), "tpm");
+    host.try_image("released", false).unwrap();
+    assert_eq!(host.boot(true), "released");
+    assert!(host.state().selection.previous.is_none() && !is_on_disk("tpm"));
+    assert_eq!(host.agent.notices(), [""; 0]);
+
+    // The last release's image stays for a rollback.
+    upgrade("released", "current", 4, "secure-boot", NO_CREDENTIALS);
+    assert_eq!(host.boot(true), "current");
+    assert_eq!(host.state().selection.previous.unwrap(), "released");
+    assert!(host.agent.notices()[0].contains("`sudo hived upgrade prune-images`"));
+    for _ in 0..2 {
+        host.agent.run(&["prune-images"]).unwrap();
+        assert!(host.state().selection.previous.is_none() && !is_on_disk("released"));
+        assert_eq!(host.agent.notices(), [""; 0]);
+    }
+
+    upgrade("current", "next", 5, "secure-boot", NO_CREDENTIALS);
+    assert_eq!(host.boot(true), "next");
+    host.agent.run(&["prune-images"]).unwrap();
+    assert_eq!(host.state().selection.previous.unwrap(), "current");
+    assert_eq!(host.agent.notices(), [""; 0]);
 }
 
 fn seed(addresses: &[u8], dhcp: bool) -> Seed {

@@ -42,6 +42,11 @@ impl Site {
 
     /// Roots with different numbers differ by an insertion, which shifts all later bytes.
     pub fn bake(&self, version: &str, root: u64) -> Image {
+        self.bake_with(version, root, &[])
+    }
+
+    /// `settings` are further files of the site layer, by path in the initrd.
+    pub fn bake_with(&self, version: &str, root: u64, settings: &[(&str, &str)]) -> Image {
         let hash = format!("{root:x}").repeat(64);
         let about = serde_json::json!({
             "version": 1, "site": "example", "stage": "private", "image_version": version,
@@ -58,13 +63,14 @@ impl Site {
             ),
             ("hive/image.json", about.to_string()),
         ];
-        let files = files.map(|(name, text)| {
+        let settings = settings.iter().map(|&(name, text)| (name, text.to_owned()));
+        let files = files.into_iter().chain(settings).map(|(name, text)| {
             (
                 cpio::NewcBuilder::new(name).mode(0o100644),
                 Cursor::new(text),
             )
         });
-        let uki = cpio::write_cpio(files.into_iter(), noise(100, 200_000)).unwrap();
+        let uki = cpio::write_cpio(files, noise(100, 200_000)).unwrap();
         let mut data = noise(101, 1 << 20);
         data.splice(300_000..300_000, noise(root, 1001 * root as usize));
 

@@ -158,6 +158,9 @@ fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()
                      data, so a rollback may fail; try one host first with -l"
                 ));
             }
+            if let Some(warning) = changes::secure_boot_warning(&old, new) {
+                output::warn(&warning);
+            }
             let mut lines = changes::of_image(&old, new);
             if lines.is_empty() {
                 lines.push(
