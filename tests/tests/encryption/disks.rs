@@ -1,5 +1,7 @@
 //! One host with encrypted disks and an emulated TPM.
 
+mod secure_boot;
+
 use std::fs::{self, File};
 
 use hive_qemu::{VmConfig, remove_tpm};
@@ -23,7 +25,10 @@ struct Fixture(Site);
 
 impl Fixture {
     fn new(disks: &str, image: &str) -> Self {
-        let site = Site::new();
+        Self::of(Site::new(), disks, image)
+    }
+
+    fn of(site: Site, disks: &str, image: &str) -> Self {
         site.edit("number_of_hosts: 3", "number_of_hosts: 1");
         site.edit("mirrored_disk_size: 4", "mirrored_disk_size: 1");
         site.image(&format!("packages: []\n{image}"));
@@ -51,9 +56,7 @@ impl Fixture {
 
     /// Keeps a change of the setting from rebuilding the root.
     fn keep_packages(&self) {
-        let packages = hive_inventory::encryption::PACKAGES.join(", ");
-        self.0
-            .edit("packages: []", &format!("packages: [{packages}]"));
+        self.0.edit("packages: []", &crate::packages());
     }
 
     fn start(&self, environment: &[(&str, &str)]) -> Installer {
@@ -80,19 +83,24 @@ impl Fixture {
         notices
     }
 
-    fn upgrade(&self, arguments: &[&str]) {
-        self.0.ok(&[
+    /// Returns all output.
+    fn upgrade(&self, arguments: &[&str]) -> String {
+        let output = self.0.hive(
             &[
-                "upgrade",
-                "--yes",
-                "--timeout",
-                "1800",
-                "--boot-timeout",
-                "1200",
-            ],
-            arguments,
-        ]
-        .concat());
+                &[
+                    "upgrade",
+                    "--yes",
+                    "--timeout",
+                    "1800",
+                    "--boot-timeout",
+                    "1200",
+                ],
+                arguments,
+            ]
+            .concat(),
+        );
+        assert!(output.status.success(), "{}", said(&output));
+        said(&output)
     }
 
     fn recovery_keys(&self) -> Vec<String> {
@@ -144,12 +152,13 @@ impl Fixture {
 #[ignore = "suite encryption"]
 fn a_host_keeps_its_secrets_and_is_never_locked_out() {
     let fixture = Fixture::new("true", "secure_boot: enroll");
+    fixture.keep_packages();
     println!("== bake");
     fixture.0.ok(&["bake", "--format", "iso"]);
     cloud_guest::isolate();
     first_boot(&fixture);
     rotate_keys(&fixture);
-    upgrade_and_rollback(&fixture);
+    refused_upgrade(&fixture);
     another_tpm_and_larger_disks(&fixture);
     reinstall(&fixture);
 }
@@ -212,36 +221,14 @@ fn rotate_keys(fixture: &Fixture) {
     fixture.assert_nothing_in_clear(&[before, fixture.secrets()].concat());
 }
 
-fn upgrade_and_rollback(fixture: &Fixture) {
+fn refused_upgrade(fixture: &Fixture) {
     println!("== an image without encryption is refused");
-    fixture.keep_packages();
     fixture.set("true", "false");
     contains(
         &fixture.0.refused(&["upgrade", "--yes"]),
         "could not open them",
     );
-
-    println!("== upgrade, which binds the key to Secure Boot");
-    assert_eq!(fixture.pcrs(), "[]");
-    fixture.set("false", "secure-boot");
-    fixture.upgrade(&[]);
-    assert_eq!(
-        (fixture.notices().as_str(), fixture.pcrs().as_str()),
-        ("", "[7,15]")
-    );
-    let unseal = "cryptsetup open --test-passphrase --token-only /dev/disk/by-partlabel/state";
-    fixture.host().try_sh(unseal).unwrap_err();
-
-    println!("== rollback, which starts with the bound key");
-    fixture.upgrade(&["--rollback"]);
-    assert_eq!(
-        (fixture.notices().as_str(), fixture.pcrs().as_str()),
-        ("", "[]")
-    );
-    fixture.host().sh(unseal);
-    fixture.assert_volume_is_kept();
-    assert!(!fixture.host().console().contains(PROMPT));
-    fixture.set("secure-boot", "true");
+    fixture.set("false", "true");
 }
 
 fn another_tpm_and_larger_disks(fixture: &Fixture) {

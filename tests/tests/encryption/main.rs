@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod bench;
+mod clock;
 mod disks;
 mod network;
 
@@ -16,6 +17,15 @@ use rustix::fs::{SeekFrom, seek};
 #[track_caller]
 fn contains(text: &str, expected: &str) {
     assert!(text.contains(expected), "no {expected:?} in:\n{text}");
+}
+
+/// The packages of both settings, so that the tests share one root whatever they set.
+fn packages() -> String {
+    let disks = hive_inventory::encryption::PACKAGES.join(", ");
+    format!(
+        "packages: [{disks}, {}]",
+        hive_inventory::wireguard::PACKAGE
+    )
 }
 
 /// The command in backticks that follows `lead`.

@@ -9,13 +9,14 @@ mod team;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use hive_tests::acknowledged::Listener;
 use hive_tests::cluster::{Cluster, HOSTS};
 use hive_tests::image::{Image, Images};
+use hive_tests::released::{released_cli, run};
 use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
@@ -30,46 +31,6 @@ services:
     volumes:
     - {source: records, target: /records, type: volume, drbd: {fstype: ext4, size: 64M}}
 ";
-
-fn run(program: impl AsRef<Path>, directory: &Path, arguments: &[&str]) {
-    let mut command = Command::new(program.as_ref());
-    println!("== {} {}", program.as_ref().display(), arguments.join(" "));
-    command
-        .args(arguments)
-        .current_dir(directory)
-        .env_remove("CARGO_TARGET_DIR");
-    assert!(command.status().unwrap().success(), "{command:?}");
-}
-
-/// The CLI that `HIVE_RELEASED` names, or one built from git.
-fn released_cli(release: &str) -> PathBuf {
-    if let Some(path) = std::env::var_os("HIVE_RELEASED") {
-        return fs::canonicalize(path).unwrap();
-    }
-    let source = Path::new(env!("CARGO_TARGET_TMPDIR")).join(release);
-    let cli = source.join("target/release/hive");
-    if !cli.exists() {
-        fs::create_dir_all(&source).unwrap();
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-        run(
-            "git",
-            workspace,
-            &[
-                "archive",
-                "-o",
-                source.join("source.tar").to_str().unwrap(),
-                release,
-            ],
-        );
-        run("tar", &source, &["-xf", "source.tar"]);
-        run(
-            "cargo",
-            &source,
-            &["run", "--locked", "--package", "xtask", "--", "build"],
-        );
-    }
-    cli
-}
 
 /// Waits for a new record, checks all acknowledged ones, and returns the writer's host.
 fn verify(cluster: &Cluster, listener: &Listener) -> String {

@@ -1,0 +1,49 @@
+//! The CLI of an earlier release.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Runs a program, which has to succeed.
+pub fn run(program: impl AsRef<Path>, directory: &Path, arguments: &[&str]) {
+    let mut command = Command::new(program.as_ref());
+    println!("== {} {}", program.as_ref().display(), arguments.join(" "));
+    command
+        .args(arguments)
+        .current_dir(directory)
+        .env_remove("CARGO_TARGET_DIR");
+    assert!(command.status().unwrap().success(), "{command:?}");
+}
+
+/// The CLI that `HIVE_RELEASED` names, or one built from git in the target directory.
+pub fn released_cli(release: &str) -> PathBuf {
+    if let Some(path) = std::env::var_os("HIVE_RELEASED") {
+        return fs::canonicalize(path).unwrap();
+    }
+    // A test's program is in TARGET/PROFILE/deps.
+    let program = std::env::current_exe().unwrap();
+    let source = program
+        .ancestors()
+        .nth(3)
+        .unwrap()
+        .join("tmp")
+        .join(release);
+    let cli = source.join("target/release/hive");
+    if !cli.exists() {
+        fs::create_dir_all(&source).unwrap();
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let archive = source.join("source.tar");
+        run(
+            "git",
+            workspace,
+            &["archive", "-o", archive.to_str().unwrap(), release],
+        );
+        run("tar", &source, &["-xf", "source.tar"]);
+        run(
+            "cargo",
+            &source,
+            &["run", "--locked", "--package", "xtask", "--", "build"],
+        );
+    }
+    cli
+}
