@@ -69,7 +69,9 @@ fn neither_smbios_strings_nor_the_previous_image_bypass_the_binding() {
     println!("== a kernel argument locks the disk");
     let size = || host.sh("df --output=size /var | tail -n 1");
     let before = size();
-    fixture.power_off();
+    // `console` holds QEMU's monitor, so `Fixture::power_off` could not attach.
+    host.sh("sync");
+    console.vm.power_cut().unwrap();
     drop(console);
     let console = start_with(vm.config(), KERNEL_ARGUMENT);
     console.expect("the disk of p-hive0 is locked: the TPM does not release its key");
