@@ -92,7 +92,8 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance follow_engines").only("eviction::"),
         all("tests failover").only("postgresql::").cluster(),
     ]),
-    ("sick", "three VMs: Docker, hived, links, disks and file systems fail under PostgreSQL", &[
+    ("sick", "one VM whose containers exhaust it, then three: daemons, links and disks fail under PostgreSQL", &[
+        all("tests starvation"),
         all("tests failover").only("sick::").cluster(),
     ]),
     ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
@@ -100,6 +101,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
     ("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
+        all("tests encryption").only("clock::"),
     ]),
     ("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
         all("tests encryption").only("network::").cluster(),

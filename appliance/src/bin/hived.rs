@@ -39,7 +39,7 @@ hived volumes disk-failed VOLUME INSTANCE MINOR
 hived upgrade rollback   boot the previous image from the next reboot on
 hived upgrade probe container | overlay
                          run one of the checks that a new image must pass
-hived upgrade serve | supervise | revert-seed | supports VERSION
+hived upgrade serve | supervise | revert-seed | supports VERSION | prune-images
                          the host's side of upgrades and seed changes
 hived upgrade keys | add-seed-key KEY | keep-seed-key KEY
                          the host's side of `hive keys rotate`
