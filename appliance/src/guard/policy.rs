@@ -201,6 +201,61 @@ mod tests {
         assert_eq!(offender(leaking_database).unwrap(), "db");
     }
 
+    /// A database that has long been stable, beside a container that leaks once a second. Returns the first
+    /// container that is killed; the kernel kills the largest one when the slice reaches its hard limit.
+    fn simulate_leak(seed: u64, has_history: bool, has_guard: bool) -> String {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let host = random.u64(1024..=65_536) * MIB;
+        let Limits { high, max, .. } = Limits::for_host(host);
+        let database = high * random.u64(10..=85) / 100;
+        let rate = high / random.u64(50..=1000);
+        let mut growth = Growth::default();
+        let mut usage = BTreeMap::from([("db".to_owned(), database)]);
+        growth.update(Duration::ZERO, high, &usage);
+        for second in 0.. {
+            let now = Duration::from_secs(DAY + second);
+            usage.insert("db".into(), database - random.u64(..high / 100));
+            // Beyond `MemoryHigh` it is throttled.
+            let is_throttled = usage.values().sum::<u64>() > high;
+            *usage.entry("app".into()).or_default() += if is_throttled { MIB } else { rate };
+            if !has_history {
+                growth = Growth::default();
+            }
+            growth.update(now, high, &usage);
+            let memory = usage.values().sum();
+            let slice = Slice {
+                host_memory: host,
+                host_available: host - memory,
+                memory,
+                memory_limit: high,
+                stalled: Duration::ZERO,
+                processes: 2,
+                process_limit: 1000,
+            };
+            if memory >= max {
+                break;
+            }
+            // The page cache causes any pressure at any time.
+            if slice.shortage(random.f64()).is_some() && has_guard {
+                return growth.offender(now).unwrap().to_owned();
+            }
+        }
+        usage.into_iter().max_by_key(|(_, used)| *used).unwrap().0
+    }
+
+    #[test]
+    fn a_leak_is_killed_and_the_database_is_not_over_many_seeds() {
+        let victims = |has_history, has_guard| {
+            let seeds = 0..200;
+            Vec::from_iter(
+                seeds.filter(|seed| simulate_leak(*seed, has_history, has_guard) == "db"),
+            )
+        };
+        assert_eq!(victims(true, true), [0; 0], "seeds that kill the database");
+        assert!(!victims(false, true).is_empty(), "without history");
+        assert!(!victims(true, false).is_empty(), "without the guard");
+    }
+
     #[test]
     fn without_history_the_largest_is_chosen_and_an_empty_one_never() {
         assert_eq!(offender([(0, 60, 38)]).unwrap(), "db");

@@ -85,6 +85,10 @@ pub struct Host {
     /// Swarm marks the node down, and its containers keep running.
     pub docker_hangs: bool,
     pub hived_hangs: bool,
+    /// The mounted file system fails every write.
+    pub file_system_dead: bool,
+    /// When it was remounted, in seconds.
+    pub remounts: Vec<u64>,
 }
 
 impl Host {
@@ -115,6 +119,8 @@ impl Host {
             disk_hangs: false,
             docker_hangs: false,
             hived_hangs: false,
+            file_system_dead: false,
+            remounts: Vec::new(),
         }
     }
 

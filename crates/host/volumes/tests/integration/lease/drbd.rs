@@ -98,7 +98,7 @@ impl World {
     pub fn write(&mut self, host: usize) {
         let busy = self.calm && !self.hosts[host].pending.is_empty();
         let me = &self.hosts[host];
-        if !me.primary() || me.frozen || me.disk_hangs || busy {
+        if !me.primary() || me.frozen || me.disk_hangs || me.file_system_dead || busy {
             return;
         }
         let write = self.number();
@@ -213,6 +213,7 @@ impl World {
         self.promotions += 1;
         self.note(|| format!("h{host} is primary"));
         self.hosts[host].role = Role::Primary;
+        self.hosts[host].file_system_dead = false;
         self.check(host, "is promoted");
     }
 

@@ -62,7 +62,7 @@ impl World {
         let Some(index) = self.read(host) else {
             return Task::Idle;
         };
-        if self.recover_replica(host) {
+        if self.recover_file_system(host) || self.recover_replica(host) {
             return Task::Idle;
         }
         let state = &self.raft.history[index];

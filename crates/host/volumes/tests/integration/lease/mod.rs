@@ -6,6 +6,7 @@
 
 mod copy;
 mod drbd;
+mod file_system;
 mod hived;
 mod raft;
 pub mod random;
@@ -22,6 +23,8 @@ use world::{Fault, World, first};
 const STEPS: u64 = 3000;
 /// Things that happen until all must be well again.
 const SETTLING: u64 = 4000;
+/// The time between two phases, after which a host may remount again.
+const HOUR: u64 = 3601;
 
 fn initial_state() -> State {
     let state: State = serde_json::from_str(include_str!("../../golden/state-1.json")).unwrap();
@@ -39,6 +42,7 @@ fn run(seed: u64, fault: Option<Fault>, trace: bool) -> World {
         }
     }
     if settle(&mut world) && world.violation.is_none() {
+        world.now += HOUR;
         world.lasting_fault();
     }
     world
@@ -49,6 +53,7 @@ fn run(seed: u64, fault: Option<Fault>, trace: bool) -> World {
 fn settle(world: &mut World) -> bool {
     world.calm = true;
     world.link = true;
+    world.now += HOUR;
     world.note(|| "all is mended".to_owned());
     for host in 0..2 {
         world.hosts[host].reaches_raft = true;
@@ -68,7 +73,7 @@ fn settle(world: &mut World) -> bool {
         let is_held = lease.holder.as_deref() == Some("h0") && lease.epoch == world.raft.epoch;
         let all = lease.current.len() == 2 && is_held && world.failed.or(world.filling).is_none();
         let equal = a.disk.writes == b.disk.writes && a.pending.is_empty();
-        let used = a.role == Role::Primary && !a.frozen && !b.primary();
+        let used = a.role == Role::Primary && !a.frozen && !a.file_system_dead && !b.primary();
         mended = world.connected() && all && equal && used;
         if mended || world.violation.is_some() {
             break;
@@ -181,10 +186,17 @@ fn the_removal_of_a_safeguard_for_acknowledged_writes_is_noticed() {
 
 #[test]
 fn the_removal_of_a_safeguard_against_a_sick_host_is_noticed() {
-    use Fault::{NoResume, NoTakeover, NoWithdrawal, SickHostFences};
-    for fault in [NoWithdrawal, SickHostFences, NoTakeover, NoResume] {
+    use Fault::{NoRemount, NoResume, NoTakeover, NoWithdrawal, SickHostFences};
+    for fault in [
+        NoWithdrawal,
+        SickHostFences,
+        NoTakeover,
+        NoResume,
+        NoRemount,
+    ] {
         caught_as(fault, sick::NO_SERVICE);
     }
+    caught_as(Fault::EndlessRemounts, file_system::REMOUNT_LOOP);
 }
 
 /// Too rare for a random search: the swarm forgets a fence before the peer has noticed the lost connection.

@@ -24,8 +24,17 @@ impl World {
             12..14 => self.hosts[host].hived_hangs = true,
             14..20 => self.hosts[host].handler = None,
             20..40 => self.heal(host),
+            40..45 => self.kill_file_system(host),
+            45..47 => self.starve(host),
             _ => {}
         }
+    }
+
+    /// Memory runs out despite the guard: only the kernel still works, and it kills the fence handler.
+    fn starve(&mut self, host: usize) {
+        self.note(|| format!("h{host} runs out of memory"));
+        let me = &mut self.hosts[host];
+        (me.docker_hangs, me.hived_hangs, me.handler) = (true, true, None);
     }
 
     fn has_spare(&self, host: usize) -> bool {
@@ -180,19 +189,24 @@ impl World {
         // A late fence would leave the other host without a current replica.
         self.raft.queue.clear();
         self.hosts.iter_mut().for_each(|host| host.handler = None);
-        let kinds = 1 + self.random.index(19);
+        let kinds = self.random.index(20);
         self.note(|| format!("lasting faults {kinds:b}"));
-        // The first 15 are all combinations of four faults of the primary. `hived` hangs only with Docker, since
-        // its watchdog restarts it otherwise.
-        let survivor = usize::from(!(16..=18).contains(&kinds));
+        if kinds == 0 || self.random.chance(300) {
+            self.kill_file_system(0);
+        }
+        // The first 16 are all combinations of four faults of the primary. `hived` hangs only with Docker, when
+        // memory runs out, since its watchdog restarts it otherwise.
+        let survivor = usize::from(!matches!(kinds, 0 | 16..=18));
         match kinds {
             16 => self.fail_disk(1),
             17 | 18 => self.power_off(1),
             19 => (self.hosts[0].docker_hangs, self.link) = (true, false),
             _ => {
                 let primary = &mut self.hosts[0];
-                (primary.disk_hangs, primary.docker_hangs) = (kinds & 1 != 0, kinds & 12 != 0);
-                primary.hived_hangs = kinds & 8 != 0;
+                (primary.disk_hangs, primary.docker_hangs) = (kinds & 1 != 0, kinds & 4 != 0);
+                if kinds & 8 != 0 {
+                    self.starve(0);
+                }
                 if kinds & 2 != 0 {
                     self.fail_disk(0);
                 }
@@ -211,7 +225,7 @@ impl World {
             self.hosts[survivor].wanted |= survivor == 0 || !has_label || self.view(1).holder_down;
             let host = &self.hosts[survivor];
             // Only writes after the takeover or the fence count.
-            if !host.primary() || (survivor == 0 && !host.peer_outdated) {
+            if !host.primary() || (survivor == 0 && kinds != 0 && !host.peer_outdated) {
                 start = self.numbers;
             }
             let is_back = self.acked.last() > Some(&start);

@@ -40,6 +40,10 @@ pub enum Fault {
     AbortWithoutKill,
     /// Only the fence handler resumes I/O.
     NoResume,
+    /// A dead file system stays mounted.
+    NoRemount,
+    /// It is remounted however often it dies.
+    EndlessRemounts,
 }
 
 pub const NAMES: [&str; 2] = ["h0", "h1"];
@@ -77,6 +81,8 @@ pub struct World {
     pub trace: Option<Vec<String>>,
     pub promotions: u64,
     pub takeovers: u64,
+    /// The time in seconds, which advances only between the phases of a run.
+    pub now: u64,
 }
 
 impl World {
@@ -107,6 +113,7 @@ impl World {
             trace: trace.then(Vec::new),
             promotions: 0,
             takeovers: 0,
+            now: 0,
         }
     }
 
