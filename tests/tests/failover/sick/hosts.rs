@@ -1,4 +1,4 @@
-//! Faults of a host's daemons and links.
+//! Faults of a host's daemons, memory and links.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -78,16 +78,37 @@ pub fn broken_link(db: &Database) -> Option<Duration> {
     Some(gap)
 }
 
+pub fn leaking_neighbor(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    let container = db.cluster.sh(primary, "container db");
+    let leak = r#"
+        most=$(awk '/MemAvailable/ {print int($2 / 1024) - 100}' /proc/meminfo)
+        docker run -d --network none --name leak $image perl -e \
+            'for ($i = 0; ; $i++) { $a[$i] .= "x"; vec($a[$i], 999999, 8) = 1; sleep 1 if $i > $ARGV[0] && $i % 4 == 0 }' $most"#;
+    let gap = db.under_load(third, || {
+        db.cluster.sh(primary, &format!("{IMAGE}{leak}"));
+        db.wait(
+            primary,
+            "same 137 $(docker inspect -f '{{.State.ExitCode}}' leak)",
+        );
+    });
+    assert_eq!(db.cluster.sh(primary, "container db"), container);
+    let labels = format!(r#"service="leak",host="{primary}",cause="memory""#);
+    db.wait_for_metric(third, &format!("hive_container_kills{{{labels}}} 1"));
+    db.cluster.sh(primary, "docker rm leak");
+    Some(gap)
+}
+
 pub fn no_false_takeover(db: &Database) -> Option<Duration> {
     let Roles { primary, third, .. } = db.roles();
-    let events = "cat /proc/sys/kernel/random/boot_id
+    let events = "cat /proc/sys/kernel/random/boot_id; hived repository metrics | grep ^hive_container_kills || :
         journalctl -q -b -t hived | grep -E 'EVENT=(takeover|overtaken|aborted|disconnected|withdrawn|recovery)' || :";
     let before = db.cluster.everywhere(events);
     let container = db.cluster.sh(primary, "container db");
     // The holes of a sparse file fill the page cache as a large table does.
     let scan = "truncate -s 3G /srv/big; timeout 45 sh -c 'while :; do cat /srv/big; done' >/dev/null; rm /srv/big";
     db.under_load(third, || {
-        (db.cluster).everywhere("systemd-run timeout 45 sha256sum /dev/zero");
+        (db.cluster).everywhere("systemd-run --slice containers timeout 45 sha256sum /dev/zero");
         db.cluster
             .sh(primary, &format!("inside db sh -c \"{scan}\""));
     });

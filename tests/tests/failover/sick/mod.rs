@@ -16,7 +16,8 @@ use database::Database;
 /// Returns the longest time without a commit, if the fault is one that hive recovers from by itself.
 type Case = fn(&Database) -> Option<Duration>;
 
-const CASES: [(&str, &str, Case); 10] = [
+const CASES: [(&str, &str, Case); 11] = [
+    ("O3", "A neighbor leaks memory", hosts::leaking_neighbor),
     ("O6", "The file system dies", storage::dead_file_system),
     ("O4", "dockerd hangs", hosts::hung_docker),
     (
