@@ -36,7 +36,7 @@ pub use standing::takes_part;
 pub use volumes::{Records, Written};
 
 /// TCP port of swarm managers, Docker's own.
-const MANAGER_PORT: u16 = 2377;
+pub(crate) const MANAGER_PORT: u16 = 2377;
 /// Swarm's gossip port.
 pub(crate) const GOSSIP_PORT: u16 = 7946;
 /// Docker itself gives up after this many seconds when it has no leader to ask, so bollard waits longer.

@@ -1,11 +1,10 @@
-//! Moves services with a DRBD 8.4 volume or a virtual IP off a dead host before Swarm marks it down.
+//! Moves services with a DRBD 8.4 volume or a virtual IP off a dead or hung host before Swarm marks it down.
 //!
-//! Every manager probes the kernel of every peer. Once a majority agrees that one is silent, the leader changes node
-//! labels that those services are constrained by. Swarm then replaces their tasks, and the other replica may take the
-//! volume. Neither the volume's lease nor the address's depends on this decision being right.
+//! Every manager [probes](super::probes) the kernel and the dockerd of every peer. Once a majority agrees that one is
+//! silent, the leader changes node labels that those services are constrained by. Swarm then replaces their tasks, and
+//! the other replica may take the volume. Neither the volume's lease nor the address's depends on this being right.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,26 +18,25 @@ use hive_membership::Action;
 use hive_volumes::Module;
 use hive_volumes::eviction::{PROBE, Silences, Witness};
 use hive_volumes::record::document::CONFIG_PREFIX;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::gossip;
+use super::{connections, probes, takeover};
 use crate::failover::Timers;
 use crate::follow::view::{Stage, SwarmView};
 use crate::follow::{engine::Engine, voter, wish};
 use crate::member::site::Hive;
 use crate::peers::{Answers, Questioner};
-use crate::swarm::NodeEntry;
+use crate::swarm::{GOSSIP_PORT, NodeEntry};
 use crate::volumes::host::Host;
 use crate::volumes::locks::locked;
 use crate::volumes::records::{self, is_evicted, short};
 
 /// Where the leader asks a manager how long a host has been silent.
 pub(crate) const PATH: &str = "/v1/silence";
-/// Open in the firewall and unused, so the kernel refuses a probe without waking a process or filling its backlog.
-const CLOSED_PORT: u16 = 7999;
-/// How long [`CLOSED_PORT`] may take before `hived`'s port is tried too.
-const SECOND_PROBE: Duration = Duration::from_millis(100);
+/// Between two probes of a dockerd that responds.
+const DOCKER_INTERVAL: Duration = Duration::from_secs(2);
+/// How much longer than its kernel a dockerd may be silent. A busy one then has as long as Swarm's heartbeats allow.
+const DOCKER_ALLOWANCE: Duration = Duration::from_secs(10);
 /// Shorter silences are not logged.
 const NOTABLE: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(250);
@@ -66,6 +64,7 @@ struct Evictor {
     peers: Questioner,
     timers: Timers,
     silences: Mutex<Silences>,
+    docker_silences: Mutex<Silences>,
 }
 
 /// Starts watching every peer, and returns the handler of [`PATH`].
@@ -78,6 +77,7 @@ pub(crate) fn start(host: &Arc<Host>, hive: &Hive) -> Result<Answers, records::E
         peers,
         timers: Timers::read(&host.paths),
         silences: Mutex::default(),
+        docker_silences: Mutex::default(),
     });
     for (peer, address) in host
         .access()
@@ -85,6 +85,7 @@ pub(crate) fn start(host: &Arc<Host>, hive: &Hive) -> Result<Answers, records::E
         .filter(|(peer, _)| *peer != host.me())
     {
         tokio::spawn(Arc::clone(&evictor).probe(peer.to_owned(), address));
+        tokio::spawn(Arc::clone(&evictor).probe_docker(peer.to_owned(), address));
         tokio::spawn(Arc::clone(&evictor).watch(peer.to_owned(), address));
     }
     Ok(Arc::new(move |_, body| {
@@ -100,14 +101,16 @@ fn log(peer: &str, step: &str, message: &str) {
 
 impl Evictor {
     fn silence(&self, peer: &str) -> Duration {
-        locked(&self.silences).of(peer)
+        let docker = locked(&self.docker_silences).of(peer);
+        let kernel = locked(&self.silences).of(peer);
+        kernel.max(docker.saturating_sub(DOCKER_ALLOWANCE))
     }
 
     async fn probe(self: Arc<Self>, peer: String, address: IpAddr) {
         loop {
             let next = Instant::now() + PROBE;
             if self.host.access().is_raft_member() {
-                let has_responded = kernel_responds(address).await;
+                let has_responded = probes::kernel_responds(address).await;
                 locked(&self.silences).record(
                     &peer,
                     has_responded,
@@ -120,35 +123,61 @@ impl Evictor {
         }
     }
 
+    async fn probe_docker(self: Arc<Self>, peer: String, address: IpAddr) {
+        let hosts = self.host.access().addresses().count();
+        let record =
+            |has_responded| locked(&self.docker_silences).record(&peer, has_responded, hosts);
+        loop {
+            if self.host.access().is_raft_member() {
+                // A dockerd that is not listening is left to Swarm, since it may be restarting.
+                let _ =
+                    probes::wait_for_server((address, GOSSIP_PORT).into(), || record(false)).await;
+            }
+            record(true);
+            sleep(DOCKER_INTERVAL).await;
+        }
+    }
+
     async fn watch(self: Arc<Self>, peer: String, address: IpAddr) {
         loop {
             while self.silence(&peer) < NOTABLE {
                 sleep(PROBE).await;
             }
-            log(
-                &peer,
-                "silent",
-                &format!("has not responded for {NOTABLE:?}"),
+            let message = match locked(&self.silences).of(&peer) < NOTABLE {
+                true => format!(
+                    "has a dockerd that has hung for {:?}",
+                    NOTABLE + DOCKER_ALLOWANCE
+                ),
+                false => format!("has not responded for {NOTABLE:?}"),
+            };
+            log(&peer, "silent", &message);
+            tokio::join!(
+                connections::reject_gossip(address, true),
+                self.handle_outage(&peer, address)
             );
-            tokio::join!(gossip::set_silent(address, true), self.handle_outage(&peer));
             locked(&self.host.evicted).remove(&peer);
             self.host.wake.notify_one();
             self.host.labeler.wake();
             while !self.silence(&peer).is_zero() {
                 sleep(PROBE).await;
             }
-            gossip::set_silent(address, false).await;
+            connections::reject_gossip(address, false).await;
             log(&peer, "returned", "responds again");
         }
     }
 
     /// Returns when the peer responds or Swarm has marked it down.
-    async fn handle_outage(&self, peer: &str) {
-        let mut logged = None;
+    async fn handle_outage(&self, peer: &str, address: IpAddr) {
+        let (mut logged, mut is_closed) = (None, false);
         while !self.silence(peer).is_zero() {
             if self.silence(peer) >= self.timers.eviction {
+                takeover::record_absence(&self.host, peer);
                 // Requests fail until the election is over.
-                let result = match self.host.engine.node_state(peer).await {
+                let state = self.host.engine.node_state(peer).await;
+                if state.is_ok() && !std::mem::replace(&mut is_closed, true) {
+                    tokio::spawn(connections::close_to_manager(address));
+                }
+                let result = match state {
                     Ok(None | Some((_, NodeState::DOWN))) => {
                         return log(peer, "down", "is down in the swarm");
                     }
@@ -250,27 +279,6 @@ impl Evictor {
             Some(body) => serde_json::from_slice(&body).ok().map(Witness::Silence),
             None => Some(Witness::OlderRelease),
         }
-    }
-}
-
-/// A kernel accepts or refuses connections however busy its processes are. Local errors prove nothing.
-async fn kernel_responds(address: IpAddr) -> bool {
-    let probe = async |port: u16, delay: Duration| {
-        if !delay.is_zero() {
-            sleep(delay).await;
-        }
-        match TcpStream::connect((address, port)).await {
-            Err(error) if error.kind() == ErrorKind::HostUnreachable => {
-                std::future::pending().await
-            }
-            _ => true,
-        }
-    };
-    tokio::select! {
-        biased;
-        responds = probe(CLOSED_PORT, Duration::ZERO) => responds,
-        responds = probe(HIVED_PORT, SECOND_PROBE) => responds,
-        () = sleep(PROBE) => false,
     }
 }
 

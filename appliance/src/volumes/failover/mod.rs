@@ -5,14 +5,15 @@
 //! | [`fence`] | The primary | Records that the peer's replica is outdated, so that I/O can resume |
 //! | [`takeover`] | Both replicas | Moves a volume off a host that is still connected |
 //! | [`reboot`] | A former primary | Reboots after another host has taken over |
-//! | [`eviction`], [`gossip`] | Managers | Move services off a dead host before Swarm marks it down |
+//! | [`eviction`], [`probes`], [`connections`] | Managers | Move services off a dead or hung host before Swarm marks it down |
 //! | [`labels`] | The leader | Keeps the node labels that services are constrained by |
 //! | [`replacement`] | The leader | Moves the replicas of a host that stays down, or whose disk stays failed |
 
+mod connections;
 pub(super) mod eviction;
 pub mod fence;
-mod gossip;
 pub(super) mod labels;
+mod probes;
 mod reboot;
 pub(super) mod replacement;
 pub(super) mod takeover;

@@ -25,7 +25,7 @@ use crate::volumes::locks::locked;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// After a step that failed.
 const RETRY: Duration = Duration::from_secs(3);
-/// A longer pause between two mount attempts restarts [`GRACE`], since the peer may have been up meanwhile.
+/// A longer pause between two observations restarts [`GRACE`], since the peer may have been up meanwhile.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// Watches this host's DRBD 8.4 replicas until the process exits.
@@ -187,18 +187,24 @@ pub(in crate::volumes) fn is_due(
     let Some(peer) = peer.filter(|_| record.identity.module == Module::Drbd84) else {
         return false;
     };
-    let (mut absences, now) = (locked(&host.absences), Instant::now());
     if is_peer_live(host, record) != Some(false) {
-        absences.remove(peer);
+        locked(&host.absences).remove(peer);
         return false;
     }
+    let view = upkeep::view(record, here, seen);
+    record_absence(host, peer) >= GRACE
+        && view.is_some_and(|v| takeover::seize(&record.state, &v).is_some())
+}
+
+/// Records that `peer` is down, or would be evicted if there were a leader. Returns for how long that has been so.
+pub(super) fn record_absence(host: &Host, peer: &str) -> Duration {
+    let (mut absences, now) = (locked(&host.absences), Instant::now());
     let (first, last) = absences.entry(peer.to_owned()).or_insert((now, now));
     if now - *last > MAX_PAUSE {
         *first = now;
     }
     *last = now;
-    let view = upkeep::view(record, here, seen);
-    now - *first >= GRACE && view.is_some_and(|v| takeover::seize(&record.state, &v).is_some())
+    now - *first
 }
 
 /// Takes the lease from a connected primary and disconnects. The caller holds the lock, and promotes next.

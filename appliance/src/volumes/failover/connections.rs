@@ -1,14 +1,11 @@
-//! Makes Docker's gossip connections to a silent host fail at once.
-//!
-//! A host that starts its first task in an overlay network synchronizes with every member of that network first, and
-//! waits 10 s for a dead one. That would double the time of a failover.
+//! Makes Docker's connections to a silent host fail instead of waiting.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use hive_system::Program;
 use tokio::task::spawn_blocking;
 
-use crate::swarm::GOSSIP_PORT;
+use crate::swarm::{GOSSIP_PORT, MANAGER_PORT};
 
 /// Docker has dropped a dead member well before this. It also ends a rejection that `hived` could not remove.
 const TIMEOUT: &str = "60s";
@@ -34,11 +31,27 @@ add {element}delete {element}"
     rules
 }
 
-/// Starts or stops rejecting new connections. A failure only slows a failover, so it is logged.
-pub(super) async fn set_silent(address: IpAddr, is_silent: bool) {
+/// Starts or stops rejecting new gossip connections. A failure only slows a failover, so it is logged.
+///
+/// A host that starts its first task in an overlay network synchronizes with every member of that network first, and
+/// waits 10 s for a dead one and 30 s for a hung one.
+pub(super) async fn reject_gossip(address: IpAddr, is_silent: bool) {
     let nft = Program::new("nft").args(["--file", "-"]);
     let nft = nft.stdin(rules(address, is_silent));
     if let Ok(Err(error)) = spawn_blocking(move || nft.output()).await {
         eprintln!("<4>hived: changing the rule for gossip with {address}: {error}");
+    }
+}
+
+/// Closes the connections to a host's manager.
+///
+/// Swarm's agent reports one task state at a time, without a timeout. One report that was forwarded to a lost leader
+/// blocks all later ones until TCP gives up: after 15 minutes, or never if the leader hangs.
+pub(super) async fn close_to_manager(address: IpAddr) {
+    let manager = SocketAddr::from((address, MANAGER_PORT));
+    let ss = Program::new("ss").args(["--kill", "--tcp", "--numeric", "state", "established"]);
+    let ss = ss.args(["dst", &manager.to_string()]);
+    if let Ok(Err(error)) = spawn_blocking(move || ss.output()).await {
+        eprintln!("<4>hived: closing the connections to {manager}: {error}");
     }
 }
