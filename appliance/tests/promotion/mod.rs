@@ -1,5 +1,7 @@
 //! Promotions that fail or stall, and nodes that the operator removes.
 
+mod exchange;
+
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
