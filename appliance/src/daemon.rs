@@ -167,6 +167,7 @@ async fn rounds(
         let root = paths.root().to_owned();
         let backups = spawn_blocking(move || hive_repository::backup::notices(&root)).await?;
         let disks = hive_repository::smart_notices(paths.root());
+        let guard = crate::guard::notice(paths, seen.uptime);
         let found = host.map(volumes::Host::findings).unwrap_or_default();
         if found != published && publish(paths, &found) {
             published.clone_from(&found);
@@ -191,6 +192,7 @@ async fn rounds(
             status.notices.extend_from_slice(&layers);
             status.notices.extend_from_slice(&backups);
             status.notices.extend_from_slice(&disks);
+            status.notices.extend(guard.map(str::to_owned));
             let network = interfaces.borrow().clone();
             status.notices.extend(network.notices);
             status.notices.extend(tunnels.borrow().clone());

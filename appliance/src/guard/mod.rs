@@ -7,6 +7,7 @@
 
 mod cgroup;
 mod disk;
+mod liveness;
 mod log;
 mod policy;
 
@@ -25,6 +26,7 @@ use crate::paths::Paths;
 use cgroup::{Cgroups, SLICE};
 use policy::{Growth, Limits, Pressure};
 
+pub(crate) use liveness::notice;
 pub use log::kills;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -100,6 +102,7 @@ fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
                 Err(error) => eprintln!("<4>killing container {id:.12}: {error}"),
             }
         }
+        liveness::confirm(paths);
         sleep(INTERVAL);
     }
 }
