@@ -16,7 +16,9 @@ const LONGEST_ANSWER: u64 = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum DockerError {
     /// The socket is not there, refuses, or says nothing in time.
-    #[error("Docker is not responding on {socket}: {source}; see `systemctl status docker`")]
+    #[error(
+        "Docker is not responding on {socket}: {source}; see `systemctl status docker`, and run `systemctl restart docker` if it hangs"
+    )]
     Silent {
         /// Path of the socket.
         socket: String,

@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hive_system::{drbd, lvm};
+use hive_volumes::health::findings::DIVERGED_TAG;
 use hive_volumes::repair::{self, Action};
 use hive_volumes::storage::{self, Kind, SnapshotName};
 use hive_volumes::upkeep::{BLANK, Here, Seen};
@@ -47,8 +48,11 @@ pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()
         Action::SetAside => {
             change(lvm::activate(group, name)).await?;
             let query = drbd::generation_identifiers(identity.id, &identity.backing());
-            if !drbd::is_consistent(&host.drbd.query(query).await?) {
+            let identifiers = host.drbd.query(query).await?;
+            if !drbd::is_consistent(&identifiers) {
                 change(lvm::tag(group, name, storage::INCONSISTENT_TAG)).await?;
+            } else if drbd::own_generation(&identifiers).is_some() {
+                change(lvm::tag(group, name, DIVERGED_TAG)).await?;
             }
             let now = calendar::now();
             change(lvm::tag(group, name, &storage::created_tag(now))).await?;
