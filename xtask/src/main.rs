@@ -71,9 +71,7 @@ fn main() -> ExitCode {
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),
-        ["bench", "failover"] => {
-            test::e2e("failover", "postgresql").and_then(|()| test::e2e("sick", "sick::"))
-        }
+        ["bench", "failover"] => test::failover_benchmark(),
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),

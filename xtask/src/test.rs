@@ -179,6 +179,25 @@ pub fn benchmark_of(program: &str, name: &str) -> Result {
     step::run(&mut slow_motion::fitting(command, None))
 }
 
+/// Prints the outage of PostgreSQL for each fault, and compares power failures with the hosts of `HIVE_BASELINE`.
+pub fn failover_benchmark() -> Result {
+    let faults = Selection {
+        program: "tests failover",
+        filter: "sick::",
+        // Hosts that are running already keep the clock that `hive run` gave them.
+        is_cluster: env::var_os("HIVE_CLUSTER").is_none(),
+        environment: &[("HIVE_BOXES", "O3,O4,hived,link,O5,O6,follower,leader")],
+    };
+    with_programs(|parts, outcome, programs, _| {
+        parts.run("faults", || selected(programs, &faults, "", outcome));
+    })?;
+    if env::var_os("HIVE_BASELINE").is_some() {
+        return e2e("failover", "postgresql::");
+    }
+    println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
+    Ok(())
+}
+
 fn until() -> Result<Option<SystemTime>> {
     let Ok(text) = env::var(UNTIL) else {
         return Ok(None);

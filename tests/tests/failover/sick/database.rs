@@ -2,16 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, sleep};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hive_tests::cluster::{Cluster, HOSTS};
 use hive_tests::said;
 use serde_json::Value;
 
 pub const VOLUME: &str = "db_data";
-const PAUSE: Duration = Duration::from_millis(500);
+/// With those of the service `spare`.
+const VOLUMES: usize = 3;
+const INSERT: &str = include_str!("../insert.sh");
+/// Logs the ID and the uptime of each commit. An attempt that is stuck on a lost host delays the next by 2 s.
+const CLIENT: &str = r#"while :; do
+    read -t 2 < <(row=$(timeout 15 bash -e /run/insert.sh 2>/dev/null) && read now _ </proc/uptime &&
+        echo "${row#committed } $now" >>/run/commits)
+    sleep 0.5
+done
+"#;
 const JOURNAL: &str = "cat /proc/drbd; journalctl -q -o short-precise -t hived | tail -n 40";
 
 pub struct Database {
@@ -25,15 +32,6 @@ pub struct Roles {
     pub primary: &'static str,
     pub secondary: &'static str,
     pub third: &'static str,
-}
-
-/// Stops the client also if the fault panics.
-struct Stop<'a>(&'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
 }
 
 impl Database {
@@ -123,12 +121,12 @@ impl Database {
         })
     }
 
-    /// Waits for three managers, a running database, and `hive volumes` to show both volumes with two replicas.
+    /// Waits for three managers, a running database, and `hive volumes` to show all volumes with two replicas.
     pub fn wait_until_healthy(&self) {
         self.cluster.whole();
-        self.eventually("both volumes with two replicas", || {
+        self.eventually("all volumes with two replicas", || {
             let text = said(&self.cluster.hive(&["volumes"]));
-            (text.matches("2 of 2").count() == 2)
+            (text.matches("2 of 2").count() == VOLUMES)
                 .then_some(())
                 .ok_or(text)
         });
@@ -138,10 +136,7 @@ impl Database {
 
     /// Commits a row through the virtual IP.
     fn insert(&self, client: &str) -> Result<(), String> {
-        let script = format!(
-            "timeout 5 bash -e <<'END'\n{}END",
-            include_str!("../insert.sh")
-        );
+        let script = format!("timeout 5 bash -e <<'END'\n{INSERT}END");
         let output = self.cluster.try_sh(client, &script)?;
         self.acknowledge(output.strip_prefix("committed ").unwrap());
         Ok(())
@@ -154,30 +149,49 @@ impl Database {
     /// Runs `fault` while `client` commits rows, and continues until one succeeds afterwards. Returns the longest time
     /// without a commit.
     pub fn under_load(&self, client: &str, fault: impl FnOnce()) -> Duration {
-        let is_done = AtomicBool::new(false);
-        let (last, longest) = (Mutex::new(Instant::now()), Mutex::new(Duration::ZERO));
-        let commit = || {
-            self.insert(client)?;
-            let gap = std::mem::replace(&mut *last.lock().unwrap(), Instant::now()).elapsed();
-            let mut longest = longest.lock().unwrap();
-            *longest = gap.max(*longest);
-            Ok(())
-        };
-        thread::scope(|scope| {
-            let _stop = Stop(&is_done);
-            scope.spawn(|| {
-                while !is_done.load(Ordering::Relaxed) {
-                    let _ = commit();
-                    sleep(PAUSE);
-                }
-            });
-            fault();
-            self.eventually("a commit", commit);
-        });
-        longest.into_inner().unwrap()
+        let start = format!(
+            "cat >/run/insert.sh <<'END'\n{INSERT}END\ncat >/run/client.sh <<'END'\n{CLIENT}END
+             systemctl stop client 2>/dev/null || :; : >/run/commits
+             systemd-run -u client bash /run/client.sh; within 60 test -s /run/commits"
+        );
+        self.cluster.sh(client, &start);
+        fault();
+        // An ID is the start time of its attempt.
+        let end = self.cluster.sh(client, "echo ${EPOCHREALTIME/./}");
+        self.wait(client, &format!("awk '$1 > {end}' /run/commits | grep ."));
+        let log = self
+            .cluster
+            .sh(client, "systemctl stop client; cat /run/commits");
+        let mut times = Vec::new();
+        for (id, time) in log.lines().map(|line| line.split_once(' ').unwrap()) {
+            self.acknowledge(id);
+            times.push(Duration::from_secs_f64(time.parse().unwrap()));
+        }
+        times.sort();
+        times.windows(2).map(|t| t[1] - t[0]).max().unwrap()
     }
 
-    fn query(&self, sql: &str) -> String {
+    pub fn leader(&self) -> String {
+        self.wait(
+            HOSTS[2],
+            "docker node ls | grep Leader | grep -o 'p-hive[0-9]'",
+        )
+    }
+
+    /// Waits until a command of the CLI prints `text`, and returns the rest of that line up to any backtick.
+    pub fn wait_for_output(&self, args: &[&str], text: &str) -> String {
+        self.eventually(text, || {
+            let output = said(&self.cluster.hive(args));
+            let rest = output
+                .split_once(text)
+                .map(|(_, rest)| rest.split(['`', '\n']));
+            rest.and_then(|mut rest| rest.next())
+                .map(str::to_owned)
+                .ok_or(output)
+        })
+    }
+
+    pub fn query(&self, sql: &str) -> String {
         let script = format!("inside db psql -Atc '{sql}'");
         self.eventually(sql, || {
             let lease = self.lease(HOSTS[0], VOLUME)?;

@@ -12,6 +12,46 @@ pub const IS_PRIMARY: &str = "grep ro:Primary/ /proc/drbd";
 pub const IMAGE: &str =
     "image=$(docker images --format '{{.Repository}} {{.ID}}' | awk '$1 ~ /db$/ {print $2; exit}')";
 
+pub fn power_failure(db: &Database) -> Option<Duration> {
+    let Roles { primary, third, .. } = db.roles();
+    let boot = db.boot_id(primary);
+    let gap = db.under_load(third, || {
+        drop(db.cluster.ok(&["fault", "power-cut", primary]))
+    });
+    db.cluster.ok(&["fault", "restore", "--no-wait", primary]);
+    db.wait_for_reboot(primary, &boot);
+    Some(gap)
+}
+
+/// A host without the volume is not rebooted, so its status advises a command.
+pub fn stopped_daemons(db: &Database) -> Option<Duration> {
+    let third = db.roles().third;
+    let sh = |script: &str| db.cluster.sh(third, script);
+    let guard = "$(systemctl show --value -p MainPID hive-guard)";
+    let pid = sh(&format!(
+        "echo {guard}; systemctl kill -s STOP --kill-whom=main hive-guard docker"
+    ));
+    let follow_advice = |command: &str| {
+        db.wait(
+            third,
+            &format!("hived status --json | grep -F 'run `{command}`'"),
+        );
+        sh(command);
+        db.wait(
+            third,
+            &format!("lacks '{command}' \"$(hived status --json)\""),
+        );
+    };
+    follow_advice("systemctl restart docker");
+    db.wait(
+        third,
+        &format!("test {guard} != {pid} && systemctl is-active hive-guard"),
+    );
+    sh("systemctl stop hive-guard; echo 0 >/run/hive/guard.heartbeat");
+    follow_advice("systemctl restart hive-guard");
+    None
+}
+
 pub fn hung_docker(db: &Database) -> Option<Duration> {
     let roles = db.roles();
     let boot = db.boot_id(roles.primary);
@@ -51,19 +91,10 @@ pub fn hung_daemon(db: &Database) -> Option<Duration> {
     Some(gap)
 }
 
+/// The third host is the leader, so the replicas stay connected.
 pub fn broken_link(db: &Database) -> Option<Duration> {
-    let leader = |host| db.wait(host, "docker node ls | grep Leader | grep -o 'p-hive[0-9]'");
-    // With the third host as the leader, the replicas stay connected.
-    let third = db.roles().third;
-    loop {
-        let old = leader(third);
-        if old == third {
-            break;
-        }
-        db.cluster.sh(&old, "systemctl restart docker");
-        db.wait_until_healthy();
-    }
     let roles = db.roles();
+    let third = roles.third;
     let boot = db.boot_id(roles.primary);
     let address = db.cluster.sh(third, "docker info -f '{{.Swarm.NodeAddr}}'");
     let rules = format!(

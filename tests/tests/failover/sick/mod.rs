@@ -11,52 +11,63 @@ use std::time::Duration;
 use hive_tests::Site;
 use hive_tests::cluster::Cluster;
 
-use database::Database;
+use database::{Database, Roles};
+
+/// Which host leads the swarm at the start of a case.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leader {
+    Primary,
+    Third,
+    NotPrimary,
+    Any,
+}
+
+impl Leader {
+    fn is(self, leader: &str, roles: Roles) -> bool {
+        match self {
+            Self::Primary => leader == roles.primary,
+            Self::Third => leader == roles.third,
+            Self::NotPrimary => leader != roles.primary,
+            Self::Any => true,
+        }
+    }
+}
 
 /// Returns the longest time without a commit, if the fault is one that hive recovers from by itself.
-type Case = fn(&Database) -> Option<Duration>;
+type Fault = fn(&Database) -> Option<Duration>;
 
-const CASES: [(&str, &str, Case); 11] = [
-    ("O3", "A neighbor leaks memory", hosts::leaking_neighbor),
-    ("O6", "The file system dies", storage::dead_file_system),
-    ("O4", "dockerd hangs", hosts::hung_docker),
-    (
-        "disk",
-        "The primary's disk fails",
-        storage::failed_primary_disk,
-    ),
-    ("O5", "The primary's disk hangs", storage::hung_disk),
-    (
-        "O7",
-        "A disk fails without quorum",
-        storage::failed_disk_without_quorum,
-    ),
-    (
-        "calm",
-        "Load and a restart of Docker",
-        hosts::no_false_takeover,
-    ),
-    ("hived", "hived hangs", hosts::hung_daemon),
-    ("link", "The link to the leader breaks", hosts::broken_link),
-    (
-        "fence",
-        "The fence handler dies",
-        storage::dead_fence_handler,
-    ),
-    (
-        "replace",
-        "Replicas differ, and a disk stays failed",
-        storage::verify_and_replace,
-    ),
+/// The first case whose leader fits runs next, since moving the leader is slow. [`LAST`] runs last.
+#[rustfmt::skip]
+const CASES: [(&str, &str, Leader, Fault); 17] = [
+    ("O4", "dockerd hangs on the leader", Leader::Primary, hosts::hung_docker),
+    ("leader", "The leader loses power", Leader::Primary, hosts::power_failure),
+    ("link", "The link to the leader breaks", Leader::Third, hosts::broken_link),
+    ("follower", "A follower loses power", Leader::NotPrimary, hosts::power_failure),
+    ("O5", "The primary's disk hangs", Leader::Any, storage::hung_disk),
+    ("O3", "A neighbor leaks memory", Leader::Any, hosts::leaking_neighbor),
+    ("O6", "The file system dies", Leader::Any, storage::dead_file_system),
+    ("hived", "hived hangs", Leader::Any, hosts::hung_daemon),
+    ("O7", "A disk fails without quorum", Leader::Any, storage::failed_disk_without_quorum),
+    ("calm", "Load and a restart of Docker", Leader::Any, hosts::no_false_takeover),
+    ("disk", "The primary's disk fails", Leader::Any, storage::failed_primary_disk),
+    ("fence", "The fence handler dies", Leader::Any, storage::dead_fence_handler),
+    ("accept", "A failed disk is accepted", Leader::Any, storage::accept_failed_disk),
+    ("split", "A replica diverges", Leader::Any, storage::split_brain),
+    ("resyncs", "Three volumes resync", Leader::Any, storage::concurrent_resyncs),
+    ("advice", "Daemons stop on the third host", Leader::Any, hosts::stopped_daemons),
+    (LAST, "Replicas differ, and a disk stays failed", Leader::Any, storage::verify_and_replace),
 ];
+/// It moves the database away from the other volumes.
+const LAST: &str = "replace";
 
-/// A second volume on the database's hosts, which no task mounts.
+/// Further volumes on the database's hosts, which no task mounts.
 const SPARE: &str = "  spare:
     image:
       packages: [postgresql-17]
     replicas: 0
     volumes:
       - {source: spare, target: /srv, type: volume, drbd: {fstype: ext4, size: 32M, diskless: [p-hive2]}}
+      - {source: spare2, target: /opt, type: volume, drbd: {fstype: ext4, size: 32M, diskless: [p-hive2]}}
 ";
 
 fn start() -> Cluster {
@@ -80,9 +91,18 @@ fn postgresql_returns_from_a_sick_host_and_loses_no_row() {
             .is_none_or(|s| s.split(',').any(|s| s == id))
     };
     let mut table = String::new();
-    for (id, title, case) in CASES.into_iter().filter(|case| is_selected(case.0)) {
-        println!("== {id}: {title}");
+    let mut cases = Vec::from_iter(CASES.into_iter().filter(|case| is_selected(case.0)));
+    while !cases.is_empty() {
         database.wait_until_healthy();
+        let (leader, roles) = (database.leader(), database.roles());
+        let next = cases.iter().position(|case| case.2.is(&leader, roles));
+        let Some(next) = next.filter(|next| *next == 0 || cases[*next].0 != LAST) else {
+            println!("== moving the leader from {leader}");
+            database.cluster.sh(&leader, "systemctl restart docker");
+            continue;
+        };
+        let (id, title, _, case) = cases.remove(next);
+        println!("== {id}: {title} (leader {leader}, {roles:?})");
         let gap = case(&database);
         database.check_rows();
         let gap = gap.map_or("-".into(), |gap| format!("{:.0} s", gap.as_secs_f64()));

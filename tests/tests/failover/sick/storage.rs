@@ -4,13 +4,13 @@ use std::fs;
 use std::time::Duration;
 
 use hive_tests::cluster::HOSTS;
-use hive_tests::said;
 
 use super::database::{Database, Roles, VOLUME};
 use super::hosts::{IMAGE, IS_PRIMARY};
 
 const FAIL_DISK: &str = "dmsetup wipe_table --force drbdvg-db_data";
 const IS_SUSPENDED: &str = "grep -E 'ro:Primary/Unknown .* s[-a-z]{5}$' /proc/drbd";
+const DIVERGED: &str = "hive_volume_diverged_replicas";
 
 fn series(metric: &str, host: &str, value: u32) -> String {
     format!(r#"{metric}{{volume="{VOLUME}",host="{host}"}} {value}"#)
@@ -94,12 +94,7 @@ pub fn failed_disk_without_quorum(db: &Database) -> Option<Duration> {
     db.wait_for_reboot(secondary, &boots[1]);
     db.wait_for_reboot(third, "");
     let advice = format!("hive volumes accept {VOLUME} --on {secondary}");
-    db.eventually(&advice, || {
-        let text = said(&cluster.hive(&["doctor", "volumes"]));
-        text.contains(&advice)
-            .then(|| println!("{text}"))
-            .ok_or(text)
-    });
+    db.wait_for_output(&["doctor", "volumes"], &advice);
     assert!(cluster.try_sh(secondary, IS_PRIMARY).is_err());
     assert_eq!(
         db.lease(third, VOLUME).unwrap()["current"],
@@ -112,6 +107,72 @@ pub fn failed_disk_without_quorum(db: &Database) -> Option<Duration> {
         secondary,
         "lacks HiveFailedDisk \"$(ls /sys/firmware/efi/efivars)\"",
     );
+    None
+}
+
+/// The primary continues without the secondary's disk, and is then lost. The operator gives up its last rows.
+pub fn accept_failed_disk(db: &Database) -> Option<Duration> {
+    let Roles {
+        primary,
+        secondary,
+        third,
+    } = db.roles();
+    let (cluster, boot) = (&db.cluster, db.boot_id(primary));
+    cluster.sh(secondary, FAIL_DISK);
+    db.query("INSERT INTO kept VALUES (-1)");
+    db.wait(
+        primary,
+        "grep -E 'ro:Primary/Unknown .* r[-a-z]{5}$' /proc/drbd",
+    );
+    db.query("INSERT INTO kept VALUES (-1)");
+    cluster.ok(&["fault", "power-cut", primary]);
+    cluster.sh(secondary, "lvchange --refresh drbdvg/db_data");
+    db.wait(secondary, "drbdadm dstate db_data | grep -v ^Diskless");
+    let follow = |command: &str| {
+        let rest = db.wait_for_output(&["doctor", "volumes"], &format!("hive {command}"));
+        let command = format!("{command}{rest} --yes");
+        cluster.ok(&Vec::from_iter(command.split_whitespace()));
+    };
+    follow("volumes accept");
+    db.wait(secondary, IS_PRIMARY);
+    cluster.ok(&["fault", "restore", "--no-wait", primary]);
+    db.wait_for_reboot(primary, &boot);
+    db.wait_for_metric(third, &series(DIVERGED, primary, 1));
+    assert_eq!(db.query("SELECT count(*) FROM kept WHERE id = -1"), "0");
+    follow("volumes snapshot delete");
+    db.wait_for_metric(third, &series(DIVERGED, primary, 0));
+    None
+}
+
+/// A replica is promoted and written by hand, while `hived` on its host is stopped.
+pub fn split_brain(db: &Database) -> Option<Duration> {
+    let Roles {
+        secondary, third, ..
+    } = db.roles();
+    let gap = db.under_load(third, || {
+        let script = "systemctl stop hived; drbdadm disconnect --force db_data
+            minor=$(drbdadm sh-minor db_data); drbdsetup disk-options $minor --fencing=dont-care
+            drbdadm primary --force db_data
+            dd if=/dev/urandom of=/dev/drbd$minor bs=4k count=64 oflag=direct
+            within 10 drbdadm secondary db_data; drbdadm disk-options db_data; sleep 5; systemctl start hived";
+        db.cluster.sh(secondary, script);
+        db.wait_for_metric(third, &series(DIVERGED, secondary, 1));
+    });
+    db.wait_until_healthy();
+    let rest = db.wait_for_output(&["status"], "`hive volumes snapshot delete");
+    let command = format!("volumes snapshot delete{rest} --yes");
+    db.cluster.ok(&Vec::from_iter(command.split_whitespace()));
+    db.wait_for_metric(third, &series(DIVERGED, secondary, 0));
+    Some(gap)
+}
+
+pub fn concurrent_resyncs(db: &Database) -> Option<Duration> {
+    let script = r#"drbdadm disk-options --c-plan-ahead=0 --resync-rate=250k all; drbdadm invalidate all
+        states() { [ "$(grep -o 'cs:[A-Za-z]*' /proc/drbd | sort | xargs)" = "$1" ]; }
+        within 30 states 'cs:PausedSyncT cs:SyncTarget cs:SyncTarget'
+        drbdadm disk-options all
+        within 120 states 'cs:Connected cs:Connected cs:Connected'"#;
+    db.cluster.sh(db.roles().secondary, script);
     None
 }
 
