@@ -8,6 +8,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use hive_access::jobs::scheduler;
 use hive_inventory::node::NodeStatus;
 use hive_volumes::health::findings::{self, Findings};
 use tokio::runtime;
@@ -82,6 +83,8 @@ async fn work(paths: Paths) -> io::Result<()> {
     if let (Place::Hive(hive), Some(host)) = (place(known), &host) {
         let silences = volumes::start_eviction(host, &hive).map_err(io::Error::other)?;
         questions.insert(volumes::SILENCE_PATH, silences);
+        let engine = hive_access::Engine(paths.docker.clone());
+        std::thread::spawn(move || scheduler::run(&engine, |error| eprintln!("hived: {error}")));
         let voter = voter::Service::new(&paths);
         questions.insert(voter::PATH, voter.serve(&paths, hive.config.me)?);
         let answers = follow::answer::answers(&paths, views.clone(), voter);

@@ -150,6 +150,9 @@ pub enum Command {
     Alerts(commands::alerts::Alerts),
     /// Run a command in a service's container
     Exec(commands::exec::Exec),
+    /// Run one-off jobs and show the results of scheduled ones
+    #[command(subcommand)]
+    Job(commands::job::Job),
     /// Copy files to or from a service's container
     Cp(commands::cp::Cp),
     /// Revert a service to its previous definition

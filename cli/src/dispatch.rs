@@ -81,6 +81,7 @@ fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode>
         Command::Alerts(alerts) => alerts.run(&global),
         Command::Backup(backup) => backup.run(&global),
         Command::Exec(exec) => exec.run(&global),
+        Command::Job(job) => job.run(&global),
         Command::Cp(cp) => cp.run(&global),
         Command::Rebalance(rebalance) => rebalance.run(&global),
         Command::Stack(stack) => stack.run(&global),

@@ -128,6 +128,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance follow_engines").only("sets::"),
         all("tests rollout").only("sets::").cluster(),
     ]),
+    ("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
+        all("appliance access").only("jobs::"),
+    ]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
     ]),

@@ -47,6 +47,7 @@ hived handover begin | end
                          drain this node for a reboot, or reactivate it (hive-handover.service)
 hived health serve | stop
                          respond to a load balancer's health checks, or fail them (hive-health.service)
+hived jobs supported     succeed, to show that this image runs scheduled jobs
 hived access …           the forced ssh command of viewers and deployers
 hived repository …       run backups, log collection and monitoring
 hived fence-peer         fence the other replica (DRBD's fence-peer handler)
@@ -90,6 +91,7 @@ fn main() -> ExitCode {
         ["guard", "kills"] => hive_appliance::guard::kills(&paths)
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
+        ["jobs", "supported"] => Ok(()),
         ["disks"] => mirrored_disk::run(&paths),
         ["wireguard-wait"] => hive_appliance::wireguard::wait(&paths).and_then(|text| say(&text)),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),

@@ -4,6 +4,7 @@
 
 mod firewall;
 mod health;
+mod jobs;
 mod keys;
 mod retire;
 mod stage;

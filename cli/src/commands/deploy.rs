@@ -14,8 +14,9 @@ use crate::error::Result;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Changes nothing but the tags, and waits for the tasks. Exits with status 1 if an update is rolled \
-     back, pauses or times out. `hive apply` restores the inventory's tag unless `keep_running_tag` lists the service."
+    after_help = "Runs the services' `pre_deploy` jobs, changes nothing but the tags, and waits for the tasks. Exits with \
+     status 1 if a job fails, or if an update is rolled back, pauses or times out. \
+     `hive apply` restores the inventory's tag unless `keep_running_tag` lists the service."
 )]
 pub struct Deploy {
     /// A service and its new tag, optionally followed by @sha256:DIGEST

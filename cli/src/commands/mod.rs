@@ -33,6 +33,7 @@ pub mod init;
 pub mod initialize_services;
 pub mod install_collection;
 pub mod inventory;
+pub mod job;
 pub mod keys;
 pub mod listing;
 pub mod lock;

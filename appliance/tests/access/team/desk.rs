@@ -4,10 +4,21 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use hive_testkit::Namespace;
+use hive_testkit::{Namespace, missing, skip};
 
 use crate::stage::{Stage, stdout};
 
+pub const PROGRAMS: [&str; 9] = [
+    "dockerd",
+    "docker",
+    "docker-registry",
+    "rsyslogd",
+    "sshd",
+    "ssh-agent",
+    "sftp",
+    "git",
+    "busybox",
+];
 /// A manager, a worker, and a repository host outside the swarm.
 const DEFINITION: &str = "plugin: hive_inventory
 name: test
@@ -56,9 +67,8 @@ pub struct Team {
 }
 
 impl Team {
-    /// A running stage without `operators`, which alice created.
-    pub fn start() -> Self {
-        let stage = Stage::with_sshd(DEFINITION);
+    fn boot(definition: &str) -> Self {
+        let stage = Stage::with_sshd(definition);
         let desk = Namespace::start(&["-n", "-p"], &["sleep", "infinity"]);
         stage.connect("desk", &desk);
         let team = Self { stage, desk };
@@ -70,13 +80,58 @@ impl Team {
                  git config --global user.name {name}; git config --global user.email {name}@example.test"
             ));
         }
-        let site = team.site("alice");
         team.ok(
             "alice",
             "ip address add 10.77.0.200/24 dev eth0; ip link set eth0 up; ip link set lo up
             mv ../../inventory ../../.hive .; mkdir inventory/group_vars; echo .hive >.gitignore
             hive seed p-hive0",
         );
+        team
+    }
+
+    /// A running stage with one further setting, or `None` if the test is skipped.
+    pub fn without_services(setting: &str) -> Option<Self> {
+        if let Some(reason) = missing(&PROGRAMS) {
+            skip(reason);
+            return None;
+        }
+        let (common, _) = DEFINITION.split_once("number_of_managers").unwrap();
+        let team = Self::boot(&format!("{common}{setting}\n"));
+        team.ok("alice", "hive setup-hosts --timeout 300");
+        Some(team)
+    }
+
+    /// Gives clones of such a stage to ci, a deployer of `web`, and vera, a viewer.
+    pub fn share_with_roles(&self) {
+        self.add("alice", "admin");
+        self.add("ci", "deployer, services: [web]");
+        self.add("vera", "viewer");
+        self.ok(
+            "alice",
+            "git init -q -b main; hive operators sync; git add -A; git commit -qm start",
+        );
+        for who in ["ci", "vera"] {
+            self.ok(who, "git clone -q ../../alice/site .");
+        }
+    }
+
+    /// Runs `work` while a host's `hived` rejects a subcommand, as an older release does.
+    pub fn without_subcommand(&self, host: usize, name: &str, work: impl FnOnce()) {
+        self.stage.sh(
+            host,
+            &format!(
+                "sed '1a test \"$1\" != {name} || set -- unknown' /usr/bin/hived >/run/older
+             chmod +x /run/older; mount --bind /run/older /usr/bin/hived"
+            ),
+        );
+        work();
+        self.stage.sh(host, "umount -l /usr/bin/hived");
+    }
+
+    /// A running stage without `operators`, which alice created.
+    pub fn start() -> Self {
+        let team = Self::boot(DEFINITION);
+        let site = team.site("alice");
         fs::write(site.join("inventory/services.yml"), SERVICES).unwrap();
         fs::write(site.join("inventory/group_vars/services.yml"), DEFAULTS).unwrap();
         team.ok("alice", "hive setup-hosts --timeout 300");

@@ -1,6 +1,6 @@
 //! Several operators with their own clones and ssh keys work on one stage.
 
-mod desk;
+pub mod desk;
 mod locking;
 mod membership;
 mod roles;
@@ -15,18 +15,7 @@ use desk::Team;
 #[test]
 #[ignore = "suite teams"]
 fn a_team_runs_a_stage_from_clones() {
-    let programs = [
-        "dockerd",
-        "docker",
-        "docker-registry",
-        "rsyslogd",
-        "sshd",
-        "ssh-agent",
-        "sftp",
-        "git",
-        "busybox",
-    ];
-    if let Some(reason) = missing(&programs) {
+    if let Some(reason) = missing(&desk::PROGRAMS) {
         return skip(reason);
     }
     let team = Team::start();

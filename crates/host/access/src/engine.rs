@@ -31,6 +31,29 @@ pub enum Error {
     Refused(String),
 }
 
+impl Error {
+    /// Whether the request may succeed later or through another manager. A write may have been applied.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::Io(_) | Self::Json(_) | Self::Docker(500.., _) => true,
+            Self::Docker(_, message) => message.contains("out of sequence"),
+            Self::Refused(_) => false,
+        }
+    }
+}
+
+/// The query that filters a list.
+pub(crate) fn filter(key: &str, value: &str) -> String {
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b".-_".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    format!(
+        "filters={}",
+        String::from_iter(json!({key: [value]}).to_string().bytes().map(encode))
+    )
+}
+
 /// The result of a request.
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -69,13 +92,29 @@ impl Config {
 impl Engine {
     /// Sends a request, such as `GET /info`. The response ends with the connection.
     pub(crate) fn send(&self, target: &str, body: &str) -> io::Result<UnixStream> {
+        self.send_with(target, "", body)
+    }
+
+    fn send_with(&self, target: &str, headers: &str, body: &str) -> io::Result<UnixStream> {
+        let request =
+            docker_http::request(target, body).replacen("\r\n", &format!("\r\n{headers}"), 1);
         let mut stream = UnixStream::connect(&self.0)?;
-        stream.write_all(docker_http::request(target, body).as_bytes())?;
+        stream.write_all(request.as_bytes())?;
         Ok(stream)
     }
 
     pub(crate) fn call<T: DeserializeOwned>(&self, target: &str, body: &str) -> Result<T> {
-        let (mut stream, mut response) = (self.send(target, body)?, String::new());
+        self.call_with(target, "", body)
+    }
+
+    /// Each line of `headers` ends with CRLF.
+    pub(crate) fn call_with<T: DeserializeOwned>(
+        &self,
+        target: &str,
+        headers: &str,
+        body: &str,
+    ) -> Result<T> {
+        let (mut stream, mut response) = (self.send_with(target, headers, body)?, String::new());
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.read_to_string(&mut response)?;
         let closed = || io::Error::other("Docker closed the connection");
@@ -93,8 +132,8 @@ impl Engine {
 
     /// The configs that have this label.
     pub(crate) fn configs(&self, label: &str) -> Result<Vec<Config>> {
-        let filters = format!("%7B%22label%22:%5B%22{label}%22%5D%7D");
-        let configs: Option<_> = self.call(&format!("GET /configs?filters={filters}"), "")?;
+        let configs: Option<_> =
+            self.call(&format!("GET /configs?{}", filter("label", label)), "")?;
         Ok(configs.unwrap_or_default())
     }
 

@@ -5,7 +5,7 @@ use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 
 use crate::engine::{Engine, Error, Result};
 use crate::history::{self, Entry, Outcome};
+use crate::jobs::{self, Execution, Progress};
 use crate::key_list;
 use crate::lock::{Attempt, Holder, Lock, POLL, RENEWAL};
 use crate::operators::{Operator, Role, authorized_keys_file};
@@ -214,7 +215,12 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
         }
     }
     let (mut entry, mut done) = (Entry::new(lock.holder(), Outcome::Failed), Vec::new());
-    let result = release::run(engine, &request.targets, &mut done).and_then(|()| {
+    let result = release::prepare(engine, &request.targets).and_then(|jobs| {
+        for job in jobs {
+            entry.changes.push(job.note());
+            pre_deploy(engine, job, &mut lock, &outcome)?;
+        }
+        release::run(engine, &request.targets, &mut done)?;
         entry.outcome = Outcome::Unfinished;
         writeln!(io::stdout(), "{}", serde_json::to_string(&done)?)?;
         let start = Instant::now();
@@ -230,7 +236,37 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
         }
         Ok(())
     });
-    entry.changes = done.iter().filter_map(Released::note).collect();
+    entry.changes.extend(done.iter().filter_map(Released::note));
     let recorded = history::append(engine, &entry, false);
     result.and(lock.release(engine)).and(recorded)
+}
+
+/// Follows a job while renewing the lock. If the client disconnects, the job continues and nothing is released.
+fn pre_deploy(
+    engine: &Engine,
+    mut job: Execution,
+    lock: &mut Lock,
+    client: &Receiver<Outcome>,
+) -> Result<()> {
+    let mut renewed = Instant::now();
+    loop {
+        let progress = job.step(engine);
+        for event in job.take_events() {
+            io::stderr().write_all(event.bytes())?;
+        }
+        if client.recv_timeout(jobs::POLL).is_ok() {
+            return Err(Error::Refused("the release was cancelled".into()));
+        }
+        if renewed.elapsed() >= RENEWAL {
+            renewed = Instant::now();
+            if let Ok(Attempt::Lost) = lock.attempt(engine) {
+                return Err(Error::Refused(format!(
+                    "the stage lock expired during the {job}; no service was changed"
+                )));
+            }
+        }
+        if let Progress::Finished(outcome) = progress? {
+            return job.require_success(&outcome);
+        }
+    }
 }

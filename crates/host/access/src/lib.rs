@@ -2,10 +2,12 @@
 //!
 //! Seeds list the [`operators`] in a [`key_list`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
 //! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
+//! [`jobs`] run before a release, on a schedule or on request.
 
 mod engine;
 pub mod gate;
 pub mod history;
+pub mod jobs;
 pub mod key_list;
 pub mod lock;
 pub mod operators;

@@ -2,10 +2,12 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 
+use hive_inventory::jobs::RUNNER_LABEL;
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, Error, Result};
 use crate::history;
+use crate::jobs::SETTINGS_PREFIX;
 use crate::operators::is_name;
 
 const MAX_HEAD: u64 = 16 << 10;
@@ -31,7 +33,13 @@ const CONTAINER: [&str; 10] = [
 /// Removed wherever they occur: driver options, plugin settings and the command of a health check.
 const REMOVED: [&str; 4] = ["Options", "DriverOpts", "PluginSpec", "Test"];
 /// Prefixes of the labels whose values are shown.
-const LABELS: [&str; 3] = ["HIVE_", "com.docker.stack.", "hive.owner"];
+const LABELS: [&str; 5] = [
+    "HIVE_",
+    "com.docker.stack.",
+    "hive.owner",
+    SETTINGS_PREFIX,
+    RUNNER_LABEL,
+];
 
 #[derive(Debug, PartialEq, Eq)]
 enum Route {

@@ -5,7 +5,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::engine::{Engine, Error, Result, Version};
+use crate::engine::{Engine, Error, Result};
+use crate::jobs::{Execution, Service};
 use crate::operators::is_name;
 
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
@@ -96,29 +97,7 @@ pub fn repository(image: &str) -> &str {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Service {
-    #[serde(rename = "ID")]
-    id: String,
-    version: Version,
-    spec: Value,
-}
-
 impl Service {
-    /// Docker would also accept a prefix of another service's ID.
-    fn named(engine: &Engine, name: &str) -> Result<Self> {
-        let services: Vec<Self> = engine.call("GET /services", "")?;
-        let found = services
-            .into_iter()
-            .find(|service| service.spec["Name"] == name);
-        found.ok_or_else(|| {
-            Error::Refused(format!(
-                "the swarm has no service `{name}`; an administrator creates it with `hive apply`"
-            ))
-        })
-    }
-
     fn released(&self, target: &Target) -> Released {
         let running = self
             .spec
@@ -134,8 +113,9 @@ impl Service {
     }
 }
 
-/// Checks all targets, then updates each service and adds it to `done`.
-pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Result<()> {
+/// Checks all targets. Returns the `pre_deploy` jobs that have to succeed before [`run`].
+pub fn prepare(engine: &Engine, targets: &[Target]) -> Result<Vec<Execution>> {
+    let mut jobs = Vec::new();
     for (index, target) in targets.iter().enumerate() {
         if targets[..index]
             .iter()
@@ -146,7 +126,8 @@ pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Res
                 target.service
             )));
         }
-        let released = Service::named(engine, &target.service)?.released(target);
+        let mut service = Service::named(engine, &target.service)?;
+        let released = service.released(target);
         // The "tag" would select any image of the host.
         if repository(&released.image) == "sha256" {
             return Err(Error::Refused(format!(
@@ -156,8 +137,15 @@ pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Res
         }
         if released.changed {
             check_exists(engine, &released.image)?;
+            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = released.image.into();
+            jobs.extend(Execution::pre_deploy(service.spec)?);
         }
     }
+    Ok(jobs)
+}
+
+/// Updates each service and adds it to `done`.
+pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Result<()> {
     for target in targets {
         done.push(update(engine, target)?);
     }

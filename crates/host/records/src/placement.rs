@@ -9,6 +9,7 @@ use bollard::models::{
     ServiceSpecUpdateConfigOrderEnum, TaskState,
 };
 use bollard::query_parameters::{ListServicesOptions, ListTasksOptions};
+use hive_inventory::jobs::{JOBS_LABEL, is_runner};
 use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::sets::{Availability, Cluster, Node, Service};
 
@@ -36,6 +37,10 @@ pub fn service(spec: &ServiceSpec, is_mirrored: impl Fn(&str) -> bool) -> Servic
             .cloned()
             .collect(),
         is_concurrent: replicas > 1
+            || spec
+                .labels
+                .as_ref()
+                .is_some_and(|labels| labels.contains_key(JOBS_LABEL))
             || mode.global.is_some()
             || mode.global_job.is_some()
             || (mode.replicated_job.as_ref()).is_some_and(|job| job.max_concurrent > Some(1))
@@ -100,7 +105,8 @@ pub async fn cluster(
     for found in docker.list_services(None::<ListServicesOptions>).await? {
         let spec = found.spec.unwrap_or_default();
         let service = service(&spec, |name| records.volumes.contains_key(name));
-        if !service.volumes.is_empty() {
+        // A job follows its service, and must not influence the placement.
+        if !service.volumes.is_empty() && !is_runner(&spec.labels) {
             indexes.insert(found.id, cluster.services.len());
             cluster.services.push(service);
         }
@@ -159,6 +165,7 @@ mod tests {
             (replicas(2), (true, false)),
             (json!({"Mode": {"Global": {}}}), (true, false)),
             (json!({"Mode": {"ReplicatedJob": {}}}), (false, true)),
+            (json!({"Labels": {JOBS_LABEL: "true"}}), (true, false)),
             (
                 json!({"UpdateConfig": {"Order": "start-first"}}),
                 (true, false),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hive_access::jobs::PRE_DEPLOY;
 use hive_inventory::follow::AddressState;
 use hive_inventory::volumes::VolumesReport;
 
@@ -35,6 +36,8 @@ metrics! {
     MISSING "hive_service_missing_replicas" ["service"] "Desired tasks that are not running";
     USABLE_HOSTS "hive_service_usable_hosts" ["service"] "Hosts that can run a service with mirrored volumes now";
     FAILOVER_BLOCKED "hive_service_failover_blocked" ["service", "host", "cause"] "Why a service with fewer than two usable hosts cannot run on this one";
+    JOB_FAILED "hive_job_failed" ["name"] "Whether the last run of the scheduled job failed";
+    JOB_MISSED "hive_job_missed" ["name"] "Whether the job missed a run in the last hour, or has not succeeded since it missed one";
     DRBD_HEALTHY "hive_drbd_healthy" ["volume", "host"] "Whether the DRBD resource is connected and up to date";
     OUT_OF_SYNC "hive_drbd_out_of_sync_bytes" ["volume", "host"] "Out-of-sync data";
     REPLICAS_DIFFER "hive_drbd_replicas_differ" ["volume", "host"] "Whether connected, up-to-date replicas have out-of-sync blocks";
@@ -194,6 +197,17 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         *samples.at(RUNNING, &[name]) = running as f64;
         *samples.at(DESIRED, &[name]) = replicas.desired_tasks as f64;
         *samples.at(MISSING, &[name]) = replicas.desired_tasks.saturating_sub(running) as f64;
+    }
+    let jobs = stage.reports().find_map(|(_, report)| report.jobs.as_ref());
+    for job in jobs
+        .into_iter()
+        .flatten()
+        .filter(|job| job.job != PRE_DEPLOY)
+    {
+        // Prometheus reserves the label `job`.
+        let name = format!("{}/{}", job.service, job.job);
+        *samples.at(JOB_FAILED, &[&name]) = job.has_failed().into();
+        *samples.at(JOB_MISSED, &[&name]) = job.missed.is_some().into();
     }
     for service in stage.failover() {
         *samples.at(USABLE_HOSTS, &[&service.service]) = service.usable.len() as f64;

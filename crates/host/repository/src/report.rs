@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hive_access::{Engine, jobs};
 use hive_inventory::disk::RUN_STATUS;
+use hive_inventory::jobs::RUNNER_LABEL;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
 use hive_system::{docker_http, heartbeat};
@@ -42,6 +44,8 @@ pub struct Report {
     pub failover: Option<Vec<Readiness>>,
     /// The past faults of the host's volumes.
     pub volume_findings: Findings,
+    /// `None` unless the host is a manager with quorum.
+    pub jobs: Option<Vec<jobs::Overview>>,
 }
 
 /// A running container of a service.
@@ -71,6 +75,10 @@ impl Report {
         if host.me.member.is_some() {
             report.tasks = tasks(host).unwrap_or_default();
             report.services = services(host).ok();
+            if report.services.is_some() {
+                report.jobs =
+                    jobs::overview(&Engine(host.path(DOCKER_SOCKET)), jiff::Timestamp::now()).ok();
+            }
             report.images = images(host).ok();
             let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
             report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
@@ -217,11 +225,19 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
     #[serde(rename_all = "PascalCase")]
     struct Spec {
         name: String,
+        labels: Option<BTreeMap<String, IgnoredAny>>,
     }
     let services: Vec<Service> = docker_get(host, "/services?status=true")?;
     let long_running = services
         .into_iter()
-        .filter(|service| service.job_status.is_none());
+        .filter(|service| service.job_status.is_none())
+        .filter(|service| {
+            !service
+                .spec
+                .labels
+                .iter()
+                .any(|labels| labels.contains_key(RUNNER_LABEL))
+        });
     Ok(long_running
         .map(|service| (service.spec.name, service.service_status))
         .collect())

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bollard::models::{Service, Task, TaskState};
+use hive_inventory::jobs::is_runner;
 use serde::{Deserialize, Serialize};
 
 use crate::swarm::Node;
@@ -33,7 +34,10 @@ pub(crate) fn replicas(
         nodes.any(|node| node.is_up && task.node_id.as_ref() == Some(&node.id))
     };
     let count = |service: &Service| {
-        let spec = service.spec.as_ref()?;
+        let spec = service
+            .spec
+            .as_ref()
+            .filter(|spec| !is_runner(&spec.labels))?;
         let own = || tasks.iter().filter(|task| task.service_id == service.id);
         // A task that waits out its restart delay is wanted too.
         let wanted = || {

@@ -13,6 +13,7 @@ pub mod firewall;
 pub mod follow;
 pub mod image;
 pub mod install;
+pub mod jobs;
 pub mod kills;
 pub mod mirror;
 pub mod node;

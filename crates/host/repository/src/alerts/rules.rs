@@ -38,6 +38,8 @@ const RULES: &[Rule] = rules! {
     HiveServiceShort MISSING Above(0.0), Some("service"), "service {} is short of replicas";
     HiveServiceCannotFailOver USABLE_HOSTS Below(2.0), Some("service"), "service {} cannot fail over";
     HiveContainerKilled CONTAINER_KILLS Above(0.0), Some("service"), "a container of {} was killed for exhausting a resource in the last hour";
+    HiveJobFailed JOB_FAILED Is(1.0), Some("name"), "job {} failed";
+    HiveJobMissed JOB_MISSED Is(1.0), Some("name"), "job {} missed a run";
     HiveVirtualIpMisplaced VIP_HOLDERS IsNot(1.0), Some("address"), "virtual IP {} is not on exactly one host";
     HiveLogErrors LOG_ERRORS Above(0.0), Some("service"), "service {} logged errors in the last 8 hours";
     HiveVolumeDegraded DRBD_HEALTHY Is(0.0), Some("volume"), "volume {} is degraded";

@@ -52,7 +52,15 @@ tests:
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="2", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
       - {series: 'hive_container_kills{job="j", instance="1", service="a", host="a", cause="memory"}', values: _x5 1+0x4 stale}
       - {series: 'hive_container_kills{job="j", instance="2", service="a", host="a", cause="memory"}', values: _x5 1+0x4 stale}
+      - {series: 'hive_job_failed{job="j", instance="1", name="a/b"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_job_missed{job="j", instance="1", name="a/b"}', values: 0+0x4 1+0x4 0+0x4}
     alert_rule_test:
+      - {alertname: HiveJobFailed, eval_time: 6m}
+      - {alertname: HiveJobFailed, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, name: a/b}, exp_annotations: {summary: 'job a/b failed'}}]}
+      - {alertname: HiveJobFailed, eval_time: 13m}
+      - {alertname: HiveJobMissed, eval_time: 6m}
+      - {alertname: HiveJobMissed, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, name: a/b}, exp_annotations: {summary: 'job a/b missed a run'}}]}
+      - {alertname: HiveJobMissed, eval_time: 13m}
       - {alertname: HiveContainerKilled, eval_time: 6m}
       - {alertname: HiveContainerKilled, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'a container of a was killed for exhausting a resource in the last hour'}}]}
       - {alertname: HiveContainerKilled, eval_time: 13m}

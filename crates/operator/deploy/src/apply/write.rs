@@ -116,6 +116,16 @@ async fn service<M: Managers>(
     })
 }
 
+/// The specification that a step writes to its service. Its secrets and configs must exist.
+pub async fn service_spec<M: Managers>(
+    swarm: &mut Swarm<M>,
+    step: &Step,
+) -> Result<ServiceSpec, Cause> {
+    let mut spec = step.target.spec.as_deref().cloned().unwrap_or_default();
+    fill_in(swarm, &mut spec, &mut Ids::default()).await?;
+    Ok(spec)
+}
+
 /// The library carries versions as 32 bits.
 pub fn version_number(version: u64) -> Result<i32, bollard::errors::Error> {
     i32::try_from(version).map_err(|_| {

@@ -22,6 +22,7 @@ use crate::deployment::connected::{Connected, told};
 use crate::deployment::waiting;
 use crate::error::{CommandError, Result};
 use crate::phase_context::Context;
+use crate::workloads::jobs::follow;
 use crate::{output, remote, ssh_files};
 
 const CONNECT_TIMEOUT: u64 = 20;
@@ -40,6 +41,10 @@ pub fn deploy(
             ssh_files::config_file(&context.private),
         );
         if !ssh_files::is_restricted(&config) {
+            for job in release::prepare(&Engine(link.socket().to_owned()), &targets)? {
+                follow::pre_deploy(&cluster, job).await?;
+            }
+            let link = cluster.manager().await;
             let mut done = Vec::new();
             let result = release::run(&Engine(link.socket().to_owned()), &targets, &mut done);
             done.iter()
@@ -81,7 +86,7 @@ pub fn deploy(
         result
     };
     session::run_part(work, || {
-        "interrupted; an update that has started continues, and the same command waits for it"
+        "interrupted; a job or an update that has started continues, and the same command waits for it"
             .into()
     })
 }

@@ -4,6 +4,7 @@ pub mod cluster;
 pub mod deployment;
 pub mod desired;
 pub mod images;
+pub mod jobs;
 pub mod rebalance;
 pub mod roles;
 pub mod stack;

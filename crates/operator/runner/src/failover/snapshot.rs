@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, ensure};
 use bollard::Docker;
 use bollard::models::{self, NodeState, Reachability, TaskState};
+use hive_inventory::jobs::is_runner;
 
 /// Hosts and services are keyed by name.
 #[derive(Debug, Clone, Default)]
@@ -80,7 +81,10 @@ impl Snapshot {
             };
             let tasks: Vec<Task> = own.clone().filter_map(wanted).collect();
             let ran_once = tasks.is_empty() && own.clone().any(is_complete);
-            if (mode.global.is_some() || replicas > Some(0)) && !ran_once {
+            if (mode.global.is_some() || replicas > Some(0))
+                && !ran_once
+                && !is_runner(&spec.labels)
+            {
                 snapshot
                     .services
                     .insert(spec.name.unwrap_or_default(), Service { replicas, tasks });

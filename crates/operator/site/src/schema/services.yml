@@ -48,6 +48,20 @@ service:
   ignore_error: [string or list of string, "Regular expressions for exceptions to `monitor_error`"]
   backup_scripts: [list of backup, What to back up and how to restore it]
   initialize_roles: [string or list of string, Ansible roles to apply in the running service]
+  pre_deploy: [string or list of string or pre_deploy, Command that must succeed in the new image before the service changes]
+  jobs: [map of job, Scheduled jobs by name]
+
+pre_deploy:
+  command: [string or list of string, "Required. Replaces the service's command"]
+  needs: [string or list of string, Services to deploy and wait for first]
+  timeout: [string, Time after which the job is stopped; default 1h]
+
+job:
+  command: [string or list of string, "Required. Replaces the service's command"]
+  schedule: [string, Required. Cron expression with five fields]
+  timezone: [string, "Time zone of the schedule, such as Asia/Tokyo; default UTC"]
+  timeout: [string, Time after which a run is stopped; default 1h]
+  catch_up: [string, "How late a run may start after an outage; default 10m, at least 1m"]
 
 image:
   from: [string, "Base image; set exactly one of `from`, `build` and `packages`"]

@@ -12,7 +12,7 @@ use super::mounts::{self, Declared};
 use super::ports::{self, Wanted};
 use super::surroundings::Surroundings;
 use super::{
-    backup, capabilities, connection, image, json_text, logging, mode, placement, resources,
+    backup, capabilities, connection, image, jobs, json_text, logging, mode, placement, resources,
     standalone, ulimits, validate, values,
 };
 use crate::yaml::fields::Fields;
@@ -61,7 +61,7 @@ pub(crate) const VARIABLES: &[&str] = &[
     "working_dir",
 ];
 /// Attributes that only a definition can give.
-const OTHERS: &[&str] = &["available_on", "ports", "volumes"];
+const OTHERS: &[&str] = &["available_on", "jobs", "ports", "pre_deploy", "volumes"];
 
 /// How long a container may take to stop, unless the definition says otherwise: docker's own default.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -71,6 +71,7 @@ pub(crate) struct Draft {
     pub service: Service,
     pub ports: Vec<Wanted>,
     pub volumes: Vec<Declared>,
+    pub needs: jobs::Needs,
 }
 
 /// Whether all attributes are known; said of services of other stages, too.
@@ -214,6 +215,7 @@ pub(crate) fn read(
     if let Some(entry) = fields.entry("sysctls") {
         validate::sysctls(&entry.node, report);
     }
+    let needs = jobs::read(&fields, name, &mut service.labels, report);
     service.image = image?;
     if standalone {
         standalone::complete(&mut service);
@@ -222,6 +224,7 @@ pub(crate) fn read(
         service,
         ports,
         volumes,
+        needs,
     })
 }
 

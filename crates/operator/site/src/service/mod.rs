@@ -8,7 +8,7 @@
 //! | [`model`] | what a service is, once it is read |
 //! | `definitions` | the top level of the files; what is on which stage |
 //! | `attributes`, `standalone` | the attributes of a service and their defaults |
-//! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup` | single attributes |
+//! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup`, `jobs` | single attributes |
 //! | `networks`, `materials`, `volumes` | networks, secrets and configs, volumes |
 //! | [`device_ids`], [`port_numbers`] | numbers that are kept between runs |
 //! | `elsewhere`, `published`, `clashes` | numbers that other stages ask for; ports that two services want |
@@ -26,6 +26,7 @@ mod elsewhere;
 pub(crate) mod evaluate;
 mod image;
 mod image_base;
+mod jobs;
 mod json_text;
 mod lifecycle;
 mod logging;
@@ -174,6 +175,7 @@ pub(crate) fn read(
             drafts.insert(definition.name, draft);
         }
     }
+    jobs::check_needs(&drafts, &sorted(&services, &[]), report);
     let elsewhere = Elsewhere::read(&all.services, &drafts, around);
     let declared = all.services.iter();
     let declared = declared.flat_map(|definition| match drafts.get(definition.name) {

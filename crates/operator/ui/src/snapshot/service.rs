@@ -19,7 +19,8 @@ use super::{Host, HostState, Mode, Mount, Phase, Port, Service, Share, Task, Upd
 pub const CONCEALED: &str = "(concealed)";
 
 /// Parts of label names, without signs between words, whose values are concealed.
-const CREDENTIALS: [&str; 12] = [
+const CREDENTIALS: [&str; 13] = [
+    "hivejobcommand",
     "password",
     "passwd",
     "passphrase",

@@ -8,6 +8,7 @@ use bollard::models::{LocalNodeState, SystemInfo};
 use bollard::query_parameters::{
     ListNetworksOptions, ListNodesOptions, ListServicesOptionsBuilder, ListTasksOptions,
 };
+use hive_inventory::jobs::is_runner;
 use tokio::try_join;
 
 use super::now;
@@ -118,13 +119,19 @@ pub async fn look(docker: &Docker, target: &str) -> Result<Snapshot, Trouble> {
         return Err(trouble);
     }
     let services = ListServicesOptionsBuilder::default().status(true).build();
-    let (nodes, services, tasks, networks) = try_join!(
+    let (nodes, mut services, mut tasks, networks) = try_join!(
         docker.list_nodes(None::<ListNodesOptions>),
         docker.list_services(Some(services)),
         docker.list_tasks(None::<ListTasksOptions>),
         docker.list_networks(None::<ListNetworksOptions>),
     )
     .map_err(trouble)?;
+    // A finished job would look like a service that lacks its replica.
+    for runner in services.extract_if(.., |service| {
+        service.spec.iter().any(|spec| is_runner(&spec.labels))
+    }) {
+        tasks.retain(|task| task.service_id != runner.id);
+    }
     Ok(Snapshot::of(&Lists {
         taken_at,
         engine,

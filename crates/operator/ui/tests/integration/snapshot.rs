@@ -44,7 +44,7 @@ fn a_swarm_in_order_has_no_problems() {
 fn nothing_that_may_be_secret_reaches_the_page() {
     let mut swarm = Swarm::new(1);
     swarm.running("web", 1, json!({
-        "Labels": {"traefik.http.middlewares.a.basicauth.users": "admin:S3CRET", "db.PASSWORD": "S3CRET", "caddy.basic_auth.bob": "S3CRET", "team": "shop"},
+        "Labels": {"traefik.http.middlewares.a.basicauth.users": "admin:S3CRET", "db.PASSWORD": "S3CRET", "caddy.basic_auth.bob": "S3CRET", "team": "shop", "hive.job-command.a": "b"},
         "TaskTemplate": {
             "LogDriver": {"Name": "splunk", "Options": {"splunk-token": "S3CRET"}},
             "ContainerSpec": {
@@ -68,6 +68,7 @@ fn nothing_that_may_be_secret_reaches_the_page() {
     assert_eq!(web.environment, ["EMPTY", "PASSWORD", "URL"]);
     assert_eq!(web.secrets, ["db-password-1a2b3c4d"]);
     assert_eq!(web.configs, ["nginx-1a2b3c4d"]);
+    assert_eq!(web.labels["hive.job-command.a"], "(concealed)");
     assert_eq!(web.labels["team"], "shop");
     assert_eq!(web.labels["db.PASSWORD"], "(concealed)");
     assert_eq!(web.log_driver.as_deref(), Some("splunk"));

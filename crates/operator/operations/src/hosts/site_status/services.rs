@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEnum, TaskState};
+use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
 use super::{HostStatus, failover, has_quorum};
@@ -135,7 +136,12 @@ fn read(
 pub fn problems(swarm: &Running) -> Vec<Problem> {
     let rows = rows::rows(swarm, true);
     let problem = |service: &Service| {
-        let mode = service.spec.as_ref()?.mode.as_ref()?;
+        let mode = service
+            .spec
+            .as_ref()
+            .filter(|spec| !is_runner(&spec.labels))?
+            .mode
+            .as_ref()?;
         let current = || swarm.of_service(service).filter(|task| is_current(task));
         let wanted = match (&mode.replicated, &mode.global) {
             (Some(replicated), _) => u64::try_from(replicated.replicas.unwrap_or(1)).ok()?,

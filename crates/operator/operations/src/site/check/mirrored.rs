@@ -1,6 +1,7 @@
 //! Checks mirrored volumes and the services that mount them.
 
 use hive_deploy::desired::Desired;
+use hive_site::service::model::{Mode, UpdateOrder};
 use hive_volumes::plan::{self, Request, There};
 use hive_volumes::sets::{self, Node, Service};
 
@@ -54,6 +55,13 @@ impl Stage<'_> {
             return None;
         }
         let defined = &self.services.services[&service.name];
+        // A job is meant to share the volumes of its service.
+        let order = defined.update.as_ref().and_then(|update| update.order);
+        if matches!(defined.mode, Mode::Replicated(None | Some(0 | 1)))
+            && order != Some(UpdateOrder::StartFirst)
+        {
+            return None;
+        }
         let volume = service.volumes.first()?;
         let finding = Finding::warning(format!(
             "service `{}` can run several tasks at once, and all of them write to volume {volume} on one host",

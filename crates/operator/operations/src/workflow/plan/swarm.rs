@@ -20,6 +20,7 @@ use crate::mirrored::sets::{self, Inventory, Sets};
 use crate::pending::Pending;
 use crate::phase_context::Context;
 use crate::volumes::nfs;
+use crate::workloads::jobs;
 use crate::{repository, site_status};
 
 /// Compares the site with the running swarm.
@@ -150,6 +151,8 @@ fn add_steps(
             .iter()
             .filter_map(Change::of_step),
     );
+    plan.notes
+        .extend(jobs::deployment::notes(&steps, &wanted.services)?);
     for left in steps.leftovers.iter().filter(|left| !is_listed(left.kind)) {
         let remedy = if is_about_services {
             "; --prune removes it"

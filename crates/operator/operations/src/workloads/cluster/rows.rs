@@ -2,6 +2,7 @@
 
 use bollard::models::{NodeState, Service, Task, TaskState};
 use hive_deploy::from_site::mirrored::DRIVER;
+use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
 use crate::cluster::tasks::{Running, is_current, service_name, state};
@@ -171,7 +172,10 @@ fn explained(error: &str, host: &str) -> String {
 
 /// Services that have no task at all, a sentence each.
 pub fn without_tasks(running: &Running) -> Vec<String> {
-    let idle = |service: &&Service| !running.of_service(service).any(is_current);
+    let idle = |service: &&Service| {
+        !running.of_service(service).any(is_current)
+            && !service.spec.iter().any(|spec| is_runner(&spec.labels))
+    };
     let note = |service: &Service| {
         let mode = service.spec.as_ref().and_then(|s| s.mode.as_ref());
         let replicas = mode.and_then(|m| m.replicated.as_ref()?.replicas);

@@ -22,11 +22,27 @@ pub async fn carry_out<M: Managers>(
     account: &Account,
     ended: &mut Vec<Ended>,
 ) -> Result<()> {
-    refuse_blocked(plan)?;
+    carry_out_part(swarm, plan, (0, count(plan)), inputs, account, ended).await
+}
+
+/// The number of steps that change something.
+pub(crate) fn count(plan: &Plan) -> usize {
     let quiet = |step: &&Step| !matches!(step.action, Action::Unchanged | Action::Elsewhere);
-    let all = plan.steps.iter().filter(quiet).count();
+    plan.steps.iter().filter(quiet).count()
+}
+
+/// Like [`carry_out`], for the part of a plan with `all` steps that follows `earlier` of them.
+pub(crate) async fn carry_out_part<M: Managers>(
+    swarm: &mut Swarm<M>,
+    plan: &Plan,
+    (earlier, all): (usize, usize),
+    inputs: &Inputs<'_>,
+    account: &Account,
+    ended: &mut Vec<Ended>,
+) -> Result<()> {
+    refuse_blocked(plan)?;
     account.is(State::CarryingOut {
-        done: 0,
+        done: earlier,
         all,
         now: None,
     });
@@ -42,7 +58,7 @@ pub async fn carry_out<M: Managers>(
     let done = apply::apply(swarm, plan, inputs, &mut report);
     match done.await {
         Ok(_) => Ok(()),
-        Err(stopped) => Err(explain(stopped, all)),
+        Err(stopped) => Err(explain(stopped, earlier, all)),
     }
 }
 
@@ -88,8 +104,8 @@ fn tell(ended: &Ended) {
     }
 }
 
-fn explain(stopped: Stopped, all: usize) -> CommandError {
-    let done = stopped.done.len();
+fn explain(stopped: Stopped, earlier: usize, all: usize) -> CommandError {
+    let done = earlier + stopped.done.len();
     let far = match done {
         0 => "nothing was changed before it".to_owned(),
         done => format!("{done} of {all} steps were done before it"),

@@ -6,6 +6,7 @@ use bollard::Docker;
 use bollard::query_parameters::{ListImagesOptions, ListServicesOptions};
 use futures_util::future::join_all;
 use hive_deploy::images::PullState;
+use hive_inventory::jobs::is_runner;
 use hive_records::placement;
 use hive_volumes::sets::readiness::has_image;
 
@@ -52,6 +53,9 @@ pub(crate) async fn find(connected: &mut Connected<'_>) -> Result<Vec<Missing>> 
     let references = references(&connected.engines).await;
     let mut missing = Vec::new();
     for spec in services.iter().flat_map(|service| &service.spec) {
+        if is_runner(&spec.labels) {
+            continue;
+        }
         let service = placement::service(spec, |_| false);
         for (host, local) in &references {
             let mut own = nodes.iter().filter(|node| node.host == *host);

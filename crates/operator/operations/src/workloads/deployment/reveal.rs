@@ -18,7 +18,9 @@ const PRIVATE: [&str; 8] = [
 ];
 
 /// The attributes among them that hive sets itself or interprets, in the same notation, or with `*` for any rest.
-const DERIVED: [&str; 22] = [
+const DERIVED: [&str; 24] = [
+    "labels.hive.jobs",
+    "labels.hive.job.",
     "labels.hive.owner",
     "labels.com.docker.stack.",
     "container_labels.com.docker.stack.",

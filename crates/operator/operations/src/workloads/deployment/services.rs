@@ -20,6 +20,7 @@ use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::pending::Pending;
 use crate::phase_context::Context;
+use crate::workloads::jobs::{self, deployment::Deployment};
 use crate::{confirmation, output, repository};
 
 /// How a deployment went, for programs.
@@ -179,7 +180,27 @@ async fn in_swarm(
         needs.check_volumes(&wanted.services, &actual)?;
     }
     carrying_out::refuse_blocked(&plan)?;
+    let inputs = Inputs {
+        desired: &wanted.desired,
+        images: &images,
+        request: &request,
+        credentials: &wanted.credentials,
+        hosts: &connected.engines,
+    };
+    let deployment = Deployment {
+        cluster: &cluster,
+        plan: &plan,
+        services: &wanted.services,
+        actual: &actual,
+        inputs: &inputs,
+        account,
+        timeout: how.waiting.timeout,
+    };
+    deployment.check_hosts(context.stage).await?;
     if options.check {
+        for note in jobs::deployment::notes(&plan, &wanted.services)? {
+            output::say(&note);
+        }
         return Ok(());
     }
     if options.destroy && !plan.is_empty() {
@@ -196,15 +217,8 @@ async fn in_swarm(
         let names = created.map(|service| service.name.clone());
         Pending::update(&context.private, |pending| pending.initialize.extend(names))?;
     }
-    let inputs = Inputs {
-        desired: &wanted.desired,
-        images: &images,
-        request: &request,
-        credentials: &wanted.credentials,
-        hosts: &connected.engines,
-    };
     let done = &mut report.steps;
-    carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
+    deployment.apply(&mut connected.swarm, done).await?;
     let deployed = |name: &String| {
         rebuilt.contains(name) && (options.limit.is_empty() || options.limit.contains(name))
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bollard::models::{
     Node, NodeSpecAvailabilityEnum, NodeState, Service, ServiceUpdateStatusStateEnum, TaskState,
 };
+use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
 use crate::cluster::tasks::{Running, is_current, node_name, service_name, state};
@@ -39,6 +40,7 @@ pub fn findings(running: &Running) -> Vec<Finding> {
         .services
         .iter()
         .filter(|service| replicas(service).is_some())
+        .filter(|service| !service.spec.iter().any(|spec| is_runner(&spec.labels)))
         .map(|service| finding(running, service))
         .collect();
     found.sort_by(|a, b| a.service.cmp(&b.service));
