@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
+use hive_inventory::jobs::is_runner;
 use hive_operations::args::Global;
 use hive_operations::cluster::{self, json, session};
 use hive_operations::deployment::account::{Account, State};
@@ -65,6 +66,12 @@ impl Rollback {
                 names => format!("it has {}", names.join(", ")),
             };
             return Err(Usage(format!("the swarm has no service `{name}`; {has}")).into());
+        }
+        if is_runner(&actual.services[name].spec.labels) {
+            return Err(anyhow::anyhow!(
+                "service {name} runs a job, and a rollback would repeat or stop a run"
+            )
+            .into());
         }
         let link = cluster.manager().await;
         match json::ask(link.socket(), &format!("GET /services/{name}"), "").await {

@@ -1,12 +1,14 @@
 //! Jobs, with the CLI, `hived` and the site registry.
 
 mod elections;
+mod maintenance;
 mod one_off;
 mod pre_deploy;
 mod schedules;
 
 use std::fs;
 
+use hive_inventory::jobs::RUNNER_LABEL;
 use hive_testkit::wait;
 use serde_json::Value;
 
@@ -70,6 +72,16 @@ impl Team {
             println!("{job}");
             condition(job).then(|| job.clone())
         })
+    }
+
+    /// Replaces the stored state of the job `SERVICE_JOB`.
+    fn set_state(&self, job: &str, state: &Value) {
+        self.stage.wait_until(
+            0,
+            &format!(
+                "docker service update -d --label-add '{RUNNER_LABEL}={state}' hive-job-{job}"
+            ),
+        );
     }
 
     /// Sends SIGTERM to a command once a shared file has `count` lines, and returns its output.

@@ -2,9 +2,8 @@
 
 use std::fs;
 
-use hive_inventory::jobs::RUNNER_LABEL;
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::team::desk::{Team, assert_has};
 
@@ -30,15 +29,6 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
 HTTPServer(("", 8080), Handler).serve_forever()
 "#;
-
-fn set_state(team: &Team, job: &str, state: &Value) {
-    team.stage.sh(
-        0,
-        &format!(
-            "docker service update -d --label-add '{RUNNER_LABEL}={state}' hive-job-web_{job}"
-        ),
-    );
-}
 
 fn wait_for_alert(team: &Team, status: &str, alert: &str, job: &str) {
     team.stage.wait_until(
@@ -78,7 +68,7 @@ fn each_rule_of_a_schedule_holds_and_raises_its_alert() {
     team.stage.sh(0, "systemctl stop hived");
     let state = json!({"schedule": format!("{cron} Asia/Tokyo"), "position": past - SignedDuration::from_mins(10)});
     for job in ["stuck", "late", "strict"] {
-        set_state(&team, job, &state);
+        team.set_state(&format!("web_{job}"), &state);
     }
     assert_has(
         &team.ok("alice", "hive job ls"),
@@ -107,7 +97,7 @@ fn each_rule_of_a_schedule_holds_and_raises_its_alert() {
     team.job("strict", |job| job["runs"][0]["outcome"] == "cancelled");
     wait_for_alert(&team, "resolved", "HiveJobFailed", "late");
 
-    set_state(&team, "stuck", &json!("damaged"));
+    team.set_state("web_stuck", &json!("damaged"));
     let remedy = "hive docker service rm hive-job-web_stuck";
     assert_has(&team.ok("alice", "hive job ls"), &[remedy]);
     team.ok("alice", remedy);

@@ -11,6 +11,8 @@ use super::state::{Active, elapsed};
 use super::{Job, Outcome};
 use crate::{Engine, Error, Result};
 
+/// A service label that defers its scheduled runs. A restore sets it while it replaces the data.
+pub const PAUSED_LABEL: &str = "hive.jobs-paused";
 const INTERVAL: Duration = Duration::from_secs(5);
 /// After this many seconds, the client of an idle one-off runner is gone.
 const ABANDONED: u64 = 600;
@@ -102,7 +104,8 @@ fn start_if_due(engine: &Engine, swarm: &Swarm, service: &Service, name: &str) -
         };
     };
     let neighbor = runner::neighbor(engine, swarm, service, &service.spec)?;
-    if runner.is_stopping(engine, swarm)?
+    if service.spec["Labels"][PAUSED_LABEL].is_string()
+        || runner.is_stopping(engine, swarm)?
         || neighbor
             .as_ref()
             .is_some_and(|task| !swarm.is_reachable(task))

@@ -8,6 +8,8 @@ use std::io::Write as _;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use hive_access::jobs::runner;
+
 use super::job::{self, Job, Source};
 use super::journal::{self, Entry, Journal, Progress};
 use super::place::{self, Place};
@@ -289,13 +291,27 @@ impl<'a> Restore<'a> {
             volumes.extend(entry.volumes.clone());
         }
         let mut services = swarm.services()?;
-        services.retain(|name, _| names.contains(name));
+        // A job may have started since the restore was planned.
+        let is_runner = |name: &str| {
+            names
+                .iter()
+                .any(|service| name.starts_with(&runner::name(service, "")))
+        };
+        services.retain(|name, _| names.contains(name) || is_runner(name));
         for (name, service) in &services {
-            if let Some(scale) = service.scale.filter(|scale| *scale != Scale::Replicas(0)) {
+            // A repeated restore must keep the scale that the first one recorded.
+            let has_active_jobs = service.has_jobs && !self.journal.stopped.contains_key(name);
+            if let Some(scale) = service
+                .scale
+                .filter(|scale| has_active_jobs || *scale != Scale::Replicas(0))
+            {
                 self.journal.stopped.insert(name.clone(), scale);
                 self.save()?;
                 log(format_args!("{name}: stopping the service"));
                 swarm.stop(name, scale)?;
+            }
+            if service.has_jobs && service.scale.is_some() {
+                swarm.pause_jobs(name)?;
             }
         }
         for (peer, _) in stage.reports().filter(|(peer, _)| peer.member.is_some()) {
@@ -455,6 +471,7 @@ impl<'a> Restore<'a> {
         }
         (self.journal.entries, self.journal.stopped) = (open, stopped);
         self.save()?;
+        started.retain(|_, scale| *scale != Scale::Replicas(0));
         let is_written = |entry: &&Entry| entry.progress == Progress::Written;
         for entry in closed.iter().filter(is_written) {
             for name in entry.services.iter().filter(|n| started.contains_key(*n)) {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use hive_access::jobs::scheduler::PAUSED_LABEL;
+use hive_inventory::jobs::{JOBS_LABEL, RUNNER_LABEL};
 use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::de::IgnoredAny;
@@ -78,6 +80,7 @@ pub struct Service {
     pub mounts: Vec<Mount>,
     /// `None` for a job.
     pub scale: Option<Scale>,
+    pub has_jobs: bool,
 }
 
 pub type Services = BTreeMap<String, Service>;
@@ -123,6 +126,7 @@ impl Swarm {
             name: String,
             task_template: Template,
             mode: Mode,
+            labels: Option<BTreeMap<String, IgnoredAny>>,
         }
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "PascalCase")]
@@ -154,9 +158,13 @@ impl Swarm {
         let service = |line| {
             let spec: Spec = serde_json::from_str(line)?;
             let replicas = spec.mode.replicated.map(|r| Scale::Replicas(r.replicas));
+            let labels = spec.labels.unwrap_or_default();
             let service = Service {
                 mounts: spec.task_template.container_spec.mounts,
-                scale: replicas.or(spec.mode.global.map(|_| Scale::Global)),
+                scale: replicas
+                    .or(spec.mode.global.map(|_| Scale::Global))
+                    .filter(|_| !labels.contains_key(RUNNER_LABEL)),
+                has_jobs: labels.contains_key(JOBS_LABEL),
             };
             Ok((spec.name, service))
         };
@@ -183,6 +191,13 @@ impl Swarm {
         self.run(&[&update, options, &[service]].concat()).map(drop)
     }
 
+    /// Defers the service's scheduled jobs until [`Self::start`].
+    pub fn pause_jobs(&self, service: &str) -> Result {
+        let pause = || self.update(service, &["--label-add", PAUSED_LABEL]);
+        // The swarm's own write may conflict once.
+        pause().or_else(|_| pause())
+    }
+
     pub fn stop(&self, service: &str, scale: Scale) -> Result {
         match scale {
             Scale::Replicas(_) => self.update(service, &["--replicas=0"]),
@@ -192,8 +207,14 @@ impl Swarm {
 
     pub fn start(&self, service: &str, scale: Scale) -> Result {
         match scale {
-            Scale::Replicas(count) => self.update(service, &[&format!("--replicas={count}")])?,
-            Scale::Global => self.update(service, &["--constraint-rm", NO_NODE])?,
+            Scale::Replicas(count) => self.update(
+                service,
+                &[&format!("--replicas={count}"), "--label-rm", PAUSED_LABEL],
+            )?,
+            Scale::Global => self.update(
+                service,
+                &["--constraint-rm", NO_NODE, "--label-rm", PAUSED_LABEL],
+            )?,
         }
         // Otherwise `hive rollback` would return to the stopped definition. The swarm's own write may conflict once.
         self.update(service, &[])
