@@ -109,6 +109,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         );
         tokio::spawn(crate::operators::run(paths.clone(), seed.clone()));
     }
+    crate::usage::start(paths.clone());
     crate::disk_growth::start(paths.clone());
     tokio::spawn(crate::host_ports::run(paths.clone()));
     let member = member::run(seed, paths.clone(), decided, view, questions);

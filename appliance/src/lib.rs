@@ -45,5 +45,6 @@ pub mod peers;
 pub mod swarm;
 mod time_sync;
 pub mod unix_socket;
+pub mod usage;
 pub mod volumes;
 pub mod wireguard;

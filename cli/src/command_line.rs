@@ -141,6 +141,8 @@ pub enum Command {
     Bundle(commands::bundle::Bundle),
     /// List service tasks and their errors
     Ps(commands::ps::Ps),
+    /// Show the CPU and memory usage of hosts and services
+    Top(commands::top::Top),
     /// Show the logs of a service
     Logs(commands::logs::Logs),
     /// Run, list, fetch and restore backups

@@ -77,6 +77,7 @@ fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode>
         Command::Images(images) => images.run(&global),
         Command::Bundle(bundle) => bundle.run(&global),
         Command::Ps(ps) => ps.run(&global),
+        Command::Top(top) => top.run(&global),
         Command::Logs(logs) => logs.run(&global),
         Command::Alerts(alerts) => alerts.run(&global),
         Command::Backup(backup) => backup.run(&global),

@@ -62,8 +62,8 @@ impl Subcommand {
             }
             (
                 _,
-                "status" | "ps" | "logs" | "ui" | "vips" | "volumes" | "history" | "backup list"
-                | "job ls" | "job logs",
+                "status" | "ps" | "top" | "logs" | "ui" | "vips" | "volumes" | "history"
+                | "backup list" | "job ls" | "job logs",
             ) => Need::Role(Role::Viewer),
             ("deploy", _) => Need::Role(Role::Deployer),
             (

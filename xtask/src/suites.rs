@@ -131,6 +131,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
         all("appliance access").only("jobs::"),
     ]),
+    ("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
+        all("appliance access").only("usage::"),
+    ]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
     ]),

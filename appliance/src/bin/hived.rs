@@ -15,6 +15,7 @@ hived                    run as the node's daemon (hived.service)
 hived status             show the status of this host
 hived status --json      print it as JSON
 hived status --follow    print a line of JSON for each change, until standard input is closed
+hived usage              print the CPU and memory usage of this host and its services as JSON
 hived found --without HOST… [--even-if-granted]
                          bootstrap the swarm although these nodes are unreachable
 hived recover            recreate the swarm with this host as its only manager
@@ -92,6 +93,9 @@ fn main() -> ExitCode {
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
         ["jobs", "supported"] => Ok(()),
+        ["usage"] => hive_appliance::usage::latest(&paths)
+            .map_err(|e| e.to_string())
+            .and_then(|text| say(&text)),
         ["disks"] => mirrored_disk::run(&paths),
         ["wireguard-wait"] => hive_appliance::wireguard::wait(&paths).and_then(|text| say(&text)),
         ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),

@@ -9,3 +9,4 @@ mod keys;
 mod retire;
 mod stage;
 mod team;
+mod usage;

@@ -58,6 +58,7 @@ pub mod stack;
 pub mod status;
 pub mod support;
 pub mod test;
+pub mod top;
 pub mod ui;
 pub mod upgrade;
 pub mod variables;

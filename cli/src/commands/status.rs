@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// How long `--watch` reuses the state of the services, since it costs a login.
 const SERVICES_MAX_AGE: Duration = Duration::from_secs(10);
 /// What clears a terminal and puts the cursor in its corner (ECMA-48).
-const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
+pub(super) const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 
 /// Arguments.
 #[derive(Debug, clap::Args)]

@@ -1,4 +1,4 @@
-//! Feeds the page with what the hosts report: volumes, virtual IPs, backups and images.
+//! Feeds the page with what the hosts report: volumes, virtual IPs, backups, images and usage.
 
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hive_operations::mirrored::reports;
 use hive_operations::repository::Remote;
-use hive_operations::site_status::{self, HostStatus};
+use hive_operations::site_status::{self, HostStatus, usage};
 use hive_repository::backup::Listing;
 use hive_repository::request::Request;
 use hive_site::Stage;
@@ -21,6 +21,7 @@ const BACKUP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Updates the board from background threads until the process exits.
 pub fn follow(context: ContextFolder, stage: Stage, board: Arc<Board>) {
+    follow_usage(context.clone(), stage.clone(), board.clone());
     let (sender, listings) = mpsc::channel();
     let remote = Remote::repository(&context, &stage).map_err(|error| error.last_cause());
     thread::spawn(move || {
@@ -59,6 +60,25 @@ pub fn follow(context: ContextFolder, stage: Stage, board: Arc<Board>) {
                 images: hosts.iter().map(image).collect(),
             });
             following.wait(STATUS_INTERVAL);
+        }
+    });
+}
+
+/// Each query costs a login on every host, so it is made only while a page is open.
+fn follow_usage(context: ContextFolder, stage: Stage, board: Arc<Board>) {
+    thread::spawn(move || {
+        loop {
+            let usage = board.watched().then(|| {
+                usage::query(&context, &stage).unwrap_or_else(|error| {
+                    stage
+                        .hosts()
+                        .iter()
+                        .map(|host| (host.short_name().to_owned(), Err(error.last_cause())))
+                        .collect()
+                })
+            });
+            board.set_usage(usage);
+            thread::sleep(usage::INTERVAL);
         }
     });
 }

@@ -115,7 +115,11 @@ fn dispatch(engine: &Engine, operator: &Operator) -> Result<ExitCode> {
     };
     let command = std::env::var("SSH_ORIGINAL_COMMAND").unwrap_or_default();
     match command.as_str() {
-        "hived status" | "hived status --json" | "hived status --follow" | "hived guard kills" => {
+        "hived status"
+        | "hived status --json"
+        | "hived status --follow"
+        | "hived guard kills"
+        | "hived usage" => {
             return relay(&command, None);
         }
         REPOSITORY => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hive_access::jobs::PRE_DEPLOY;
 use hive_inventory::follow::AddressState;
+use hive_inventory::usage::HostUsage;
 use hive_inventory::volumes::VolumesReport;
 
 use crate::host::{Host, short_name};
@@ -30,6 +31,13 @@ macro_rules! metrics {
 metrics! {
     HOST_UP "hive_host_up" ["host"] "Whether the host responds";
     HOST_READY "hive_host_ready" ["host"] "Whether the host is ready";
+    HOST_CPUS "hive_host_cpus" ["host"] "CPUs of the host";
+    HOST_CPUS_USED "hive_host_cpus_used" ["host"] "Busy CPUs over five seconds";
+    HOST_MEMORY "hive_host_memory_bytes" ["host"] "Memory of the host";
+    HOST_MEMORY_USED "hive_host_memory_used_bytes" ["host"] "Memory that is not available";
+    HOST_MEMORY_SPARE "hive_host_memory_spare_bytes" ["host"] "Memory that further containers could use";
+    SERVICE_CPUS "hive_service_cpus_used" ["service", "host"] "CPUs that the tasks kept busy over five seconds";
+    SERVICE_MEMORY "hive_service_memory_bytes" ["service", "host"] "Memory of the tasks that cannot be reclaimed";
     QUORUM "hive_swarm_quorum" [] "Whether the swarm has quorum";
     RUNNING "hive_service_running_replicas" ["service"] "Running tasks";
     DESIRED "hive_service_desired_replicas" ["service"] "Desired tasks";
@@ -120,6 +128,18 @@ impl Samples {
         }
         for (name, expiry) in &machine.certificates {
             *self.at(CERTIFICATE_EXPIRY, &[host, name]) = (expiry - now.as_second()) as f64;
+        }
+    }
+
+    fn add_usage(&mut self, host: &str, usage: &HostUsage) {
+        *self.at(HOST_CPUS, &[host]) = usage.cpu_total as f64;
+        *self.at(HOST_CPUS_USED, &[host]) = usage.cpu;
+        *self.at(HOST_MEMORY, &[host]) = usage.memory_total as f64;
+        *self.at(HOST_MEMORY_USED, &[host]) = usage.memory as f64;
+        *self.at(HOST_MEMORY_SPARE, &[host]) = usage.memory_spare as f64;
+        for (name, service) in &usage.services {
+            *self.at(SERVICE_CPUS, &[name, host]) = service.cpu;
+            *self.at(SERVICE_MEMORY, &[name, host]) = service.memory as f64;
         }
     }
 
@@ -224,6 +244,9 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         *samples.at(HOST_READY, &[host]) = status.is_some_and(|status| status.ready).into();
         if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
             samples.add_volumes(host, volumes);
+        }
+        if let Some(usage) = &report.usage {
+            samples.add_usage(host, usage);
         }
         for (name, found) in &report.volume_findings {
             *samples.at(DISK_FAILURES, &[name, host]) = found.disk_failures as f64;

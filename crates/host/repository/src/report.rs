@@ -8,6 +8,7 @@ use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::jobs::RUNNER_LABEL;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
+use hive_inventory::usage::{self, HostUsage};
 use hive_system::{docker_http, heartbeat};
 use hive_volumes::health::findings::{self, Findings};
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
@@ -46,6 +47,8 @@ pub struct Report {
     pub volume_findings: Findings,
     /// `None` unless the host is a manager with quorum.
     pub jobs: Option<Vec<jobs::Overview>>,
+    /// `None` without a recent measurement.
+    pub usage: Option<HostUsage>,
 }
 
 /// A running container of a service.
@@ -69,6 +72,7 @@ impl Report {
     pub fn local(host: &Host) -> Self {
         let mut report = Self {
             status: status(host),
+            usage: usage(host),
             ..Self::default()
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));
@@ -99,6 +103,13 @@ pub fn status(host: &Host) -> Option<NodeStatus> {
     let path = host.path(RUN_STATUS);
     let status: NodeStatus = files::read_json(&path).ok()??;
     Some(status.with_age(heartbeat::age(&path)))
+}
+
+fn usage(host: &Host) -> Option<HostUsage> {
+    let path = host.path(RUN_STATUS).with_file_name(usage::FILE_NAME);
+    heartbeat::age(&path).filter(|age| *age <= usage::MAX_AGE)?;
+    let measured: std::result::Result<HostUsage, String> = files::read_json(&path).ok()??;
+    measured.ok()
 }
 
 /// The report of every host, or the reason why there is none.

@@ -20,6 +20,7 @@ let seen;
 let silent;
 /** What the hosts last reported. */
 let stage;
+let usage;
 
 function navigation(here, snapshot) {
   const numbers = snapshot && { hosts: snapshot.hosts.length, services: snapshot.services.length, networks: snapshot.networks.length };
@@ -138,7 +139,7 @@ function draw() {
     part("selection").hidden = true;
     replace(part("summary"), snapshot && summary(snapshot));
     replace(part("problems"), (snapshot || found.length > 0) && problems(found));
-    replace(part("view"), stageView(here.view, stage, snapshot));
+    replace(part("view"), stageView(here.view, stage, snapshot, usage));
     return;
   }
   part("selection").hidden = !snapshot;
@@ -185,6 +186,10 @@ function listen() {
   });
   events.addEventListener("stage", (event) => {
     stage = JSON.parse(event.data);
+    draw();
+  });
+  events.addEventListener("usage", (event) => {
+    usage = JSON.parse(event.data);
     draw();
   });
   events.addEventListener("seen", (event) => {

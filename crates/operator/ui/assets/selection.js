@@ -1,6 +1,6 @@
 // Where the page is and what it is filtered by. Both are kept in the address, so that reloading and going back work.
 
-export const VIEWS = ["hosts", "services", "networks", "volumes", "vips", "backups", "images"];
+export const VIEWS = ["hosts", "services", "networks", "usage", "volumes", "vips", "backups", "images"];
 
 /** The place in the address: `#/hosts?text=web&stack=shop`, `#/service/web`. */
 export function place() {

@@ -1,10 +1,10 @@
-// Views and problems based on what the hosts report: volumes, virtual IPs, backups and images.
+// Views and problems based on what the hosts report: usage, volumes, virtual IPs, backups and images.
 
 import { element } from "./element.js";
 import { table } from "./networks.js";
 import { age, breakable, mark, sentence, serviceLink, size } from "./words.js";
 
-export const STAGE_NAMES = { volumes: "Volumes", vips: "Virtual IPs", backups: "Backups", images: "Images" };
+export const STAGE_NAMES = { usage: "Usage", volumes: "Volumes", vips: "Virtual IPs", backups: "Backups", images: "Images" };
 
 const good = (word) => mark({ colour: "is-good", drawing: "dot", word });
 const bad = (word) => mark({ colour: "is-bad", drawing: "cross", word });
@@ -61,8 +61,21 @@ function images(stage, snapshot) {
   ];
 }
 
-export function stageView(view, stage, snapshot) {
-  if (!stage) return element("p", { class: "empty" }, "Waiting for the hosts");
+function usageView({ hosts, services, errors }) {
+  const host = ([name, used]) => [name, `${used.cpu.toFixed(2)} of ${used.cpu_total}`, `${size(used.memory)} of ${size(used.memory_total)}`, size(used.memory_spare)];
+  const places = (service) => Object.keys(hosts).filter((name) => Object.hasOwn(hosts[name].services, service));
+  const service = ([name, used]) => [name, String(used.tasks), used.cpu.toFixed(2), size(used.memory), places(name).join(", ")];
+  const largest = Object.entries(services).sort(([, a], [, b]) => b.memory - a.memory);
+  return [
+    sheet("Usage by host", ["Host", "CPUs", "Memory", "Spare for containers"], Object.entries(hosts).map(host), "No host has reported."),
+    Object.keys(errors).length > 0 && sheet("Left out, with their tasks", ["Host", "Cause"], Object.entries(errors), ""),
+    sheet("Usage by service", ["Service", "Tasks", "CPUs", "Memory", "Hosts"], largest.map(service), "No task was measured."),
+  ];
+}
+
+export function stageView(view, stage, snapshot, usage) {
+  if (view === "usage" && usage) return usageView(usage);
+  if (view === "usage" || !stage) return element("p", { class: "empty" }, "Waiting for the hosts");
   return { volumes, vips, backups, images }[view](stage, snapshot);
 }
 

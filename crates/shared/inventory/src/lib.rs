@@ -22,5 +22,6 @@ pub mod seed;
 pub mod settings;
 pub mod syntax;
 pub mod upgrade;
+pub mod usage;
 pub mod volumes;
 pub mod wireguard;

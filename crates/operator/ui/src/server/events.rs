@@ -1,13 +1,14 @@
 //! Changes, as server-sent events: `state` with everything when something is different, `seen` with the time of the
-//! look when nothing is. `stage` carries what the hosts report.
+//! look when nothing is. `stage` and `usage` carry what the hosts report.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{select, unfold};
+use futures_util::stream::{Stream, select, unfold};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
+use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -35,17 +36,25 @@ pub(super) fn stream(page: &Page) -> Body {
         let frame = Frame::data(Bytes::from(text));
         Some((Ok::<_, Infallible>(frame), listener))
     });
-    let mut stage = page.board.subscribe_to_stage();
-    if stage.borrow().is_some() {
-        stage.mark_changed();
+    let stage = changes("stage", page.board.subscribe_to_stage());
+    let usage = changes("usage", page.board.subscribe_to_usage());
+    StreamBody::new(select(events, select(stage, usage))).boxed_unsync()
+}
+
+/// An event for the present value, if there is one, and for each later one.
+fn changes<T: Serialize>(
+    name: &'static str,
+    mut value: watch::Receiver<Option<T>>,
+) -> impl Stream<Item = Result<Frame<Bytes>, Infallible>> {
+    if value.borrow().is_some() {
+        value.mark_changed();
     }
-    let stages = unfold(stage, |mut stage| async move {
-        stage.changed().await.ok()?;
-        let json = serde_json::to_string(&*stage.borrow_and_update()).ok()?;
-        let event = Bytes::from(format!("event: stage\ndata: {json}\n\n"));
-        Some((Ok(Frame::data(event)), stage))
-    });
-    StreamBody::new(select(events, stages)).boxed_unsync()
+    unfold(value, move |mut value| async move {
+        value.changed().await.ok()?;
+        let json = serde_json::to_string(&*value.borrow_and_update()).ok()?;
+        let event = Bytes::from(format!("event: {name}\ndata: {json}\n\n"));
+        Some((Ok(Frame::data(event)), value))
+    })
 }
 
 impl Listener {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use hive_inventory::usage::StageUsage;
 use tokio::sync::{Notify, watch};
 
 use super::look::Trouble;
@@ -15,6 +16,7 @@ use crate::stage::Stage;
 pub struct Board {
     state: watch::Sender<State>,
     stage: watch::Sender<Option<Stage>>,
+    usage: watch::Sender<Option<StageUsage>>,
     arrivals: Notify,
     looks: AtomicU64,
 }
@@ -30,6 +32,7 @@ impl Default for Board {
         Self {
             state: watch::Sender::new(State::connecting(now())),
             stage: watch::Sender::new(None),
+            usage: watch::Sender::new(None),
             arrivals: Notify::new(),
             looks: AtomicU64::new(0),
         }
@@ -72,6 +75,15 @@ impl Board {
         self.stage.subscribe()
     }
 
+    /// Publishes the CPU and memory usage, or that it is not being measured.
+    pub fn set_usage(&self, usage: Option<StageUsage>) {
+        self.usage.send_replace(usage);
+    }
+
+    pub(crate) fn subscribe_to_usage(&self) -> watch::Receiver<Option<StageUsage>> {
+        self.usage.subscribe()
+    }
+
     pub(super) fn broken(&self, trouble: &Trouble) {
         self.lost(&trouble.title, &trouble.detail, &trouble.next);
     }
@@ -89,7 +101,7 @@ impl Board {
     }
 
     /// Whether somebody sees the page.
-    pub(super) fn watched(&self) -> bool {
+    pub fn watched(&self) -> bool {
         self.state.receiver_count() > 0
     }
 

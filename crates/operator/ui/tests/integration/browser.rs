@@ -365,8 +365,20 @@ fn volumes_virtual_ips_backups_and_images_are_shown_with_their_problems() {
     stage.volumes[0].faults.push("h1 sees h2: Trying".into());
     stage.vips[0].holders.clear();
     stage.backups[0].fault = Some("no space left".into());
+    let measured = json!({"cpu": 0.5, "cpu_total": 2, "memory": 1 << 29, "memory_total": 1 << 30, "memory_spare": 1 << 28,
+        "services": {"web": {"tasks": 1, "cpu": 0.125, "memory": 3 << 20}}});
+    let measured = Ok(serde_json::from_value(measured).unwrap());
+    let reports = [
+        ("h1".to_owned(), measured.clone()),
+        ("h2".to_owned(), measured),
+        ("h3".to_owned(), Err("<b>down</b>".to_owned())),
+    ];
+    page.board.set_usage(Some(reports.into_iter().collect()));
     page.board.set_stage(stage);
     for (view, text) in [
+        ("usage", "h10.50 of 2512 MiB of 1 GiB256 MiB"),
+        ("usage", "web20.256 MiBh1, h2"),
+        ("usage", "h3<b>down</b>"),
         ("volumes", "degraded1 of 2"),
         ("vips", "192.0.2.10not held"),
         ("backups", "<b>dump</b>needs attention"),

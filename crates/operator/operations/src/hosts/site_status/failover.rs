@@ -9,6 +9,7 @@ use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::Serialize;
 
 use super::HostStatus;
+use super::capacity::Shortage;
 use crate::cluster::Link;
 use crate::deployment::missing_images;
 use crate::error::Result;
@@ -21,6 +22,9 @@ pub struct Report {
     pub problems: Vec<Readiness>,
     /// Why they could not be checked.
     pub error: Option<String>,
+    /// The hosts whose tasks, with or without volumes, would not fit on the others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub capacity: Vec<Shortage>,
 }
 
 impl Report {
@@ -31,7 +35,16 @@ impl Report {
             format!("problem: service {name} {problem}; see `hive doctor volumes`\n")
         };
         let error = (self.error.iter()).map(|error| format!("failover was not checked: {error}\n"));
-        self.problems.iter().map(line).chain(error).collect()
+        let capacity = self
+            .capacity
+            .iter()
+            .map(|shortage| format!("warning: {shortage}; see `hive top`\n"));
+        self.problems
+            .iter()
+            .map(line)
+            .chain(capacity)
+            .chain(error)
+            .collect()
     }
 }
 

@@ -1,10 +1,12 @@
 //! How a whole stage is: every host's own word, and what the living say of the silent.
 
 mod advice;
+pub mod capacity;
 pub mod failover;
 mod following;
 pub mod services;
 mod table;
+pub mod usage;
 mod verdict;
 mod vips;
 

@@ -8,7 +8,7 @@ use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEn
 use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
-use super::{HostStatus, failover, has_quorum};
+use super::{HostStatus, capacity, failover, has_quorum, usage};
 use crate::cluster::tasks::{Running, is_current, service_name, state};
 use crate::cluster::{Link, rows};
 use crate::context_folder::ContextFolder;
@@ -78,6 +78,7 @@ impl Report {
                 let failover = failover::Report {
                     problems: Vec::new(),
                     error: Some(error.clone()),
+                    capacity: Vec::new(),
                 };
                 (
                     Self {
@@ -116,20 +117,29 @@ fn read(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    let config = ssh_files::config_file(context);
     let work = async {
-        let config = ssh_files::config_file(context);
         let link = Link::open(&config, manager, sockets.path().join("docker")).await?;
         let failover = failover::problems(&link, &config, sockets.path(), hosts);
         let (running, failover) = tokio::join!(Running::read(&link), failover);
         let failover = failover::Report {
             error: failover.as_ref().err().map(CommandError::last_cause),
             problems: failover.unwrap_or_default(),
+            capacity: Vec::new(),
         };
-        Ok((running?, failover))
+        Result::<_>::Ok((running?, failover))
     };
-    runtime
-        .block_on(async { tokio::time::timeout(TIMEOUT, work).await.ok() })
-        .with_context(|| format!("{manager} did not respond within {} s", TIMEOUT.as_secs()))?
+    let responding = hosts
+        .iter()
+        .filter(|host| hosts.len() > 1 && host.status.is_some());
+    let usage = usage::of_hosts(&config, responding.map(|host| host.host.as_str()));
+    let (read, usage) =
+        runtime.block_on(async { tokio::join!(tokio::time::timeout(TIMEOUT, work), usage) });
+    let (running, mut failover) = read
+        .ok()
+        .with_context(|| format!("{manager} did not respond within {} s", TIMEOUT.as_secs()))??;
+    failover.capacity = capacity::shortages(&running, &usage);
+    Ok((running, failover))
 }
 
 /// The services that lack replicas, by name. Jobs, and tasks that completed and are not restarted, lack nothing.
