@@ -134,6 +134,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance access").only("usage::"),
     ]),
+    ("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
+        all("appliance access").only("buildkit::"),
+    ]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
     ]),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod buildkit;
 mod firewall;
 mod health;
 mod jobs;

@@ -372,12 +372,6 @@ fn files_of_secrets_and_images_are_examined() {
             SERVICES,
             "warning:2:OpenSSH rejects",
         ),
-        (
-            "app/Dockerfile",
-            "FROM a\nCOPY --chmod=755 a /",
-            "",
-            "error:2:`COPY --chmod` needs BuildKit",
-        ),
         ("app/Dockerfile", "", "", "error:1:no `FROM`"),
         ("app/bin/start", "#!/bin/sh\r\n", "", "warning:1:CRLF"),
         (

@@ -154,7 +154,8 @@ impl Team {
         println!("{who}$ {script}");
         let hive = PathBuf::from(std::env::var_os("HIVE").unwrap());
         let path = format!(
-            "{}:{}",
+            "{}/bin:{}:{}",
+            self.stage.path(who).display(),
             hive.parent().unwrap().display(),
             std::env::var("PATH").unwrap()
         );

@@ -147,6 +147,19 @@ pub fn supply(context: &Context<'_>, desired: &mut Desired, prefix: &str) -> Res
     Ok(())
 }
 
+/// The value that was supplied under `name`.
+pub(crate) fn value(context: &Context<'_>, name: &str) -> Result<Vec<u8>> {
+    check_name(name)?;
+    let value = Vault::open(&context.private, directory(context), false)?.supplied(name)?;
+    value.ok_or_else(|| {
+        CommandError::from(anyhow!(
+            "stage {} has no supplied secret `{name}`",
+            context.stage.name
+        ))
+        .hint(format!("store it with `hive secret set {name} < FILE`"))
+    })
+}
+
 /// Gives a test copy the value `test-NAME` for each secret supplied to the site in `original`, unless it has one.
 pub fn supply_placeholders(copy: &Context<'_>, original: &Path) -> Result<()> {
     let vault = Vault::open(&copy.private, directory(copy), false)?;

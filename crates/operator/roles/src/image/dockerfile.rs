@@ -1,6 +1,6 @@
-//! Builds from a Dockerfile through the engine's API.
+//! Builds from a Dockerfile with the engine's classic builder, unless it needs BuildKit.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufWriter, ErrorKind, Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
@@ -14,7 +14,7 @@ use walkdir::WalkDir;
 
 use super::engine::{message, upload};
 use super::ignore::Rules;
-use super::{Builder, inputs};
+use super::{Builder, Syntax, buildkit, inputs};
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -23,8 +23,8 @@ pub struct BuildContext {
     archive: File,
     dockerfile: &'static str,
     pub(super) digest: String,
-    /// The images that `FROM` lines name literally.
-    pub(super) bases: Vec<String>,
+    pub(super) syntax: Syntax,
+    secrets: BTreeMap<String, Vec<u8>>,
 }
 
 impl BuildContext {
@@ -73,13 +73,49 @@ impl BuildContext {
             digest: inputs::digest(&archive)?,
             archive,
             dockerfile,
-            bases: bases(&String::from_utf8_lossy(&text)),
+            secrets: BTreeMap::new(),
+            syntax: Syntax::read(&String::from_utf8_lossy(&text)),
         })
+    }
+
+    /// Offers a secret to `RUN --mount=type=secret,id=ID`. As in Docker, a new value causes no rebuild.
+    ///
+    /// # Errors
+    /// The Dockerfile mounts no secret.
+    pub fn add_secret(&mut self, id: &str, value: Vec<u8>) -> Result<()> {
+        ensure!(
+            self.syntax.mounts_secret,
+            "the Dockerfile has no `RUN --mount=type=secret,id={id}`"
+        );
+        self.digest += &format!(" {id}");
+        self.secrets.insert(id.to_owned(), value);
+        Ok(())
     }
 
     /// Runs the Dockerfile and returns the name of the result.
     pub(super) async fn build(&self, builder: &Builder<'_>, name: &str) -> Result<String> {
         let tag = format!("hive-base/{name}:latest");
+        if self.syntax.needs_buildkit {
+            let build = buildkit::Build {
+                name,
+                tag: &tag,
+                archive: self.archive.try_clone()?,
+                dockerfile: self.dockerfile,
+                secrets: &self.secrets,
+            };
+            let result = build.run(builder).await.map(|()| tag);
+            if result.is_err()
+                && self.syntax.has_here_document
+                && let Ok(engine) = builder.engine.docker.version().await
+                && engine
+                    .version
+                    .is_some_and(|version| version.starts_with("20."))
+            {
+                return result
+                    .context("here-documents need Docker 23 or later on the repository host");
+            }
+            return result;
+        }
         let options = BuildImageOptions {
             dockerfile: self.dockerfile.to_owned(),
             t: Some(tag.clone()),
@@ -156,34 +192,6 @@ fn ignore_rules(directory: &Path, dockerfile: &str) -> Result<Rules> {
     Ok(Rules::default())
 }
 
-fn bases(dockerfile: &str) -> Vec<String> {
-    let mut stages = BTreeSet::from(["scratch".to_owned()]);
-    let mut bases = Vec::new();
-    let lines = dockerfile
-        .trim_start_matches('\u{feff}')
-        .lines()
-        .map(str::trim);
-    let lines: Vec<&str> = lines
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .collect();
-    for line in lines.join("\n").replace("\\\n", " ").lines() {
-        let mut words = line
-            .split_whitespace()
-            .filter(|word| !word.starts_with("--"));
-        if words
-            .next()
-            .is_some_and(|word| word.eq_ignore_ascii_case("FROM"))
-            && let Some(image) = words.next()
-        {
-            if !image.contains('$') && !stages.contains(&image.to_lowercase()) {
-                bases.push(image.trim_matches(['"', '\'']).to_owned());
-            }
-            stages.extend(words.nth(1).map(str::to_lowercase));
-        }
-    }
-    bases
-}
-
 #[cfg(test)]
 mod docker_tests;
 
@@ -195,7 +203,7 @@ mod tests {
     fn bases_exclude_stages_arguments_and_continued_lines() {
         let text = "\u{feff}from --platform=x \\\r\n debian:13 AS Build\r\nRUN python -c '\\\nfrom os import x'\n\
             FROM build\nFROM $BASE\nFROM scratch\nFROM r:5000/a\n";
-        assert_eq!(bases(text), ["debian:13", "r:5000/a"]);
+        assert_eq!(Syntax::read(text).bases, ["debian:13", "r:5000/a"]);
     }
 
     #[test]

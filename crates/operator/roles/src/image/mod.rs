@@ -1,11 +1,13 @@
 //! Builds container images on the repository host's engine and pushes them to the site registry.
 
+mod buildkit;
 mod container;
 mod dockerfile;
 mod engine;
 mod ignore;
 mod inputs;
 mod order;
+mod syntax;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -20,6 +22,7 @@ use hive_site::service::model::ImageBuild;
 
 pub use dockerfile::BuildContext;
 pub use engine::Engine;
+pub use syntax::Syntax;
 
 use crate::ansible::{Ansible, Container, Play};
 use inputs::Inputs;
@@ -55,7 +58,7 @@ impl Source {
     fn references(&self) -> &[String] {
         match self {
             Self::Reference(reference) => std::slice::from_ref(reference),
-            Self::Dockerfile(context) => &context.bases,
+            Self::Dockerfile(context) => &context.syntax.bases,
             Self::Archive { .. } => &[],
         }
     }

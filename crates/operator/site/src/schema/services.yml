@@ -66,6 +66,7 @@ job:
 image:
   from: [string, "Base image; set exactly one of `from`, `build` and `packages`"]
   build: [string, Directory with a Dockerfile]
+  secrets: [string or list of string, "Secrets from `hive secret set` that the Dockerfile may mount"]
   packages: [list of string, Debian packages to build the image from]
   roles: [string or list of string, "Ansible roles to apply; required with `from`"]
   env: [map of string or list of string, Environment variables]

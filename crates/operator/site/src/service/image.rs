@@ -3,7 +3,7 @@
 use super::evaluate::{Evaluate, whole};
 use super::model::{Image, ImageBuild};
 use super::surroundings::Surroundings;
-use super::{image_base, values};
+use super::{image_base, names, values};
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -12,6 +12,7 @@ use crate::yaml::tree::{Entry, Node, Value};
 const KEYS: &[&str] = &[
     "from",
     "build",
+    "secrets",
     "packages",
     "roles",
     "env",
@@ -41,6 +42,7 @@ pub(crate) fn read(
     entry: &Entry,
     service: &str,
     standalone: bool,
+    secrets: &mut Vec<String>,
     around: &Surroundings<'_>,
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
@@ -69,7 +71,18 @@ pub(crate) fn read(
     let pull_from = fields
         .entry("pull_from")
         .and_then(|entry| reference(&entry.node, "pull_from", report));
+    if let Some(entry) = fields.entry("secrets") {
+        *secrets = values::texts(&entry.node, "secrets", report);
+        if !secrets.iter().all(|name| names::is_object(name)) {
+            report.error(
+                entry.place,
+                "`secrets` of an image has an invalid name",
+                "list the names that you gave to `hive secret set`",
+            );
+        }
+    }
     for (one, other, example) in [
+        ("secrets", "build", "build: images/web"),
         ("pull_from", "pull_on", "pull_on: [production]"),
         ("pull_on", "pull_from", "pull_from: example.com/web:1.0"),
     ] {

@@ -111,6 +111,17 @@ impl Service {
     /// [`Healthcheck`] would break programs that construct one.
     pub const START_INTERVAL: &str = "hive.healthcheck.start_interval";
 
+    /// The key in `labels` that holds [`Self::build_secrets`], and is not deployed either.
+    pub const BUILD_SECRETS: &str = "hive.build.secrets";
+
+    /// The names of the stored secrets that its Dockerfile may mount.
+    pub fn build_secrets(&self) -> impl Iterator<Item = &str> {
+        self.labels
+            .get(Self::BUILD_SECRETS)
+            .into_iter()
+            .flat_map(|names| names.split(' '))
+    }
+
     /// The health check's interval during its start period, until the first success.
     pub fn start_interval(&self) -> Option<Duration> {
         let nanoseconds = self.labels.get(Self::START_INTERVAL)?.parse().ok()?;

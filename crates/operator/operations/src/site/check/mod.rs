@@ -1,7 +1,6 @@
 //! Validates a site without using the network or writing a file.
 
 mod checkout;
-mod dockerfile;
 mod files;
 mod finding;
 mod mirrored;

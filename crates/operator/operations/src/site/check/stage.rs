@@ -8,11 +8,12 @@ use hive_builder::lock::Lock;
 use hive_deploy::reachability;
 use hive_providers::cloud::Spec;
 use hive_roles::hosts::{addons, unsupported};
+use hive_roles::image::Syntax;
 use hive_site::service::model::{Material, Services};
 use hive_site::service::{ImageBase, Reading};
 use hive_site::{Diagnostics, SourceFile};
 
-use super::{Finding, checkout, dockerfile, services, settings};
+use super::{Finding, checkout, services, settings};
 use crate::Phase;
 use crate::args::Global;
 use crate::desired::{self, Purpose, contents};
@@ -296,12 +297,11 @@ impl Checker {
                 continue;
             };
             let text = self.run(None, site_folder::read_file(&root.join(path)));
-            for (line, message) in text
-                .iter()
-                .flat_map(|text| dockerfile::errors(&String::from_utf8_lossy(text)))
-            {
-                self.findings
-                    .push(Finding::error(message).at(&path.to_string_lossy(), line));
+            if text.is_some_and(|text| !Syntax::read(&String::from_utf8_lossy(&text)).has_base) {
+                self.findings.push(
+                    Finding::error("the Dockerfile has no `FROM`".to_owned())
+                        .at(&path.to_string_lossy(), 1),
+                );
             }
             self.findings
                 .extend(checkout::scripts(root, &root.join(&directory)));

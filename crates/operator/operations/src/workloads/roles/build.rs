@@ -8,7 +8,7 @@ use hive_builder::oci;
 use hive_roles::ansible::Ansible;
 use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
 use hive_site::Host;
-use hive_site::service::model::ImageBuild;
+use hive_site::service::model::{ImageBuild, Service};
 use hive_site::service::{HiveWide, ImageBase, built_name};
 
 use crate::cluster::{Link, session};
@@ -16,7 +16,7 @@ use crate::credentials;
 use crate::error::{Bug, CommandError, Result};
 use crate::pending::Pending;
 use crate::phase_context::Context;
-use crate::{images, output, outside, service_names, ssh_files};
+use crate::{images, output, outside, secrets, service_names, ssh_files};
 
 /// The phase as `hive all` runs it.
 pub fn phase(context: &Context<'_>) -> Result<()> {
@@ -41,7 +41,7 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
         .values()
         .filter(|service| !published.contains(&service.name));
     let builds: Vec<_> = remaining
-        .filter_map(|service| Some((service.name.as_str(), service.build_on(stage)?)))
+        .filter_map(|service| Some((service, service.build_on(stage)?)))
         .collect();
     if builds.is_empty() {
         if published.is_empty() {
@@ -49,7 +49,8 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
         }
         return Ok(());
     }
-    let names = Vec::from_iter(builds.iter().map(|(name, _)| *name)).join(", ");
+    let names =
+        Vec::from_iter(builds.iter().map(|(Service { name, .. }, _)| name.as_str())).join(", ");
     build(context, &builds, &hive, force)
         .map_err(|error| error.about(&format!("building images for {names}")))
 }
@@ -61,9 +62,9 @@ pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
     let builds = services
         .services
         .values()
-        .filter_map(|service| Some((service.name.as_str(), service.build_on(context.stage.name)?)));
+        .filter_map(|service| Some((service, service.build_on(context.stage.name)?)));
     let builds: Vec<_> = builds
-        .filter(|(name, build)| {
+        .filter(|(Service { name, .. }, build)| {
             let reference = format!("{}/{}:latest", hive.registry, built_name(name));
             !matches!(build.base(), ImageBase::Packages(_))
                 && imported.references().all(|other| *other != reference)
@@ -83,9 +84,9 @@ pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
         false,
         async |builder, jobs| {
             let outdated = builder.outdated(jobs).await?;
-            let state = |(name, _): &(&str, _)| {
+            let state = |(Service { name, .. }, _): &(&Service, _)| {
                 (
-                    (*name).to_owned(),
+                    name.clone(),
                     outdated.iter().any(|job| job.name == built_name(name)),
                 )
             };
@@ -113,7 +114,7 @@ fn repository<'a>(context: &Context<'a>) -> Result<&'a Host> {
 
 fn build(
     context: &Context<'_>,
-    builds: &[(&str, &ImageBuild)],
+    builds: &[(&Service, &ImageBuild)],
     hive: &HiveWide,
     force: bool,
 ) -> Result<()> {
@@ -126,8 +127,8 @@ fn build(
     let before_push = |job: &Job| {
         let services = builds
             .iter()
-            .filter(|(name, _)| built_name(name) == job.name);
-        let services = services.map(|(name, _)| (*name).to_owned());
+            .filter(|(Service { name, .. }, _)| built_name(name) == job.name);
+        let services = services.map(|(Service { name, .. }, _)| name.clone());
         Pending::update(&context.private, |pending| pending.deploy.extend(services))
             .map_err(|error| anyhow!(error.last_cause()))
     };
@@ -147,7 +148,7 @@ fn with_builder<T>(
     context: &Context<'_>,
     repository: &Host,
     ansible: &Ansible,
-    builds: &[(&str, &ImageBuild)],
+    builds: &[(&Service, &ImageBuild)],
     hive: &HiveWide,
     force: bool,
     work: impl AsyncFnOnce(&Builder<'_>, &[Job]) -> Result<T>,
@@ -155,7 +156,7 @@ fn with_builder<T>(
     let stage = context.stage;
     let mut jobs = Vec::new();
     for &(service, build) in builds {
-        let name = built_name(service);
+        let name = built_name(&service.name);
         jobs.push(Job {
             repository: format!("{}/{name}", hive.registry),
             name,
@@ -202,14 +203,20 @@ fn with_builder<T>(
     })
 }
 
-fn source(context: &Context<'_>, service: &str, build: &ImageBuild) -> Result<Source> {
+fn source(context: &Context<'_>, defined: &Service, build: &ImageBuild) -> Result<Source> {
+    let (service, (file, line)) = (&defined.name, &defined.defined);
     let scratch = context.private.path("");
     Ok(match build.base() {
         ImageBase::Reference(reference) => Source::Reference(reference),
-        ImageBase::Dockerfile(directory) => Source::Dockerfile(BuildContext::pack(
-            &context.folder.root.join(directory),
-            &scratch,
-        )?),
+        ImageBase::Dockerfile(directory) => {
+            let mut packed = BuildContext::pack(&context.folder.root.join(directory), &scratch)?;
+            let what = format!("reading the build secrets of service {service} ({file}:{line})");
+            for name in defined.build_secrets() {
+                let value = secrets::value(context, name).map_err(|error| error.about(&what))?;
+                packed.add_secret(name, value).context(what.clone())?;
+            }
+            Source::Dockerfile(packed)
+        }
         ImageBase::Packages(_) => {
             let mut spec = images::spec(service, build)
                 .ok_or_else(|| Bug(format!("{service} has no package list")))?;

@@ -1,5 +1,6 @@
 //! Compares build contexts with those that the Docker client sends.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
