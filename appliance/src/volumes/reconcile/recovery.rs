@@ -77,6 +77,10 @@ pub(super) async fn execute(
             host.drbd.files.write(&identity.name, file)?;
             host.drbd.run(drbd::down(name)).await?;
             if let Err(error) = snapshot_before_resync(host, record).await {
+                // A disk that still fails cannot be resynced, and its data is all that is left if the peer is lost.
+                if error.to_string().contains("Input/output error") {
+                    return Err(error);
+                }
                 eprintln!("<4>hived: volume {name} resyncs without a snapshot: {error}");
             }
             host.lvm.change(name, lvm::tag(group, name, BLANK)).await?;
