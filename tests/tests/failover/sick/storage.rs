@@ -118,6 +118,8 @@ pub fn accept_failed_disk(db: &Database) -> Option<Duration> {
         third,
     } = db.roles();
     let (cluster, boot) = (&db.cluster, db.boot_id(primary));
+    // A reused site may have these rows from an earlier run.
+    db.query("DELETE FROM kept WHERE id = -1");
     cluster.sh(secondary, FAIL_DISK);
     db.query("INSERT INTO kept VALUES (-1)");
     db.wait(
