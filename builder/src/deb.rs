@@ -23,7 +23,7 @@ pub struct Deb {
 
 /// A stanza of fields (deb-control(5)).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Control(String);
+pub struct Control(pub(crate) String);
 
 impl Control {
     /// The stanza as it stands in the package.

@@ -40,7 +40,7 @@ cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
 cargo xtask bench failover  PostgreSQL outage after a power failure (beside the CLI in HIVE_BASELINE) and on a sick host
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
-cargo xtask bench deploy    a deployment of fifty services with nothing to do, beside docker stack deploy
+cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
 cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
 cargo xtask bench upgrade   bytes sent for one added package, beside the full image

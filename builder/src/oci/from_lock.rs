@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use super::layer::{self, LayerTask, Summary};
-use super::{Blob, Digest, Image, RunConfig};
+use super::{Blob, Digest, Image, RunConfig, split};
 use crate::bake::{BakeRequest, packages, relock};
 use crate::cache::{Cache, Inputs};
 use crate::lock::Lock;
@@ -18,6 +18,7 @@ use crate::{fetch, namespace};
 
 /// The step's name in the cache.
 const STEP: &str = "container";
+const SPLIT_STEP: &str = "layers";
 
 /// What an image is built from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub struct ImageSpec {
     pub packages: Vec<String>,
     /// Scripts (name and content) that run in the tree after the packages are configured.
     pub scripts: Vec<(String, Vec<u8>)>,
-    /// Files for a second layer.
+    /// Files for a further layer.
     pub files: Vec<TreeFile>,
     /// Defaults for containers.
     pub config: RunConfig,
@@ -76,7 +77,7 @@ pub fn build(
     progress: &dyn Progress,
 ) -> Result<Image> {
     let base = package_layer(request, spec, cache, program, progress)?;
-    let mut layers = vec![(base.blob(cache)?, base.summary.diff_id)];
+    let mut layers = base.split(cache)?;
     if !spec.files.is_empty() {
         layers.push(layer::from_files(&spec.files)?);
     }
@@ -107,6 +108,26 @@ impl PackageLayer {
         ))
     }
 
+    /// The same files as layers that other images share, each with its uncompressed digest.
+    fn split(&self, cache: &Cache) -> Result<Vec<(Blob, Digest)>> {
+        let inputs = self.inputs.clone().text("layer", self.digest().as_str());
+        let dir = cache.step(SPLIT_STEP, &inputs, |out| {
+            let layers =
+                split::split(&self.blob(cache)?, out).context("splitting the image into layers")?;
+            Ok(fs::write(
+                out.join(layer::SUMMARY),
+                serde_json::to_vec(&layers)?,
+            )?)
+        })?;
+        let layers: Vec<Summary> = serde_json::from_slice(&fs::read(dir.join(layer::SUMMARY))?)?;
+        let blob = |Summary {
+                        digest,
+                        size,
+                        diff_id,
+                    }| (Blob::at(dir.join(digest.hex()), digest, size), diff_id);
+        Ok(layers.into_iter().map(blob).collect())
+    }
+
     /// Adds the layer to a cache from a verified file on the same file system.
     pub(crate) fn restore(&self, cache: &Cache, file: &Path) -> Result<()> {
         let step = cache.step(STEP, &self.inputs, |out| {
@@ -120,7 +141,7 @@ impl PackageLayer {
     }
 }
 
-/// Builds the first layer of an image, unless it is cached.
+/// Installs the packages of an image as one layer, unless it is cached.
 ///
 /// # Errors
 /// As [`build`].

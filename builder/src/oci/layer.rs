@@ -70,12 +70,16 @@ impl LayerTask {
     }
 }
 
+pub fn encoder<W: Write>(out: W) -> GzEncoder<W> {
+    GzEncoder::new(out, Compression::new(3))
+}
+
 /// Compresses what `fill` writes and returns the uncompressed digest.
 pub fn compress(
     out: &mut dyn Write,
     fill: impl FnOnce(&mut dyn Write) -> Result<()>,
 ) -> Result<Digest> {
-    let mut stream = Hashing::new(GzEncoder::new(out, Compression::new(3)));
+    let mut stream = Hashing::new(encoder(out));
     fill(&mut stream)?;
     let (gzip, diff_id) = stream.finish();
     gzip.finish()?;

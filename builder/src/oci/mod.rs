@@ -11,6 +11,7 @@ mod members;
 mod reader;
 #[cfg(test)]
 mod reader_tests;
+mod split;
 #[cfg(test)]
 mod tests;
 

@@ -17,14 +17,15 @@ const SERVICES: usize = 50;
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN])?;
     debian::subordinate_ids()?;
-    let site = Site::make("deploy", build::hive()?)?;
+    let site = Site::make("deploy", build::hive_without_aws()?)?;
     let definition = site.folder.join("inventory/hive.yml");
     step::run(program("sed", &["-i", "s/number_of_hosts: 3/number_of_hosts: 1/"]).arg(definition))?;
-    let written = site.folder.join("inventory/services.yml");
-    std::fs::write(&written, services()).map_err(|e| format!("writing the services: {e}"))?;
+    step::run(&mut site.hive(&["set", "zabbix", "false"]))?;
     step::run(&mut site.hive(&["bake"]))?;
     step::run(&mut site.hive(&["run"]))?;
-    let result = measure(&site);
+    let result = step::run(&mut site.hive(&["setup-hosts"]))
+        .and_then(|()| super::release::measure(&site))
+        .and_then(|()| measure(&site));
     step::run(&mut site.hive(&["run", "--stop"]))?;
     result
 }
@@ -57,7 +58,9 @@ fn compose() -> String {
 }
 
 fn measure(site: &Site) -> Result {
-    step::run(&mut site.hive(&["setup-hosts"]))?;
+    step::run(&mut site.hive(&["deploy-services", "-D", "--yes"]))?;
+    let written = site.folder.join("inventory/services.yml");
+    std::fs::write(&written, services()).map_err(|e| format!("writing the services: {e}"))?;
     // Nothing runs of it, but a service of an image that nobody has is refused.
     let image = "tar -cf - --files-from /dev/null | docker import - web:1 >/dev/null";
     step::run(&mut site.hive(&["ssh", "-t", HOST, "--", image]))?;

@@ -9,6 +9,7 @@ pub mod join;
 mod lock;
 pub mod plan;
 pub mod publish;
+mod release;
 mod site;
 mod stock;
 pub mod upgrade;

@@ -180,6 +180,11 @@ impl Registry {
             "cannot push to a digest; use NAME[:TAG]"
         );
         if self.digest(name)?.as_deref() == Some(image.digest()) {
+            let layers = image
+                .layers
+                .iter()
+                .map(|layer| (layer.digest.clone(), reference.clone()));
+            self.pushed.borrow_mut().extend(layers);
             return Ok(false);
         }
         let pushed = self.runtime.block_on(async {

@@ -57,6 +57,10 @@ pub fn publish(context: &Context<'_>, services: &Services) -> Result<BTreeSet<St
         for spec in &specs {
             images.push((built_name(&spec.name), from_lock(context, spec)?));
         }
+        // A new repository can then mount the layers that the others have.
+        if images.len() > 1 {
+            images.sort_by_cached_key(|(name, _)| !matches!(registry.digest(name), Ok(Some(_))));
+        }
         for (name, image) in &images {
             if registry::push(&registry, image, name)? {
                 let users = selected.iter().filter(|(_, service)| {
