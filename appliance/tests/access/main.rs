@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod buildkit;
+mod domains;
 mod firewall;
 mod health;
 mod jobs;

@@ -11,6 +11,7 @@ use hive_operations::deployment::account::{Account, State};
 use hive_operations::deployment::connected::{Connected, told};
 use hive_operations::deployment::waiting::{self, Waiting};
 use hive_operations::names;
+use hive_site::service::https::CADDYFILE_LABEL;
 use serde_json::Value;
 
 use crate::error::{CommandError, Result, Usage};
@@ -72,6 +73,19 @@ impl Rollback {
                 "service {name} runs a job, and a rollback would repeat or stop a run"
             )
             .into());
+        }
+        if actual.services[name]
+            .spec
+            .labels
+            .iter()
+            .any(|labels| labels.contains_key(CADDYFILE_LABEL))
+        {
+            let error = anyhow::anyhow!(
+                "a rollback of {name} would not change the routes of its running tasks"
+            );
+            return Err(
+                CommandError::from(error).hint("revert the inventory, then run `hive apply`")
+            );
         }
         let link = cluster.manager().await;
         match json::ask(link.socket(), &format!("GET /services/{name}"), "").await {

@@ -245,7 +245,10 @@ pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Dia
 
 fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Parsed, Diagnostics> {
     let own = order.len();
-    order.push(world::defaults_file());
+    order.extend([
+        service::https::source(&StageName::ALL),
+        world::defaults_file(),
+    ]);
     let mut report = Report::new(&order);
     let mut world = World {
         sources: order.clone(),
@@ -282,6 +285,10 @@ fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Pars
             }
             _ => strangers.push(node),
         }
+    }
+    if let Some((file, node)) = service::https::definition(&world.services, &order, own) {
+        services.push(file);
+        world.services.push(node);
     }
     let readable = report.errors() == 0;
     // What templates decide is read when they have values, with errors of both times.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::definitions::Definition;
 use super::evaluate::{Evaluate, whole};
+use super::https::routes::{self, Routes};
 use super::lifecycle;
 use super::materials::{self, Kind};
 use super::model::{Dns, Placement, Service};
@@ -61,7 +62,16 @@ pub(crate) const VARIABLES: &[&str] = &[
     "working_dir",
 ];
 /// Attributes that only a definition can give.
-const OTHERS: &[&str] = &["available_on", "jobs", "ports", "pre_deploy", "volumes"];
+const OTHERS: &[&str] = &[
+    "available_on",
+    "caddy",
+    "domain",
+    "http_port",
+    "jobs",
+    "ports",
+    "pre_deploy",
+    "volumes",
+];
 
 /// How long a container may take to stop, unless the definition says otherwise: docker's own default.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -72,6 +82,7 @@ pub(crate) struct Draft {
     pub ports: Vec<Wanted>,
     pub volumes: Vec<Declared>,
     pub needs: jobs::Needs,
+    pub routes: Option<Routes>,
 }
 
 /// Whether all attributes are known; said of services of other stages, too.
@@ -231,6 +242,7 @@ pub(crate) fn read(
         validate::sysctls(&entry.node, report);
     }
     let needs = jobs::read(&fields, name, &mut service.labels, report);
+    let routes = routes::read(&fields, &mut service, report);
     service.image = image?;
     if standalone {
         standalone::complete(&mut service);
@@ -240,6 +252,7 @@ pub(crate) fn read(
         ports,
         volumes,
         needs,
+        routes,
     })
 }
 

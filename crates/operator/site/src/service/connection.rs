@@ -52,7 +52,11 @@ pub(crate) fn networks(
     let mut names: Vec<String> = Vec::new();
     let mut aliases = Aliases::new();
     let Some(entry) = fields.entry("networks") else {
-        names.extend(known.networks.iter().map(|name| (*name).to_owned()));
+        let shared = known
+            .networks
+            .iter()
+            .filter(|name| **name != super::https::NETWORK);
+        names.extend(shared.map(|name| (*name).to_owned()));
         return (names, aliases);
     };
     for item in values::items(&entry.node, "networks", report) {

@@ -9,6 +9,7 @@
 //! | `definitions` | the top level of the files; what is on which stage |
 //! | `attributes`, `standalone` | the attributes of a service and their defaults |
 //! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup`, `jobs` | single attributes |
+//! | [`https`] | `domain`, and the proxy that serves it |
 //! | `networks`, `materials`, `volumes` | networks, secrets and configs, volumes |
 //! | [`device_ids`], [`port_numbers`] | numbers that are kept between runs |
 //! | `elsewhere`, `published`, `clashes` | numbers that other stages ask for; ports that two services want |
@@ -24,6 +25,7 @@ mod definitions;
 pub mod device_ids;
 mod elsewhere;
 pub(crate) mod evaluate;
+pub mod https;
 mod image;
 mod image_base;
 mod jobs;
@@ -126,8 +128,16 @@ pub(crate) fn read(
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
 ) -> (Services, Kept, BTreeMap<String, (String, usize)>) {
+    let (proxy, adapted) = trees
+        .last()
+        .and_then(|tree| https::Proxy::read(tree, around, evaluate, report))
+        .unzip();
     let mut all = Definitions::default();
-    for tree in trees {
+    // The proxy comes first, so that a conflict with it is reported in the site's file.
+    for tree in adapted
+        .iter()
+        .chain(&trees[..trees.len() - usize::from(proxy.is_some())])
+    {
         all.add(tree, report);
     }
     let stage = around.stage.name;
@@ -168,7 +178,10 @@ pub(crate) fn read(
     for definition in &all.services {
         attributes::check_keys(definition, report);
         let here = on_stage.contains(&definition.place);
-        if names::service(definition.name, definition.place, report)
+        let is_built_in = adapted
+            .as_ref()
+            .is_some_and(|tree| tree.place.file == definition.place.file);
+        if (is_built_in || names::service(definition.name, definition.place, report))
             && here
             && let Some(draft) = attributes::read(definition, &known, around, evaluate, report)
         {
@@ -186,6 +199,9 @@ pub(crate) fn read(
     let (volumes, device_ids) =
         volumes::join(&declared, &elsewhere.mirrored, around, place_of, report);
     read.volumes = volumes;
+    if let Some(proxy) = proxy {
+        proxy.complete(&mut drafts, &mut read, report);
+    }
     let published_ports = published::number(&all.services, &mut drafts, &elsewhere, around, report);
     read.services = drafts
         .into_iter()

@@ -25,7 +25,7 @@ fn for_infrastructure(mut entry: Entry) -> Option<Entry> {
         ("volumes", Value::List(volumes)) => {
             volumes.retain(|volume| volume.as_text().is_some() || volume.get("nfs").is_some());
         }
-        ("available_on" | "ports" | "labels" | "volumes", _) => {}
+        ("available_on" | "https" | "ports" | "labels" | "volumes", _) => {}
         _ => return None,
     }
     Some(entry)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::layers::{GROUPS, Scope};
 use super::world::World;
 use super::{host_settings, without_effect};
-use crate::service::ATTRIBUTE_VARIABLES;
+use crate::service::{ATTRIBUTE_VARIABLES, https};
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
 use crate::{Host, Stage};
@@ -31,6 +31,8 @@ const OTHERS: &str = "context_dir default_network destroy email halt home_dir li
 enum Reader {
     FirstNode,
     Cloud,
+    /// The service `hive-proxy`.
+    Proxy,
     /// Any host. Different values of those that must be the same everywhere have a warning of their own.
     Host,
 }
@@ -40,6 +42,7 @@ fn settings() -> impl Iterator<Item = (&'static str, Reader)> {
         (OF_FIRST_NODE, Reader::FirstNode),
         (OF_CLOUD, Reader::Cloud),
         (OF_HOST, Reader::Host),
+        ("https", Reader::Proxy),
     ];
     let own = lists
         .into_iter()
@@ -70,6 +73,9 @@ pub(crate) fn warn<'s>(
             let (key, is_used) = (entry.key.as_str(), used.contains(entry.key.as_str()));
             let known = settings().find(|(name, _)| key.strip_prefix("hive_") == Some(name));
             let finding = match known {
+                // Existing sites may have a variable of this name.
+                Some((_, Reader::Proxy)) if is_used => None,
+                Some((_, Reader::Proxy)) => unread_by_proxy(world, scope),
                 Some((_, reader)) => unread(world, &stages, scope, reader, is_used),
                 None if is_used || others.contains(key) => None,
                 None => meant(key).map(|name| {
@@ -84,6 +90,20 @@ pub(crate) fn warn<'s>(
             }
         }
     }
+}
+
+/// Why the HTTPS proxy does not see a variable of this scope, and what to do.
+fn unread_by_proxy(world: &World, scope: Scope<'_>) -> Option<(String, String)> {
+    let is_read = match scope {
+        Scope::Group(group) => group == "all" || world.groups_of(https::SERVICE).contains(group),
+        Scope::Host(host) => host == https::SERVICE,
+    };
+    (!is_read || !world.inventory.members.contains_key(https::SERVICE)).then(|| {
+        (
+            "no HTTPS proxy reads this file".into(),
+            "give a service a `domain`, and put the setting in `group_vars/STAGE.yml`".into(),
+        )
+    })
 }
 
 /// The names that occur in templates. Such a variable may be the operator's own.

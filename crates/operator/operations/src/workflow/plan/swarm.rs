@@ -4,6 +4,7 @@ use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Images, Request};
+use hive_site::service::https;
 use hive_storage::relocate::Convergence;
 use hive_volumes::sets::moves::Step;
 
@@ -12,7 +13,7 @@ use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::deployment::connected::Connected;
 use crate::deployment::missing::{self, Needs};
-use crate::deployment::{local_data, missing_images, pulls, waiting};
+use crate::deployment::{local_data, missing_images, pulls, routes, waiting};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::mirrored::build::Mirrored;
@@ -70,6 +71,9 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             }
         }
         let services = add_services(plan, context, wanted, &actual, &images, options)?;
+        if routes::action(&services) == Some(&plan::Action::Unchanged) {
+            add_routes(plan, &routes::Proxy::find(&mut connected, &services).await?).await;
+        }
 
         let mut awaited = waiting::awaited(&services, &actual);
         awaited.retain(|(name, _)| {
@@ -165,6 +169,28 @@ fn add_steps(
         ));
     }
     Ok(steps)
+}
+
+/// Finds the routes that an interrupted deployment did not load.
+async fn add_routes(plan: &mut Plan, proxy: &routes::Proxy) {
+    let details = match proxy.compare().await {
+        Ok((hosts, warnings)) => {
+            plan.notes.extend(warnings);
+            Vec::from_iter(
+                hosts
+                    .iter()
+                    .map(|host| format!("its task on {host} has outdated routes")),
+            )
+        }
+        Err(error) => vec![format!(
+            "its routes were not compared: {}",
+            error.last_cause()
+        )],
+    };
+    if !details.is_empty() {
+        plan.changes
+            .push(Change::new(Action::Update, Kind::Service, https::SERVICE).with(details));
+    }
 }
 
 fn add_unavailable_shares(plan: &mut Plan, wanted: &Wanted, actual: &Actual) {

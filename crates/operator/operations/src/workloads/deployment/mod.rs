@@ -24,5 +24,6 @@ pub mod plan_text;
 pub mod pulls;
 pub mod reachability;
 pub mod reveal;
+pub(crate) mod routes;
 pub mod services;
 pub mod waiting;

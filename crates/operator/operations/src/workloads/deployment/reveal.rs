@@ -18,7 +18,8 @@ const PRIVATE: [&str; 8] = [
 ];
 
 /// The attributes among them that hive sets itself or interprets, in the same notation, or with `*` for any rest.
-const DERIVED: [&str; 24] = [
+const DERIVED: [&str; 25] = [
+    "labels.hive.domain",
     "labels.hive.jobs",
     "labels.hive.job.",
     "labels.hive.owner",

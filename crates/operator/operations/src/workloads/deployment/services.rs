@@ -14,7 +14,7 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, local_data, plan_text, pulls};
+use super::{carrying_out, local_data, plan_text, pulls, routes};
 use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
@@ -180,6 +180,7 @@ async fn in_swarm(
         needs.check_volumes(&wanted.services, &actual)?;
     }
     carrying_out::refuse_blocked(&plan)?;
+    routes::validate(&mut connected, &plan, &wanted.desired).await?;
     let inputs = Inputs {
         desired: &wanted.desired,
         images: &images,
@@ -230,13 +231,25 @@ async fn in_swarm(
         if !awaited.is_empty() {
             output::say("not waiting; `hive ps` shows progress");
         }
-        return Ok(());
+        return routes::Proxy::find(&mut connected, &plan)
+            .await?
+            .load(false)
+            .await;
     }
     let swarm = &mut connected.swarm;
     let timeout = how.waiting.timeout;
     let new = waiting::new_services(&plan, &actual);
     report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-    waiting::judge(&report.services)
+    // A route changes once its service runs.
+    let is_new = routes::action(&plan) != Some(&plan::Action::Unchanged);
+    let loaded = async {
+        routes::Proxy::find(&mut connected, &plan)
+            .await?
+            .load(is_new)
+            .await
+    }
+    .await;
+    waiting::judge(&report.services).and(loaded)
 }
 
 /// Asks, while Ctrl-C still works.
