@@ -1,5 +1,7 @@
 """Records each visit in PostgreSQL, and greets the client by its address."""
 
+import signal
+import sys
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -9,14 +11,14 @@ import psycopg2
 PASSWORD: str = Path("/run/secrets/db_password").read_text()
 
 
-def record_visit(client: str) -> int:
-    """Returns the number of visits, once this one is committed."""
+def commit(statement: str, *values: str) -> int:
+    """Commits a statement, and returns the number of visits."""
     # Without the timeouts, a request would wait for a failed host for minutes.
     connection = psycopg2.connect(
         host="db", user="app", password=PASSWORD, connect_timeout=5, tcp_user_timeout=5000, keepalives_idle=5
     )
     with closing(connection), connection, connection.cursor() as cursor:
-        cursor.execute("INSERT INTO visits (client) VALUES (%s)", [client])
+        cursor.execute(statement, values)
         cursor.execute("SELECT count(*) FROM visits")
         return cursor.fetchone()[0]
 
@@ -25,11 +27,12 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         client = self.headers.get("X-Forwarded-For", self.client_address[0])
         try:
-            body = f"Hello, {client}. This is visit {record_visit(client)}.\n".encode()
+            visit = commit("INSERT INTO visits (client) VALUES (%s)", client)
         except psycopg2.Error as error:
             self.log_error("database: %s", error)
             self.send_error(503, "The database is unavailable")
             return
+        body = f"Hello, {client}. This is visit {visit}.\n".encode()
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; charset=utf-8")
         self.send_header("Content-Length", str(len(body)))
@@ -37,4 +40,11 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+if sys.argv[1:] == ["migrate"]:
+    commit("CREATE TABLE IF NOT EXISTS visits (id bigserial PRIMARY KEY, client inet NOT NULL)")
+else:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    with ThreadingHTTPServer(("", 8000), Handler) as server:
+        # Exiting then waits for the requests in progress.
+        server.daemon_threads = False
+        server.serve_forever()

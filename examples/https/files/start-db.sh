@@ -6,14 +6,9 @@ if [ ! -d "$PGDATA" ]; then
     rm -rf /data/new
     $as_postgres initdb --no-sync --locale C.UTF-8 --auth-local trust --auth-host scram-sha-256 /data/new
     echo 'host app app all scram-sha-256' >>/data/new/pg_hba.conf
-    sql() { $as_postgres postgres --single -D /data/new -c exit_on_error=on -c log_min_error_statement=panic "$1" >/dev/null; }
-    sql postgres <<END
+    $as_postgres postgres --single -D /data/new -c exit_on_error=on -c log_min_error_statement=panic postgres >/dev/null <<END
 CREATE ROLE app LOGIN PASSWORD '$(cat /run/secrets/db_password)'
 CREATE DATABASE app OWNER app
-END
-    sql app <<END
-CREATE TABLE visits (id bigserial PRIMARY KEY, client inet NOT NULL)
-ALTER TABLE visits OWNER TO app
 END
     sync -f /data
     mv /data/new "$PGDATA"

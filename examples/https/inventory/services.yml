@@ -2,38 +2,17 @@ plugin: hive_services
 secrets:
   db_password: {generate: {length: 32}}
 configs:
-  caddyfile: {file: files/Caddyfile}
-  start_proxy: {file: files/start-proxy.sh}
   app: {file: files/app.py}
   start_db: {file: files/start-db.sh}
 services:
-  proxy:
-    image:
-      packages: [caddy, ca-certificates, curl, e2fsprogs]
-      command: [sh, -eu, /start-proxy.sh]
-    configs:
-      - {source: caddyfile, target: /Caddyfile}
-      - {source: start_proxy, target: /start-proxy.sh}
-    environment:
-      DOMAIN: "{{ site_domain }}"
-      ACME_DIRECTORY: "{{ acme_directory }}"
-      ACME_SERVER_CERTIFICATE: "{{ acme_server_certificate }}"
-      XDG_DATA_HOME: /data
-      XDG_CONFIG_HOME: /tmp
-    # Unlike a published port, this forwarding keeps the client's address.
-    labels:
-      HIVE_VIP: "{{ site_address }}"
-      HIVE_DNAT_PORTS: 80,443,443/udp
-    # The certificates and the ACME account follow the proxy to another host.
-    volumes:
-      - {source: proxy_data, target: /data, type: volume, drbd: {fstype: ext4, size: 64M}}
-
   app:
     image:
       packages: [python3, python3-psycopg2]
       command: [python3, /app.py]
       user: nobody
-    init: true
+    domain: "{{ site_domain }}"
+    http_port: 8000
+    pre_deploy: {command: [python3, /app.py, migrate], needs: [db]}
     replicas: 2
     configs: [{source: app, target: /app.py}]
     secrets: [db_password]

@@ -3,7 +3,7 @@
 set -eux
 . tests/lib/client.sh
 
-pem=$(hive exec acme -- curl -fsSk --retry 20 --retry-connrefused https://localhost:15000/roots/0)
+pem=$(hive exec hive-proxy -- cat /data/caddy/pki/authorities/local/root.crt)
 for host in $HIVE_TEST_HOSTS; do
     echo "$pem" | hive ssh -t "$host" -- tee $root >/dev/null
     own=192.168.81.$((4 + ${host#p-hive}))

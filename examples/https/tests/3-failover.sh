@@ -6,7 +6,7 @@ set -eux
 set -- $HIVE_TEST_HOSTS
 [ $# -ge 3 ] || { echo "a failover needs three hosts"; exit 77; }
 
-proxy=$(hive ssh -- docker service ps -f desired-state=running --format '{{.Node}}' proxy)
+proxy=$(hive ssh -- docker service ps -f desired-state=running --format '{{.Node}}' hive-proxy)
 client=$(printf '%s\n' "$@" | grep -vx "$proxy" | head -n 1)
 serial() { page "$client" -o /dev/null -w '%{certs}' | grep -m 1 '^Serial Number'; }
 

@@ -13,12 +13,10 @@ use crate::lan::{HOSTS, Lan, STORAGE, WEBHOOK};
 use crate::page::Page;
 
 const TUTORIAL: &str = include_str!("../../../docs/guide/start/tutorial.md");
-/// The reader's own values: a small disk, and the example's test authority in place of Let's Encrypt.
+/// The reader's own values: a small disk, and the proxy's own CA in place of Let's Encrypt.
 const EDITS: &str = r#"cd inventory
     echo '    disk_size: 24' >>hive.yml
-    sed -i '/^acme_/d' group_vars/production.yml
-    grep ^acme_ group_vars/private.yml >>group_vars/production.yml
-    sed -i 's/\[private\]/[production]/; s/www.https.example: .*}/www.example.com: 192.168.10.100}/' test-ca.yml"#;
+    sed -i 's/{address/{certificates: local, address/' group_vars/production.yml"#;
 /// In place of DNS, a public root certificate and a reader who tries again.
 const CURLRC: &str = "resolve = www.example.com:443:192.168.10.100
 cacert = ../root.pem
@@ -30,7 +28,8 @@ retry = 60
 retry-delay = 3
 retry-all-errors
 ";
-const ROOT: &str = "hive exec acme -- curl -fsSk --retry 20 --retry-connrefused https://localhost:15000/roots/0 >../root.pem";
+const ROOT: &str =
+    "hive exec hive-proxy -- cat /data/caddy/pki/authorities/local/root.crt >../root.pem";
 const PAGE: &str = "curl https://www.example.com/";
 
 /// Detaches on drop.
