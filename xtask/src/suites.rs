@@ -96,6 +96,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests starvation"),
         all("tests failover").only("sick::").cluster(),
     ]),
+    ("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL", &[all("tests failover").only("chaos::").cluster()]),
     ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
     ("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
@@ -130,6 +131,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
         all("appliance access").only("jobs::"),
+    ]),
+    ("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
+        all("appliance access").only("domains::"),
     ]),
     ("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance access").only("usage::"),

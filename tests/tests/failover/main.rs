@@ -1,6 +1,7 @@
 //! Power cuts and sick hosts under a service, on three VMs.
 #![allow(clippy::unwrap_used)]
 
+mod chaos;
 mod https;
 mod postgresql;
 mod sick;

@@ -14,8 +14,10 @@ use hive_operations::cluster::session;
 use hive_operations::site_folder;
 use hive_operations::variables::Variables;
 use hive_operations::variables::definition::PHASES;
+use hive_runner::chaos::Chaos;
 use hive_runner::copy::{Settings, TestCopy};
 use hive_runner::failover::Cut;
+use hive_runner::fault::Kind;
 use hive_runner::report::{Case, Outcome, Report};
 use hive_runner::run::Run;
 use hive_runner::scripts;
@@ -33,7 +35,7 @@ const WEEK: u64 = 7 * 24 * 3600;
      .hive/test/STAGE/results; -v also prints them. Exits with status 1 if a phase or test fails."
 )]
 pub struct Test {
-    /// Tests by file name, with or without extension [default: all; none with --failover]
+    /// Tests by file name, with or without extension [default: all; none with --failover or --chaos]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Cut the power of each host in turn, and report how long services and clients' requests take to recover
@@ -42,6 +44,18 @@ pub struct Test {
     /// Cut only this host: `leader`, `follower` or a name; repeat it for several cuts in order
     #[arg(long, value_name = "HOST", requires = "failover")]
     cut: Vec<String>,
+    /// Inject faults in a seeded order, and check that no write is lost, services return and the status is true
+    #[arg(long, conflicts_with_all = ["clean", "list"])]
+    chaos: bool,
+    /// Repeat the faults of an earlier run [default: random]
+    #[arg(long, value_name = "N", requires = "chaos")]
+    seed: Option<u32>,
+    /// Number of rounds; every third has two faults [default: enough for each fault once]
+    #[arg(long, value_name = "N", requires = "chaos", value_parser = value_parser!(u16).range(1..=1000))]
+    rounds: Option<u16>,
+    /// Use only these subcommands of `hive fault`, comma-separated
+    #[arg(long, value_name = "NAME", requires = "chaos", value_delimiter = ',')]
+    fault: Vec<Kind>,
     /// Use this many hosts, all of them swarm nodes
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=32))]
     hosts: Option<u8>,
@@ -90,7 +104,7 @@ impl Test {
                 Usage("this site is a test copy; run `hive test` in the original".into()).into(),
             );
         }
-        let scripts = match self.clean || (self.failover && self.names.is_empty()) {
+        let scripts = match self.clean || (self.injects_faults() && self.names.is_empty()) {
             true => Vec::new(),
             false => scripts::select(real.root(), &self.names)?,
         };
@@ -107,14 +121,25 @@ impl Test {
         if self.clean {
             return copy.remove().map(|()| ExitCode::SUCCESS);
         }
-        if scripts.is_empty() && !self.failover {
+        if scripts.is_empty() && !self.injects_faults() {
             output::warn("tests/ has no executables; only the phases are tested");
         }
         let mut report = Report::default();
         // Fails early on a bad path, and replaces the report of an earlier run.
         self.write_junit(&report, &real)?;
         let settings = self.settings(&copy, &real)?;
-        let work = self.execute(&copy, &settings, &real, global, &scripts, &mut report);
+        let chaos = self
+            .chaos
+            .then(|| Chaos::new(real.root(), self.seed, self.rounds, &self.fault))
+            .transpose()?;
+        let work = self.execute(
+            &copy,
+            &settings,
+            &real,
+            global,
+            (&scripts, chaos.as_ref()),
+            &mut report,
+        );
         let mut keep = self.keep;
         let result = session::run_part(work, || {
             keep = false;
@@ -150,9 +175,13 @@ impl Test {
                 "hint: the hosts have no route out; if they pull images or packages, use --online",
             );
         }
-        match self.json {
-            true => output::json("test", &report)?,
-            false => output::data(&report.text())?,
+        match (self.json, chaos) {
+            (true, None) => output::json("test", &report)?,
+            (true, Some(chaos)) => output::data(&output::json_members([
+                ("test", serde_json::to_value(&report)?),
+                ("chaos", serde_json::to_value(&chaos)?),
+            ])?)?,
+            (false, _) => output::data(&report.text())?,
         }
         Ok(ExitCode::from(u8::from(report.failed() > 0)))
     }
@@ -180,14 +209,15 @@ impl Test {
         settings: &Settings,
         real: &Variables,
         global: &Global,
-        scripts: &[String],
+        (scripts, chaos): (&[String], Option<&Chaos>),
         report: &mut Report,
     ) -> Result<()> {
         let folder = prepare::copy(copy, settings, real, global)?;
         let stage = folder.stage(global)?;
         let managers = stage.hosts().iter().filter(|host| host.may_manage).count();
-        if self.failover && managers < 3 {
-            return Err(Usage(format!("--failover needs 3 managers to keep quorum, and the copy has {managers}; use --hosts 3, or raise `number_of_managers`")).into());
+        if self.injects_faults() && managers < 3 {
+            let option = if self.chaos { "--chaos" } else { "--failover" };
+            return Err(Usage(format!("{option} needs 3 managers to keep quorum, and the copy has {managers}; use --hosts 3, or raise `number_of_managers`")).into());
         }
         let run = Run {
             copy,
@@ -205,7 +235,15 @@ impl Test {
             verbose: real.is_true("verbose"),
         };
         let cuts = Vec::from_iter(self.cut.iter().map(|cut| Cut::from(cut.as_str())));
-        run.execute_with(&cuts, report).await
+        run.execute_with(&cuts, report).await?;
+        match chaos {
+            Some(chaos) => chaos.execute(&run, report).await,
+            None => Ok(()),
+        }
+    }
+
+    fn injects_faults(&self) -> bool {
+        self.failover || self.chaos
     }
 
     fn write_junit(&self, report: &Report, real: &Variables) -> Result<()> {

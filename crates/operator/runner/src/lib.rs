@@ -1,6 +1,7 @@
 //! `hive test` and `hive fault`. [`copy`] duplicates a site without its keys and state, and [`run`]
-//! drives the CLI, the site's [`scripts`] and the [`failover`] test in that copy.
+//! drives the CLI, the site's [`scripts`] and the [`failover`] and [`chaos`] tests in that copy.
 
+pub mod chaos;
 pub mod copy;
 mod diagnostics;
 pub mod failover;

@@ -19,7 +19,7 @@ pub enum Outcome {
 /// A phase, a script or a power cut.
 #[derive(Debug, Clone, Serialize)]
 pub struct Case {
-    /// `phases`, `tests` or `failover`.
+    /// `phases`, `tests`, `failover` or `chaos`.
     pub group: &'static str,
     /// The phase, file or host.
     pub name: String,
@@ -123,7 +123,7 @@ impl Report {
 }
 
 /// Escapes markup, and replaces the characters that XML 1.0 cannot represent.
-fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let is_invalid =
         |c: char| (c < ' ' && !"\t\n\r".contains(c)) || matches!(c, '\u{fffe}' | '\u{ffff}');
     text.replace('&', "&amp;")

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use hive_context::error::{Result, Usage};
 use hive_context::output;
+use hive_qemu::Vm;
 use hive_site::{Host, Stage};
 use tokio::time::timeout;
 
@@ -18,7 +19,7 @@ use crate::{diagnostics, failover, fault, process, scripts};
 
 /// The exit status with which a test skips itself, as in Automake.
 const SKIP: i32 = 77;
-const LOG: &str = "output.log";
+pub(crate) const LOG: &str = "output.log";
 /// How much of a log goes into the report, and how much of that is printed after a failure.
 const TAIL_BYTES: u64 = 64 << 10;
 const TAIL_LINES: usize = 40;
@@ -74,9 +75,14 @@ impl Run<'_> {
             cases,
             failover: outages,
         } = report;
-        for host in self.hosts() {
-            // A reused copy may still be partitioned.
-            fault::reconnect(&self.copy.context(), host)?;
+        // A reused copy may still have faults.
+        for host in self.stage.hosts() {
+            let context = self.copy.context();
+            if fault::reconnect(&context, host.short_name())?
+                && Vm::runs_in(&context.machine(host.short_name()))?
+            {
+                fault::undo(&context, host).await?;
+            }
         }
         let mut deployed = true;
         for phase in ["bake"].iter().chain(self.phases) {
@@ -118,12 +124,12 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn hosts(&self) -> Vec<&str> {
+    pub(crate) fn hosts(&self) -> Vec<&str> {
         self.stage.hosts().iter().map(Host::short_name).collect()
     }
 
     /// Runs and records a step. Returns whether it passed.
-    async fn case(
+    pub(crate) async fn case(
         &self,
         cases: &mut Vec<Case>,
         group: &'static str,
@@ -171,18 +177,20 @@ impl Run<'_> {
     async fn script(&self, name: &str, directory: &Path) -> Result<Outcome> {
         self.restore(directory).await?;
         let program = self.copy.root().join(scripts::DIRECTORY).join(name);
-        self.program(&program, None, directory, self.timeout).await
+        self.program(&program, &[], directory, self.timeout).await
     }
 
     /// Undoes the faults that the previous step left.
-    async fn restore(&self, directory: &Path) -> Result<()> {
+    pub(crate) async fn restore(&self, directory: &Path) -> Result<()> {
         let (context, mut had_faults) = (self.copy.context(), false);
         for host in self.hosts() {
             had_faults |= fault::reconnect(&context, host)?;
         }
         if had_faults {
             let restored = async {
-                self.hive("run", directory).await?;
+                let restore = [&["fault", "restore"][..], &self.hosts()].concat();
+                self.program(&self.copy.hive(), &restore, directory, self.phase_timeout)
+                    .await?;
                 failover::wait_until_stable(&context, self.stage, self.timeout).await
             };
             restored
@@ -198,20 +206,20 @@ impl Run<'_> {
         } else {
             &self.copy.hive()
         };
-        self.program(program, Some(subcommand), directory, self.phase_timeout)
+        self.program(program, &[subcommand], directory, self.phase_timeout)
             .await
     }
 
-    async fn program(
+    pub(crate) async fn program(
         &self,
         program: &Path,
-        argument: Option<&str>,
+        arguments: &[&str],
         directory: &Path,
         limit: Duration,
     ) -> Result<Outcome> {
         let mut command = self.copy.command(program);
         command
-            .args(argument)
+            .args(arguments)
             .env("HIVE_TEST_HOSTS", self.hosts().join(" "))
             .env("HIVE_TEST_RESULTS", directory)
             .envs(self.cache.iter().map(|cache| ("HIVE_CACHE", cache)));

@@ -29,7 +29,7 @@ pub use cut::Cut;
 pub use gap::Gap;
 pub use outage::{Event, Outage, Recovery};
 use probe::{Probe, Running};
-use snapshot::Snapshot;
+pub(crate) use snapshot::Snapshot;
 
 const POLL: Duration = Duration::from_secs(1);
 const STABILITY_POLL: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ pub(crate) async fn wait_until_stable(
     stable(context, stage, limit).await.map(drop)
 }
 
-async fn stable(
+pub(crate) async fn stable(
     context: &ContextFolder,
     stage: &Stage,
     limit: Duration,

@@ -105,7 +105,7 @@ pub fn scripts(site: &Path) -> Result<Vec<Probe>> {
 }
 
 /// One probe for each held address and each mounted volume.
-pub(super) fn built_in(hosts: &[NodeStatus]) -> BTreeSet<Probe> {
+pub(crate) fn built_in(hosts: &[NodeStatus]) -> BTreeSet<Probe> {
     let mut probes = BTreeSet::new();
     for status in hosts {
         let addresses = status.follow.iter().flat_map(|report| &report.addresses);
@@ -122,7 +122,7 @@ pub(super) fn built_in(hosts: &[NodeStatus]) -> BTreeSet<Probe> {
 }
 
 /// The bash program of one host. Only the client runs more than the volumes' probes. It ends with its input.
-pub(super) fn program(probes: &[Probe], is_client: bool) -> Result<String> {
+pub(crate) fn program(probes: &[Probe], is_client: bool) -> Result<String> {
     let mut text = include_str!("probes.sh").to_owned();
     for (number, probe) in probes.iter().enumerate() {
         match probe {

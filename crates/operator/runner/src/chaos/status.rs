@@ -1,0 +1,83 @@
+//! What `hive status` reports as wrong.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+use hive_inventory::node::NodeStatus;
+use serde::Deserialize;
+
+use crate::copy::TestCopy;
+
+#[derive(Deserialize)]
+struct Status {
+    hosts: Vec<Host>,
+    services: Services,
+}
+
+#[derive(Deserialize)]
+struct Host {
+    host: String,
+    status: Option<NodeStatus>,
+}
+
+#[derive(Deserialize)]
+struct Services {
+    problems: Vec<Problem>,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Problem {
+    service: String,
+}
+
+/// A host's notices, and its replicas that are not in order.
+pub fn of_host(status: &NodeStatus) -> impl Iterator<Item = String> {
+    let volumes = status.volumes.iter().flat_map(|report| &report.volumes);
+    let degraded = volumes.filter(|(_, volume)| {
+        let is_synced = volume.resource.as_ref().is_some_and(|resource| {
+            resource.disk == "UpToDate"
+                && resource
+                    .peers
+                    .values()
+                    .all(|peer| peer.connection == "Connected")
+        });
+        volume.trouble.is_some() || (volume.part == "copy" && !is_synced)
+    });
+    let notices = status.notices.iter().chain(&status.waiting_for).cloned();
+    notices
+        .chain(degraded.map(|(name, _)| format!("volume {name} is degraded")))
+        .map(|text| format!("{}: {text}", status.host))
+}
+
+pub async fn problems(copy: &TestCopy) -> Result<BTreeSet<String>> {
+    let mut command = tokio::process::Command::from(copy.command(&copy.hive()));
+    let output = command
+        .args(["status", "--json"])
+        .kill_on_drop(true)
+        .output()
+        .await?;
+    let failure = || {
+        format!(
+            "`hive status` failed: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        )
+    };
+    let Status { hosts, services } =
+        serde_json::from_slice(&output.stdout).with_context(failure)?;
+    let mut problems = BTreeSet::from_iter(services.error);
+    problems.extend((!output.status.success()).then(|| output.status.to_string()));
+    problems.extend(
+        services
+            .problems
+            .iter()
+            .map(|problem| format!("service {} lacks tasks", problem.service)),
+    );
+    for Host { host, status } in &hosts {
+        match status {
+            Some(status) => problems.extend(of_host(status)),
+            None => problems.extend([format!("{host} is unreachable")]),
+        }
+    }
+    Ok(problems)
+}
