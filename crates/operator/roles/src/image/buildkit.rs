@@ -104,7 +104,7 @@ fn docker(socket: &Path, directory: &Path) -> Command {
     }
     command.env("DOCKER_HOST", format!("unix://{}", socket.display()));
     command
-        .env("DOCKER_CONFIG", ".")
+        .env("DOCKER_CONFIG", directory)
         .env("DOCKER_BUILDKIT", "1")
         .kill_on_drop(true);
     command
