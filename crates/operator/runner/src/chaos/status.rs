@@ -7,6 +7,7 @@ use hive_inventory::node::NodeStatus;
 use serde::Deserialize;
 
 use crate::copy::TestCopy;
+use crate::failover::is_synced;
 
 #[derive(Deserialize)]
 struct Status {
@@ -35,14 +36,7 @@ struct Problem {
 pub fn of_host(status: &NodeStatus) -> impl Iterator<Item = String> {
     let volumes = status.volumes.iter().flat_map(|report| &report.volumes);
     let degraded = volumes.filter(|(_, volume)| {
-        let is_synced = volume.resource.as_ref().is_some_and(|resource| {
-            resource.disk == "UpToDate"
-                && resource
-                    .peers
-                    .values()
-                    .all(|peer| peer.connection == "Connected")
-        });
-        volume.trouble.is_some() || (volume.part == "copy" && !is_synced)
+        volume.trouble.is_some() || (volume.part == "copy" && !is_synced(volume))
     });
     let notices = status.notices.iter().chain(&status.waiting_for).cloned();
     notices

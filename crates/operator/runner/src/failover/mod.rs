@@ -17,6 +17,7 @@ use bollard::Docker;
 use hive_context::context_folder::ContextFolder;
 use hive_context::error::Result;
 use hive_inventory::node::NodeStatus;
+use hive_inventory::volumes::VolumeReport;
 use hive_qemu::ScaledClock;
 use hive_site::Stage;
 use hive_ssh::cluster::Cluster;
@@ -99,6 +100,17 @@ pub(crate) async fn stable(
     }
 }
 
+/// Whether a replica is up to date and connected to all its peers.
+pub(crate) fn is_synced(volume: &VolumeReport) -> bool {
+    volume.resource.as_ref().is_some_and(|resource| {
+        resource.disk == "UpToDate"
+            && resource
+                .peers
+                .values()
+                .all(|peer| peer.connection == "Connected")
+    })
+}
+
 async fn check_stability(
     context: &ContextFolder,
     stage: &Stage,
@@ -127,14 +139,11 @@ async fn check_stability(
         ensure!(status.ready, "{} is not ready", host.name);
         let volumes = status.volumes.iter().flat_map(|report| &report.volumes);
         for (name, volume) in volumes.filter(|(_, volume)| volume.part == "copy") {
-            let is_synced = volume.resource.as_ref().is_some_and(|resource| {
-                resource.disk == "UpToDate"
-                    && resource
-                        .peers
-                        .values()
-                        .all(|peer| peer.connection == "Connected")
-            });
-            ensure!(is_synced, "volume {name} is not in sync on {}", host.name);
+            ensure!(
+                is_synced(volume),
+                "volume {name} is not in sync on {}",
+                host.name
+            );
         }
         hosts.push(status);
     }
