@@ -152,7 +152,12 @@ fn repeat_interrupted_changes(site: &Site) {
         "{plan}"
     );
     site.run("hive apply --yes; get www.example.com/api | grep ^api");
-    stage.sh(0, &format!("{outdate}; docker kill {container}"));
+    // Swarm replaces a task whose Caddy hangs, and the new one has the label's routes.
+    stage.sh(0, &format!("{outdate}; docker exec {container} sh -c 'kill -STOP $(cat $(ls -t /run/hive-proxy/*/pid | head -n 1))'"));
+    stage.wait_until(
+        0,
+        "docker service ps --no-trunc hive-proxy | grep unhealthy",
+    );
     site.serial();
     site.run("get www.example.com/api | grep ^api");
 }

@@ -1,6 +1,7 @@
 # Runs Caddy with the configuration in $CADDYFILE, and replaces that configuration without closing open connections.
 #
 #   run        the container's command
+#   check      fails or blocks unless Caddy responds
 #   validate   fails if Caddy rejects the configuration
 #   load       replaces the running configuration, unless it is the same
 #   compare    fails with status 3 if the running configuration is another one
@@ -25,6 +26,8 @@ is_loaded() { printf %s "$CADDYFILE" | cmp -s - "$state/Caddyfile"; }
 
 start() {
     (cd "$next" && caddy start --config Caddyfile --pidfile pid 3>&- 4>&-) || return
+    # Caddy 2.6 writes this file after it has reported its start.
+    until [ -s "$next/pid" ]; do sleep 0.1; done
     pid=$(<"$next/pid")
     mv "$next/Caddyfile" "$state/Caddyfile"
 }
@@ -62,11 +65,19 @@ run)
     status=1
     trap 'status=0; kill $pid' TERM
     while kill -0 "$pid" 2>/dev/null; do
-        if read -r -t 1 next <&3; then
-            replace 4<>/dev/tcp/127.0.0.1/$hold_port || rm -r "$next"
-        fi
+        # A timeout can split a line, so this only reads the empty one that precedes a request.
+        read -r -t 1 <&3 || true
+        while read -r -t 0 <&3 && read -r next <&3; do
+            [ -z "$next" ] || replace 4<>/dev/tcp/127.0.0.1/$hold_port || rm -r "$next"
+        done
     done
     exit $status
+    ;;
+check)
+    [ -e $state/Caddyfile ]
+    exec 3<>/dev/tcp/127.0.0.1/$hold_port
+    printf 'GET / HTTP/1.0\r\n\r\n' >&3
+    read -r <&3
     ;;
 validate)
     write_configuration
@@ -77,7 +88,8 @@ validate)
 load)
     is_loaded && exit
     write_configuration
-    echo "$next" >$state/requests
+    # Unlike echo, cat writes both lines at once.
+    cat <<<$'\n'"$next" >$state/requests
     while [ -e "$next/Caddyfile" ]; do sleep 0.2; done
     is_loaded || { echo 'Caddy did not start with it, and keeps the previous one'; exit 1; }
     ;;

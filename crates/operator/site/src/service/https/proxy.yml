@@ -23,8 +23,9 @@ services:
     volumes:
       - {source: hive_proxy_data, target: /data, type: volume, drbd: {fstype: ext4, size: 64M}}
     healthcheck:
-      test: [CMD, test, -e, /run/hive-proxy/Caddyfile]
-      interval: 20s
+      test: [CMD, bash, /proxy.sh, check]
+      interval: 10s
+      timeout: 10s
       start_period: 2m
       start_interval: 1s
     update_config: {failure_action: rollback}
