@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use super::layer::{self, LayerTask, Summary};
+use super::layer::{self, Format, LayerTask, Summary};
 use super::{Blob, Digest, Image, RunConfig, split};
 use crate::bake::{BakeRequest, packages, relock};
 use crate::cache::{Cache, Inputs};
@@ -77,9 +77,15 @@ pub fn build(
     progress: &dyn Progress,
 ) -> Result<Image> {
     let base = package_layer(request, spec, cache, program, progress)?;
-    let mut layers = base.split(cache)?;
+    let format = Format::for_suite(&request.image.suite);
+    let mut layers = Vec::from_iter(
+        base.split(cache, format)?
+            .into_iter()
+            .map(|(layer, diff_id)| ((format, layer), diff_id)),
+    );
     if !spec.files.is_empty() {
-        layers.push(layer::from_files(&spec.files)?);
+        let (layer, diff_id) = layer::from_files(&spec.files)?;
+        layers.push(((Format::Gzip, layer), diff_id));
     }
     let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
     Image::assemble(spec.config.render(&diff_ids), layers)
@@ -109,11 +115,15 @@ impl PackageLayer {
     }
 
     /// The same files as layers that other images share, each with its uncompressed digest.
-    fn split(&self, cache: &Cache) -> Result<Vec<(Blob, Digest)>> {
-        let inputs = self.inputs.clone().text("layer", self.digest().as_str());
+    fn split(&self, cache: &Cache, format: Format) -> Result<Vec<(Blob, Digest)>> {
+        let inputs = self
+            .inputs
+            .clone()
+            .text("layer", self.digest().as_str())
+            .text("format", format.media_type());
         let dir = cache.step(SPLIT_STEP, &inputs, |out| {
-            let layers =
-                split::split(&self.blob(cache)?, out).context("splitting the image into layers")?;
+            let layers = split::split(&self.blob(cache)?, format, out)
+                .context("splitting the image into layers")?;
             Ok(fs::write(
                 out.join(layer::SUMMARY),
                 serde_json::to_vec(&layers)?,

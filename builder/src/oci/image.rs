@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 
+use super::layer::Format;
 use super::{Blob, Digest, RunConfig, layer};
 use crate::recipe::TreeFile;
 
@@ -17,7 +18,6 @@ const CONFIG_TYPES: [&str; 3] = [
     "application/vnd.docker.container.image.v1+json",
     "application/octet-stream",
 ];
-const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 /// The media types that [`Manifest`] parses.
 pub const MANIFEST_TYPES: [&str; 4] = [
     MANIFEST,
@@ -161,11 +161,11 @@ impl Image {
     /// A path is absolute or contains `..`.
     pub fn from_files(files: &[TreeFile], config: &RunConfig) -> Result<Self> {
         let (layer, diff_id) = layer::from_files(files)?;
-        Self::assemble(config.render(&[diff_id]), vec![layer])
+        Self::assemble(config.render(&[diff_id]), vec![(Format::Gzip, layer)])
     }
 
-    /// Creates the manifest for a configuration and gzip layers.
-    pub(super) fn assemble(config: Blob, layers: Vec<Blob>) -> Result<Self> {
+    /// Creates the manifest for a configuration and layers.
+    pub(super) fn assemble(config: Blob, layers: Vec<(Format, Blob)>) -> Result<Self> {
         check_platform(&config)?;
         let manifest = Manifest {
             schema_version: 2,
@@ -173,7 +173,7 @@ impl Image {
             config: Some(Descriptor::of(CONFIG, &config)),
             layers: layers
                 .iter()
-                .map(|layer| Descriptor::of(LAYER, layer))
+                .map(|(format, layer)| Descriptor::of(format.media_type(), layer))
                 .collect(),
             manifests: Vec::new(),
         };
@@ -181,7 +181,7 @@ impl Image {
         Ok(Self {
             manifest,
             config,
-            layers,
+            layers: layers.into_iter().map(|(_, layer)| layer).collect(),
             media_type: MANIFEST.into(),
         })
     }

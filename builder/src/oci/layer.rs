@@ -70,7 +70,44 @@ impl LayerTask {
     }
 }
 
-pub fn encoder<W: Write>(out: W) -> GzEncoder<W> {
+/// The compression of a layer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    Gzip,
+    /// A quarter smaller and faster to unpack, but it needs Docker 23.
+    Zstd,
+}
+
+impl Format {
+    /// The best one that the Docker of a Debian suite can pull.
+    pub fn for_suite(suite: &str) -> Self {
+        if suite == "bookworm" {
+            Self::Gzip
+        } else {
+            Self::Zstd
+        }
+    }
+
+    pub fn media_type(self) -> &'static str {
+        match self {
+            Self::Gzip => "application/vnd.oci.image.layer.v1.tar+gzip",
+            Self::Zstd => "application/vnd.oci.image.layer.v1.tar+zstd",
+        }
+    }
+
+    pub fn compress(self, mut from: File, to: File) -> io::Result<()> {
+        match self {
+            Self::Gzip => {
+                let mut gzip = encoder(to);
+                io::copy(&mut from, &mut gzip)?;
+                gzip.try_finish()
+            }
+            Self::Zstd => zstd::stream::copy_encode(from, to, 9),
+        }
+    }
+}
+
+fn encoder<W: Write>(out: W) -> GzEncoder<W> {
     GzEncoder::new(out, Compression::new(3))
 }
 

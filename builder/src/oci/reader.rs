@@ -240,7 +240,7 @@ fn assemble(
             );
             compressed.insert(found, Blob::from_file(&path)?);
         }
-        layers.push(compressed[&diff_id].clone());
+        layers.push((layer::Format::Gzip, compressed[&diff_id].clone()));
     }
     Image::assemble(config, layers)
 }

@@ -15,7 +15,7 @@ use tar::{Archive, Builder, Entry, EntryType, Header};
 
 use super::Blob;
 use super::blob::Hashing;
-use super::layer::{self, Summary};
+use super::layer::{Format, Summary};
 use crate::deb::Control;
 use crate::tree::database::ADMIN_DIR;
 
@@ -25,16 +25,13 @@ const LARGE: u64 = 16 << 10;
 const MAX_LARGE: usize = 16;
 
 /// Writes the layers of `whole` to `out`, named by their digests.
-pub(super) fn split(whole: &Blob, out: &Path) -> Result<Vec<Summary>> {
+pub(super) fn split(whole: &Blob, format: Format, out: &Path) -> Result<Vec<Summary>> {
     let open = || anyhow::Ok(Archive::new(GzDecoder::new(whole.open()?)));
     let (owners, last) = owners(open()?)?;
     let mut layers = Vec::new();
     for index in 0..=last {
         let file = BufWriter::new(File::create(out.join(index.to_string()))?);
-        layers.push((
-            Builder::new(Hashing::new(layer::encoder(file))),
-            BTreeSet::new(),
-        ));
+        layers.push((Builder::new(Hashing::new(file)), BTreeSet::new()));
     }
     let mut directories = BTreeMap::<PathBuf, Header>::new();
     for entry in open()?.entries()? {
@@ -62,9 +59,11 @@ pub(super) fn split(whole: &Blob, out: &Path) -> Result<Vec<Summary>> {
     }
     let mut summaries = Vec::new();
     for (index, (tar, _)) in layers.into_iter().enumerate() {
-        let (encoder, diff_id) = tar.into_inner()?.finish();
-        encoder.finish()?.flush()?;
-        let path = out.join(index.to_string());
+        let (mut file, diff_id) = tar.into_inner()?.finish();
+        file.flush()?;
+        let (archive, path) = (out.join(index.to_string()), out.join("compressed"));
+        format.compress(File::open(&archive)?, File::create(&path)?)?;
+        std::fs::remove_file(archive)?;
         let Blob { digest, size, .. } = Blob::from_file(&path)?;
         std::fs::rename(path, out.join(digest.hex()))?;
         summaries.push(Summary {
@@ -174,6 +173,7 @@ mod tests {
     use std::process::Command;
 
     use super::*;
+    use crate::oci::layer;
 
     /// `$0` is the version of the small package.
     const TREE: &str = r#"mkdir -p usr/bin etc empty var/lib/dpkg/info
@@ -190,7 +190,7 @@ mod tests {
         ln usr/bin/large usr/bin/linked"#;
 
     /// Checks that the layers add up to the tree.
-    fn layers(version: &str) -> Vec<Summary> {
+    fn layers(version: &str, format: Format) -> Vec<Summary> {
         let [tree, out, merged] = [(); 3].map(|()| tempfile::tempdir().unwrap());
         let run = |command: &mut Command| assert!(command.status().unwrap().success());
         run(Command::new("sh")
@@ -198,7 +198,7 @@ mod tests {
             .current_dir(&tree));
         let file = out.path().join("whole");
         let whole = layer::from_tree(tree.path(), &file).unwrap();
-        let layers = split(&Blob::from_file(&file).unwrap(), out.path()).unwrap();
+        let layers = split(&Blob::from_file(&file).unwrap(), format, out.path()).unwrap();
         for layer in &layers {
             run(Command::new("tar")
                 .arg("-xpf")
@@ -211,10 +211,12 @@ mod tests {
 
     #[test]
     fn a_change_to_a_small_package_changes_only_the_last_layer() {
-        let (old, new) = (layers("1"), layers("2"));
-        assert_eq!(
-            Vec::from_iter(old.iter().zip(&new).map(|(old, new)| old == new)),
-            [true, true, false]
-        );
+        for format in [Format::Gzip, Format::Zstd] {
+            let (old, new) = (layers("1", format), layers("2", format));
+            assert_eq!(
+                Vec::from_iter(old.iter().zip(&new).map(|(old, new)| old == new)),
+                [true, true, false]
+            );
+        }
     }
 }
