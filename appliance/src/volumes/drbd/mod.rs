@@ -66,8 +66,17 @@ impl Drbd {
 
     /// The volume's resource now, or `None` if it is down.
     pub async fn resource(&self, record: &Record) -> Result<Option<Resource>> {
+        self.resource_since(record, Instant::now()).await
+    }
+
+    /// The same from a reading that started at `oldest` or later.
+    pub async fn resource_since(
+        &self,
+        record: &Record,
+        oldest: Instant,
+    ) -> Result<Option<Resource>> {
         let read = || Status::read(&self.executor);
-        let status = self.status.since(Instant::now(), read).await?;
+        let status = self.status.since(oldest, read).await?;
         status.resource(record, &self.me)
     }
 

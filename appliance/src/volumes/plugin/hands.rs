@@ -22,6 +22,12 @@ pub trait Hands: Send + Sync + 'static {
     fn record(&self, name: &str) -> impl Future<Output = Result<Option<Record>, String>> + Send;
     /// The records as they were read last.
     fn known(&self) -> Vec<Record>;
+    /// One of them.
+    fn cached_record(&self, name: &str) -> Option<Record> {
+        self.known()
+            .into_iter()
+            .find(|record| record.identity.name.as_str() == name)
+    }
     /// Waits for a volume's lock.
     fn lock(&self, name: &str) -> impl Future<Output = Self::Held> + Send;
     /// What the lock's holder is doing, and for how long.
@@ -72,6 +78,10 @@ impl Hands for Host {
             .values()
             .cloned()
             .collect()
+    }
+
+    fn cached_record(&self, name: &str) -> Option<Record> {
+        self.store.cached_record(name)
     }
 
     async fn lock(&self, name: &str) -> Held {

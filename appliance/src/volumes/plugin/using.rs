@@ -188,8 +188,7 @@ impl<H: Hands> Driver<H> {
 
     /// The record of a volume as it was read last.
     pub fn named(&self, name: &str) -> Option<Record> {
-        let mut known = self.host.known().into_iter();
-        known.find(|record| record.identity.name.as_str() == name)
+        self.host.cached_record(name)
     }
 }
 

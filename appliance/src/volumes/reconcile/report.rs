@@ -12,7 +12,7 @@ use hive_volumes::health::stall;
 use hive_volumes::seen::{DiskState, Resource};
 use hive_volumes::upkeep::{Next, Seen};
 use hive_volumes::{PartKind, Record};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::volumes::host::Host;
 
@@ -170,11 +170,11 @@ pub(super) fn hung_disk(host: &Host, record: &Record) -> Option<String> {
 pub(super) async fn refresh(host: Arc<Host>) {
     loop {
         sleep(REFRESH_INTERVAL).await;
-        let cached = host.store.cached();
+        let (cached, start) = (host.store.cached(), Instant::now());
         let records = cached.records.volumes.iter();
         for (name, record) in records.filter(|(_, r)| r.state.part(host.me()).is_some()) {
             // A pass reports the error.
-            let now = host.drbd.resource(record).await.ok().flatten();
+            let now = host.drbd.resource_since(record, start).await.ok().flatten();
             let old = (host.report.borrow().as_ref()).and_then(|r| r.volumes.get(name).cloned());
             let Some(old) = old else { continue };
             let mut new = VolumeReport {
@@ -192,11 +192,14 @@ pub(super) async fn refresh(host: Arc<Host>) {
 
 /// Replaces a volume's report, and logs what changed.
 pub(super) fn publish(host: &Host, name: &str, volume: VolumeReport) {
-    update(host, |report| {
-        for line in news(name, report.volumes.get(name), &volume) {
+    host.report.send_if_modified(|slot| {
+        let volumes = &mut slot.get_or_insert_with(nothing).volumes;
+        for line in news(name, volumes.get(name), &volume) {
             eprintln!("{line}");
         }
-        report.volumes.insert(name.to_owned(), volume);
+        let has_changed = volumes.get(name) != Some(&volume);
+        volumes.insert(name.to_owned(), volume);
+        has_changed
     });
 }
 

@@ -20,13 +20,28 @@ const UNKNOWN_PEER: &str = "another host";
 /// As [`read`].
 pub fn resource(text: &str, record: &Record, me: &str) -> Result<Option<Resource>, SeenError> {
     let peer = replicas::peer(&record.state, me);
-    let mut resources = read(text, |_| peer.unwrap_or(UNKNOWN_PEER).to_owned())?;
+    let mut resources = read(section(text, record.identity.id), |_| {
+        peer.unwrap_or(UNKNOWN_PEER).to_owned()
+    })?;
     let mut resource = resources.remove(&record.identity.id);
     // DRBD 8.4 always shows a peer, even if none is configured.
     if let Some(resource) = resource.as_mut().filter(|_| peer.is_none()) {
         (resource.peers).retain(|_, peer| peer.connection != Connection::StandAlone);
     }
     Ok(resource)
+}
+
+/// The lines of one device. Parsing all of them for each volume would take quadratic time.
+fn section(text: &str, minor: u8) -> &str {
+    let line_start = |(at, _)| text[..at].rfind('\n').map_or(0, |end| end + 1);
+    let (mut starts, prefix) = (
+        text.match_indices(": cs:").map(line_start),
+        format!("{minor}:"),
+    );
+    match starts.find(|&start| text[start..].trim_start().starts_with(&prefix)) {
+        Some(start) => &text[start..starts.next().unwrap_or(text.len())],
+        None => "",
+    }
 }
 
 /// The resources that are up, by minor number; `peer` tells the short name of the other host of each.
@@ -147,6 +162,14 @@ mod tests {
 
     fn all() -> BTreeMap<u8, Resource> {
         read(MANY, |minor| format!("peer{minor}")).unwrap()
+    }
+
+    #[test]
+    fn a_section_has_the_same_resource_as_the_whole() {
+        for minor in 0..=u8::MAX {
+            let one = read(section(MANY, minor), |minor| format!("peer{minor}")).unwrap();
+            assert_eq!(one, BTreeMap::from_iter(all().remove_entry(&minor)));
+        }
     }
 
     #[test]
