@@ -22,11 +22,12 @@ Exit codes:
   1   failure, or a check found a problem; the message gives the cause
   2   invalid usage, or no confirmation
   70  internal error (a bug in hive)
+  77  `hive fault` does not apply to the host
   100 `hive plan`, `hive lock --outdated` or `hive audit` found changes, updates or vulnerabilities
   130 interrupted by Ctrl-C; any signal N gives 128 + N, such as 143 for SIGTERM
   141 standard output was closed, as by `| head`
   255 `hive ssh` could not connect
-`hive ssh`, `hive exec` and `hive docker` exit with the status of the command that they run.";
+`hive ssh`, `hive exec`, `hive job run` and `hive docker` exit with the status of the command that they run.";
 
 /// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]

@@ -30,6 +30,9 @@ pub struct Doctor {
     /// Print the checks of this machine as JSON
     #[arg(long)]
     json: bool,
+    /// Check only what this task needs
+    #[arg(long = "for", value_name = "TASK")]
+    task: Option<super::doctor_local::Task>,
     #[command(subcommand)]
     command: Option<DoctorCommand>,
 }
@@ -71,10 +74,16 @@ impl Doctor {
     /// The stage's ssh files can't be read, or a step failed.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let Some(command) = self.command else {
-            return super::doctor_local::run(global.cache.as_deref(), self.json);
+            return super::doctor_local::run(global.cache.as_deref(), self.task, self.json);
         };
         if self.json {
             return Err(crate::error::Usage("put --json after the subcommand".into()).into());
+        }
+        if self.task.is_some() {
+            return Err(crate::error::Usage(
+                "--for checks this machine; omit the subcommand".into(),
+            )
+            .into());
         }
         let volumes = match command {
             DoctorCommand::Volumes(volumes) => volumes,

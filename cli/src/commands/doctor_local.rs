@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use clap::ValueEnum;
 use hive_builder::{namespace, node_programs, prerequisites};
 use hive_qemu::{Accelerator, FirmwareSearch, ScaledClock, Version};
 use hive_system::Program;
@@ -10,6 +11,7 @@ use serde::Serialize;
 
 use crate::error::Result;
 use crate::output;
+use Status::{Error, Warning};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -52,8 +54,18 @@ fn installed(program: &str, package: &'static str, flag: &str) -> anyhow::Result
     Ok("installed".into())
 }
 
-fn checks(cache: Option<&Path>) -> Vec<Check> {
-    use Status::{Error, Warning};
+/// What the machine is used for.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub enum Task {
+    /// Deploy to running hosts
+    Deploy,
+    /// Build host images, and service images from packages
+    Bake,
+    /// Both, and run local VMs
+    Run,
+}
+
+fn to_bake(cache: Option<&Path>) -> Vec<Check> {
     vec![
         check("node binaries", "bake", Error, || {
             node_programs::check().map(|()| "embedded".into())
@@ -63,16 +75,18 @@ fn checks(cache: Option<&Path>) -> Vec<Check> {
         }),
         check("cache", "bake", Error, || prerequisites::cache(cache)),
         check("Debian mirror", "lock", Warning, prerequisites::mirror),
-        check("ssh", "managing hosts", Error, || {
-            installed("ssh", "openssh-client", "-V")
-        }),
-        check("QEMU", "local VMs", Warning, || {
+    ]
+}
+
+fn to_run(essential: Status) -> Vec<Check> {
+    vec![
+        check("QEMU", "local VMs", essential, || {
             Ok(Version::query("qemu-system-x86_64")?.to_string())
         }),
-        check("qemu-img", "local VMs", Warning, || {
+        check("qemu-img", "local VMs", essential, || {
             installed("qemu-img", "qemu-utils", "--version")
         }),
-        check("UEFI firmware", "local VMs", Warning, || {
+        check("UEFI firmware", "local VMs", essential, || {
             Ok(FirmwareSearch::default().find()?.code.display().to_string())
         }),
         check("KVM", "fast local VMs", Warning, || {
@@ -80,6 +94,17 @@ fn checks(cache: Option<&Path>) -> Vec<Check> {
         }),
         check("libfaketime", "local VMs without KVM", Warning, || {
             Ok(ScaledClock::library()?.into())
+        }),
+    ]
+}
+
+fn to_deploy() -> Vec<Check> {
+    vec![
+        check("ssh", "managing hosts", Error, || {
+            installed("ssh", "openssh-client", "-V")
+        }),
+        check("Git", "teams", Warning, || {
+            installed("git", "git", "--version")
         }),
         check("Ansible", "sites with roles", Warning, || {
             installed("ansible-playbook", "ansible", "--version")
@@ -90,17 +115,27 @@ fn checks(cache: Option<&Path>) -> Vec<Check> {
     ]
 }
 
-/// Runs all checks. The exit code is 1 if something essential is missing.
+/// Runs the checks for a task, or all. The exit code is 1 if something essential is missing.
 ///
 /// # Errors
 /// Standard output cannot be written.
-pub fn run(cache: Option<&Path>, json: bool) -> Result<ExitCode> {
-    let checks = checks(cache);
+pub fn run(cache: Option<&Path>, task: Option<Task>, json: bool) -> Result<ExitCode> {
+    let (bake, deploy) = (|| ("Baking", to_bake(cache)), || ("Deploying", to_deploy()));
+    let groups = match task {
+        Some(Task::Deploy) => vec![deploy()],
+        Some(Task::Bake) => vec![bake()],
+        Some(Task::Run) => vec![bake(), deploy(), ("Local VMs", to_run(Error))],
+        None => vec![bake(), deploy(), ("Local VMs", to_run(Warning))],
+    };
+    let checks = Vec::from_iter(groups.iter().flat_map(|(_, checks)| checks));
+    let sections = groups
+        .iter()
+        .map(|(title, checks)| format!("{title}\n{}", String::from_iter(checks.iter().map(line))));
     match json {
         true => output::json("checks", &checks)?,
-        false => output::data(&checks.iter().map(line).collect::<String>())?,
+        false => output::data(&Vec::from_iter(sections).join("\n"))?,
     }
-    let failed = checks.iter().any(|check| check.status == Status::Error);
+    let failed = checks.iter().any(|check| check.status == Error);
     Ok(ExitCode::from(u8::from(failed)))
 }
 
@@ -111,7 +146,7 @@ fn line(check: &Check) -> String {
     let detail = check.detail.replace('\n', "\n         ");
     match check.status {
         Status::Ok => format!("ok       {name}: {detail}\n"),
-        Status::Warning => format!("warning  {name} (needed for {needed_for}): {detail}\n"),
-        Status::Error => format!("error    {name} (needed for {needed_for}): {detail}\n"),
+        Warning => format!("warning  {name} (needed for {needed_for}): {detail}\n"),
+        Error => format!("error    {name} (needed for {needed_for}): {detail}\n"),
     }
 }

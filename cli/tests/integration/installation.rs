@@ -43,6 +43,22 @@ fn doctor_distinguishes_essential_from_optional_programs() {
 }
 
 #[test]
+fn doctor_checks_only_what_a_task_needs() {
+    for (task, has, lacks) in [
+        ("deploy", "error    ssh", "namespaces"),
+        ("bake", "namespaces", "ssh"),
+        ("run", "error    QEMU", "warning  QEMU"),
+    ] {
+        let text = String::from_utf8(hive(&["doctor", "--for", task]).stdout).unwrap();
+        assert!(text.contains(has) && !text.contains(lacks), "{text}");
+    }
+    assert_eq!(
+        hive(&["doctor", "--for", "bake", "volumes"]).status.code(),
+        Some(2)
+    );
+}
+
+#[test]
 fn the_version_names_the_commit() {
     let text = String::from_utf8(hive(&["--version"]).stdout).unwrap();
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("HIVE_COMMIT"));
