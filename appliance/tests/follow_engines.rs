@@ -12,6 +12,7 @@ mod leases;
 #[allow(dead_code)] // Tests of the crate use the rest.
 #[path = "../src/peers/sample.rs"]
 mod sample;
+mod scale;
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

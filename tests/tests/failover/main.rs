@@ -4,6 +4,7 @@
 mod chaos;
 mod https;
 mod postgresql;
+mod scale;
 mod sick;
 #[path = "../runner/site.rs"]
 mod site;
