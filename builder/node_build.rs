@@ -9,11 +9,11 @@ use std::process::Command;
 /// The node binaries.
 pub const PROGRAMS: [&str; 3] = ["hive-init", "hived", "follow-swarm-service"];
 /// Without an explicit target, build scripts and macros would be linked statically too.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+pub const TARGET: &str = "x86_64-unknown-linux-gnu";
 const PROFILE: &str = "node";
 
-/// Configures `cargo` to build the binaries below `target_dir`. Returns the directory that will contain them.
-pub fn configure(cargo: &mut Command, workspace: &Path, target_dir: &Path) -> PathBuf {
+/// `CARGO_ENCODED_RUSTFLAGS` for a static binary without paths of this machine.
+pub fn static_flags(workspace: &Path, target_dir: &Path) -> String {
     let cargo_home = env::var_os("CARGO_HOME").map_or_else(
         || env::home_dir().unwrap_or_default().join(".cargo"),
         PathBuf::from,
@@ -29,6 +29,11 @@ pub fn configure(cargo: &mut Command, workspace: &Path, target_dir: &Path) -> Pa
     flags.extend(
         prefixes.map(|(path, name)| format!("--remap-path-prefix={}={name}", path.display())),
     );
+    flags.join("\x1f")
+}
+
+/// Configures `cargo` to build the binaries below `target_dir`. Returns the directory that will contain them.
+pub fn configure(cargo: &mut Command, workspace: &Path, target_dir: &Path) -> PathBuf {
     cargo
         .current_dir(workspace)
         .args([
@@ -45,7 +50,10 @@ pub fn configure(cargo: &mut Command, workspace: &Path, target_dir: &Path) -> Pa
         .arg(target_dir)
         // A build directory shared with an outer cargo would deadlock on its lock.
         .env("CARGO_BUILD_BUILD_DIR", target_dir)
-        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
+        .env(
+            "CARGO_ENCODED_RUSTFLAGS",
+            static_flags(workspace, target_dir),
+        )
         .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTFLAGS")
         .env_remove("RUSTC_WORKSPACE_WRAPPER");

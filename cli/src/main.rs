@@ -6,6 +6,8 @@ mod dispatch;
 #[cfg(test)]
 mod docs_tests;
 mod help;
+#[cfg(target_env = "gnu")]
+mod name_service;
 mod policy;
 mod reference;
 
@@ -19,6 +21,10 @@ use hive_seeds::{admin_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 
 fn main() -> ExitCode {
+    #[cfg(target_env = "gnu")]
+    if cfg!(target_feature = "crt-static") {
+        name_service::use_built_in_sources();
+    }
     if std::env::args_os()
         .nth(1)
         .is_some_and(|word| word == namespace::SUBCOMMAND)

@@ -2,28 +2,44 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
-use crate::node_build::{self, PROGRAMS};
+use crate::node_build::{self, PROGRAMS, TARGET};
 use crate::step::{self, Result, cargo, root, target};
 
 /// Where the builder finds them when it is compiled.
 pub const NODE_PROGRAMS: &str = "HIVE_NODE_PROGRAMS";
 
-/// Builds all; returns where the command lies.
+/// Builds the optimized CLI and returns its path.
 pub fn hive() -> Result<PathBuf> {
-    hive_with(&[])
-}
-
-/// Builds the CLI without the AWS SDK, which takes minutes to compile.
-pub fn hive_without_aws() -> Result<PathBuf> {
-    hive_with(&["--no-default-features"])
-}
-
-fn hive_with(options: &[&str]) -> Result<PathBuf> {
-    let programs = node_programs()?;
-    let mut build = cargo(&["build", "--locked", "--package", "hive", "--release"]);
-    step::run(build.args(options).env(NODE_PROGRAMS, &programs))?;
+    step::run(&mut cli(&["--release"])?)?;
     Ok(target().join("release/hive"))
+}
+
+/// Builds the CLI with little optimization and without the AWS SDK, which takes minutes to compile.
+pub fn quick_hive() -> Result<PathBuf> {
+    step::run(&mut cli(&["--profile", "quick", "--no-default-features"])?)?;
+    Ok(target().join("quick/hive"))
+}
+
+/// Builds the optimized CLI as a static binary.
+pub fn static_hive() -> Result<PathBuf> {
+    let flags = node_build::static_flags(&root(), &target());
+    step::run(cli(&["--release", "--target", TARGET])?.env("CARGO_ENCODED_RUSTFLAGS", flags))?;
+    Ok(target().join(TARGET).join("release/hive"))
+}
+
+/// The CLI that `HIVE` names, or else the result of `build`.
+pub fn named_or(build: fn() -> Result<PathBuf>) -> Result<PathBuf> {
+    std::env::var_os("HIVE")
+        .and_then(|path| std::path::absolute(path).ok())
+        .map_or_else(build, Ok)
+}
+
+fn cli(options: &[&str]) -> Result<Command> {
+    let mut build = cargo(&["build", "--locked", "--package", "hive"]);
+    build.args(options).env(NODE_PROGRAMS, node_programs()?);
+    Ok(build)
 }
 
 /// Builds all and says where.

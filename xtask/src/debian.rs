@@ -66,6 +66,12 @@ pub const TO_RUN: &[Need] = &[
     program_of("ssh", "openssh-client", "logs in to hosts"),
 ];
 
+/// For `cargo xtask dist`.
+pub const TO_PACKAGE: &[Need] = &[
+    program_of("mmdebstrap", "mmdebstrap", "builds the container image"),
+    program_of("newuidmap", "uidmap", "does so as an ordinary user"),
+];
+
 /// For `bench bundle`.
 pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports peak memory")];
 
@@ -128,6 +134,7 @@ pub const TO_TEST: &[Need] = &[
     program_of("sgdisk", "gdisk", "checks partition tables"),
     program_of("mkfs.erofs", "erofs-utils", "makes file systems to look at"),
     program_of("tinyproxy", "tinyproxy-bin", "the proxy in tests of roles"),
+    program_of("zstd", "zstd", "unpacks image layers"),
     program_of("cpio", "cpio", "reads initrds"),
     program_of("dpkg-deb", "dpkg", "makes packages"),
     program_of("gpg", "gnupg", "signs archives of the tests"),
@@ -248,6 +255,30 @@ pub fn install(needs: &[&[Need]]) -> Result {
         packages.retain(|package| !package.starts_with("qemu-"));
     }
     run(command.args(&packages))
+}
+
+/// The default suite of the host image.
+pub const IMAGE_SUITE: &str = "trixie";
+
+/// An apt source for [`IMAGE_SUITE`] on this machine's Debian mirror.
+pub fn image_source() -> Result<String> {
+    let mirrors = || {
+        read(&mut program(
+            "apt-get",
+            &["indextargets", "--format", "$(REPO_URI)", "Label: Debian"],
+        ))
+    };
+    if mirrors()?.is_empty() {
+        run(&mut as_root("apt-get", &["update"])?)?;
+    }
+    let mirrors = mirrors()?;
+    let mirror = mirrors
+        .lines()
+        .next()
+        .ok_or("apt has no Debian mirror configured")?;
+    Ok(format!(
+        "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror} {IMAGE_SUITE} main\n"
+    ))
 }
 
 /// A command as root: as it is, or through sudo.

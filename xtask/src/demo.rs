@@ -18,7 +18,7 @@ pub fn run() -> Result {
     debian::install(&[debian::TO_RUN, debian::TO_DEMO])?;
     debian::subordinate_ids()?;
     let since = Instant::now();
-    let hive = build::hive_without_aws()?;
+    let hive = build::quick_hive()?;
     println!("compiled in {:.0} s", since.elapsed().as_secs_f64());
     let hive = hive.to_string_lossy().into_owned();
     // Not below `target`: its machines run on, and `cargo clean` would leave nothing to stop them with.

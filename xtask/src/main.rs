@@ -10,6 +10,7 @@ mod demo;
 mod dist;
 mod docs;
 mod emulator;
+mod engine;
 #[path = "../../builder/node_build.rs"]
 mod node_build;
 mod outcome;
@@ -28,7 +29,7 @@ cargo xtask check           what has to be clean before a push: format, lints, l
 cargo xtask check --no-tests  the same without unit tests, which `test` runs too
 cargo xtask check --no-build  the same without unit tests and clippy
 cargo xtask build           target/release/hive, with the programs of the node inside
-cargo xtask dist            build a Debian package and a tarball in target/dist
+cargo xtask dist            build a Debian package, a tarball and a container image in target/dist
 cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
@@ -43,6 +44,7 @@ cargo xtask bench join      power-on to one swarm of three managers, beside a sc
 cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
 cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
+cargo xtask bench scale [hosts|volumes]  20 hosts in namespaces; 50 volumes and 100 services on three VMs
 cargo xtask bench upgrade   bytes sent for one added package, beside the full image
 cargo xtask bench vip       how long a virtual IP is not answered for after failures, beside keepalived
 cargo xtask bench volumes   writing through a mirrored volume, beside plain DRBD and a disk without a mirror
@@ -75,6 +77,10 @@ fn main() -> ExitCode {
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),
+        ["bench", "scale"] => test::run_selections(suites::SCALE, ""),
+        ["bench", "scale", part @ ("hosts" | "volumes")] => {
+            test::run_selections(suites::SCALE, part)
+        }
         ["bench", "upgrade"] => bench::upgrade::run(),
         ["bench", "publish"] => bench::publish::run(),
         ["bench", "vip"] => bench::vip::run(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::step::Result;
 
 /// Skip reasons that CI accepts. Any other skip means that CI failed to install something.
-const ALLOWED_IN_CI: [&str; 5] = [
+const ALLOWED_IN_CI: [&str; 4] = [
     // Depends on the CI machine's kernel. The smoke test creates real thin pools.
     "this kernel has no dm-thin-pool",
     // Optional inputs from Debian's kernel packages. The boot test uses the same files.
@@ -13,8 +13,6 @@ const ALLOWED_IN_CI: [&str; 5] = [
     "HIVE_TEST_STUB",
     // DRBD 9 is not in Debian; the smoke test uses the in-tree module.
     "HIVE_DRBD_DEB",
-    // Debian 12 has Docker 20.10.
-    "needs Docker CLI 23",
 ];
 
 /// A test, or a part of one, that did not run.

@@ -104,7 +104,10 @@ impl Program {
         command
             .current_dir(&self.directory)
             // File system tools are not in an ordinary user's PATH.
-            .env("PATH", format!("{path}:/usr/sbin:/sbin"))
+            .env(
+                "PATH",
+                format!("{}:{path}:/usr/sbin:/sbin", crate::engine::path()),
+            )
             .env("HIVE", step::target().join("debug/hive"))
             // Tests behave the same on every machine unless KVM is requested.
             .env(

@@ -52,6 +52,12 @@ const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
 /// The bake and VM boot of `cargo xtask test`.
 pub const FIRST_BOOT: Selection = all("tests boot").only("a_host_boots_and_runs_a_container");
 
+/// `cargo xtask bench scale`.
+pub const SCALE: &[Selection] = &[
+    all("appliance follow_engines").only("scale::"),
+    all("tests failover").only("scale::").cluster(),
+];
+
 /// Name, description and contents of each suite.
 #[rustfmt::skip]
 const SUITES: &[(&str, &str, &[Selection])] = &[
@@ -139,8 +145,9 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance access").only("usage::"),
     ]),
     ("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
-        all("appliance access").only("buildkit::"),
+        all("appliance access").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
     ]),
+    ("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance access").only("packages::")]),
     ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
     ]),

@@ -8,7 +8,7 @@ use crate::outcome::Outcome;
 use crate::programs::{self, Program};
 use crate::step::{self, Parts, Result, cargo};
 use crate::suites::{self, Selection};
-use crate::{build, debian, slow_motion};
+use crate::{build, debian, dist, engine, slow_motion};
 
 /// Packages whose tests start Docker engines or fill disks take longest, so they start first.
 const LONG: [&str; 6] = ["tests", "appliance", "cli", "deploy", "disks", "ui"];
@@ -54,6 +54,14 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite == "cloud-api" {
         debian::install(&[debian::FOR_CLOUD_API])?;
     }
+    if suite == "packages" {
+        dist::build()?;
+    }
+    run_selections(selections, filter)
+}
+
+/// Runs the selected tests whose names contain `filter`.
+pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
     with_programs(|parts, outcome, programs, _| {
         for tests in selections {
             if names(programs, tests, filter).is_ok_and(|names| names.is_empty()) {
@@ -84,11 +92,11 @@ fn with_programs(run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &Path)) 
 }
 
 fn install() -> Result {
-    let mut needs = vec![debian::TO_RUN, debian::TO_TEST, debian::FOR_STORIES];
+    debian::install(&[debian::TO_RUN, debian::TO_TEST, debian::FOR_STORIES])?;
     if debian::is_root()? {
-        needs.push(debian::FOR_ENGINES);
+        debian::install(&[debian::FOR_ENGINES])?;
+        engine::install()?;
     }
-    debian::install(&needs)?;
     debian::subordinate_ids()
 }
 

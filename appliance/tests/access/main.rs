@@ -8,6 +8,7 @@ mod firewall;
 mod health;
 mod jobs;
 mod keys;
+mod packages;
 mod retire;
 mod stage;
 mod team;

@@ -26,7 +26,7 @@ pub fn run() -> Result {
     debian::install(&[debian::TO_RUN, debian::TO_COMPARE])?;
     debian::subordinate_ids()?;
     let before = named_cli("HIVE_BEFORE").map(earlier_release).transpose()?;
-    let site = Site::make("bake", named_cli("HIVE").map_or_else(build::hive, Ok)?)?;
+    let site = Site::make("bake", build::named_or(build::hive)?)?;
     step::run(&mut site.hive(&["bake"]))?;
 
     site.forget_steps()?;

@@ -13,7 +13,7 @@ use crate::{build, debian};
 /// Prints one table for each amount of image data. Every bundle also has the host's packages.
 pub fn run() -> Result {
     debian::install(&[debian::TO_MEASURE_MEMORY])?;
-    let hive = std::env::var_os("HIVE").map_or_else(build::hive, |path| Ok(path.into()))?;
+    let hive = build::named_or(build::hive)?;
     let site = Site::make("bundle", hive)?;
     let dir = &site.folder;
     let shell = |script: &str| {

@@ -17,7 +17,7 @@ const SERVICES: usize = 50;
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN])?;
     debian::subordinate_ids()?;
-    let site = Site::make("deploy", build::hive_without_aws()?)?;
+    let site = Site::make("deploy", build::named_or(build::quick_hive)?)?;
     let definition = site.folder.join("inventory/hive.yml");
     step::run(program("sed", &["-i", "s/number_of_hosts: 3/number_of_hosts: 1/"]).arg(definition))?;
     step::run(&mut site.hive(&["set", "zabbix", "false"]))?;

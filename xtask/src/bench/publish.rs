@@ -7,7 +7,7 @@ use crate::{build, debian};
 /// Measures and prints.
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN, debian::FOR_PUBLISH])?;
-    let hive = std::env::var_os("HIVE").map_or_else(build::hive, |path| Ok(path.into()))?;
+    let hive = build::named_or(build::hive)?;
     let mut test = cargo(&["test", "--locked", "-p", "hive-tests", "--test", "publish"]);
     step::run(
         test.args(["--", "--ignored", "--nocapture"])

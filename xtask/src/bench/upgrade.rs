@@ -23,7 +23,7 @@ const CHANGES: [(&str, &str, &str); 2] = [
 /// Measures and prints.
 pub fn run() -> Result {
     debian::install(&[debian::TO_RUN])?;
-    let hive = std::env::var_os("HIVE").map_or_else(build::hive, |path| Ok(path.into()))?;
+    let hive = build::named_or(build::hive)?;
     let site = Site::make("upgrade", hive)?;
     step::run(&mut site.hive(&["bake"]))?;
     let old = site.folder.join("old.raw");

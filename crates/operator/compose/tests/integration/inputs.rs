@@ -84,7 +84,9 @@ fn scalars_and_commands_match_docker_stack_config() {
         Vec::from_iter(pairs.filter(|(ours, theirs)| ours != theirs)),
         []
     );
-    assert_eq!(ours, theirs);
+    // Docker 26 lets a merge key override the keys before it. Docker 28 and the YAML specification do not.
+    let image = Some("nginx".into());
+    assert_eq!(ours, TaskSpecContainerSpec { image, ..theirs });
     assert_eq!(ours.args.unwrap(), ["a#b", "#c", "e"]);
 }
 

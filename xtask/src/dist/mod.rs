@@ -1,10 +1,13 @@
-//! `cargo xtask dist`: a Debian package and a tarball, each with the CLI, manual pages and shell completions.
+//! `cargo xtask dist`: a Debian package, a tarball and a container image, each with the static CLI and its manual.
+
+mod image;
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
-use crate::build;
 use crate::step::{Result, program, read, root, run, target};
+use crate::{build, debian};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -13,16 +16,18 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "share/fish/vendor_completions.d/hive.fish"),
 ];
 
-/// Builds both into `target/dist` and prints their paths.
+/// Builds them into `target/dist`, with their checksums.
 pub fn build() -> Result {
-    let hive = build::hive()?;
+    debian::install(&[debian::TO_PACKAGE])?;
+    debian::subordinate_ids()?;
+    let hive = build::named_or(build::static_hive)?;
     let out = target().join("dist");
     let tree = out.join("tree");
     if out.exists() {
         fs::remove_dir_all(&out).map_err(|e| format!("removing {}: {e}", out.display()))?;
     }
     install(&hive, &tree.join("usr"))?;
-    write(&tree.join("DEBIAN/control"), &control()?)?;
+    write(&tree.join("DEBIAN/control"), &control())?;
     run(program("chmod", &["-R", "u=rwX,go=rX"]).arg(&tree))?;
     let epoch = std::env::var("SOURCE_DATE_EPOCH")
         .or_else(|_| read(&mut program("git", &["log", "-1", "--format=%ct"])))?;
@@ -34,23 +39,43 @@ pub fn build() -> Result {
 
     let name = format!("hive-{VERSION}-x86_64-linux");
     let tarball = out.join(format!("{name}.tar.gz"));
+    run(tar(epoch, &tarball, &tree).args([&format!("--transform=s/^usr/{name}/"), "usr"]))?;
+
+    let layout = tree.join("layout");
+    image::build(&tree, &layout, epoch)?;
+    let archive = out.join(format!("hive-{VERSION}-oci.tar.gz"));
+    run(tar(epoch, &archive, &layout).args([
+        "oci-layout",
+        "index.json",
+        "manifest.json",
+        "blobs",
+    ]))?;
+    fs::remove_dir_all(&tree).map_err(|e| format!("removing {}: {e}", tree.display()))?;
+
+    let files = [deb, tarball, archive];
+    let sums = read(
+        program("sha256sum", &[])
+            .current_dir(&out)
+            .args(files.iter().filter_map(|file| file.file_name())),
+    )?;
+    files.iter().for_each(|file| println!("{}", file.display()));
+    write(&out.join("SHA256SUMS"), &sums)
+}
+
+/// Creates a reproducible archive, compressed as its name says. The caller adds the members.
+fn tar(epoch: &str, archive: &Path, directory: &Path) -> Command {
     let mut tar = program(
         "tar",
-        &["--sort=name", "--owner=0", "--group=0", "--numeric-owner"],
+        &[
+            "--sort=name",
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+            &format!("--mtime=@{epoch}"),
+        ],
     );
-    tar.args([
-        format!("--mtime=@{epoch}"),
-        format!("--transform=s/^usr/{name}/"),
-    ]);
-    run(tar
-        .arg("-czf")
-        .arg(&tarball)
-        .arg("-C")
-        .arg(&tree)
-        .arg("usr"))?;
-    fs::remove_dir_all(&tree).map_err(|e| format!("removing {}: {e}", tree.display()))?;
-    println!("{}\n{}", deb.display(), tarball.display());
-    Ok(())
+    tar.arg("-caf").arg(archive).arg("-C").arg(directory);
+    tar
 }
 
 /// Lays out all files below `prefix`.
@@ -84,11 +109,8 @@ fn install(hive: &Path, prefix: &Path) -> Result {
         .arg(docs))
 }
 
-fn control() -> Result<String> {
-    // The binary needs at most the C library that it was linked against.
-    let libc = read(&mut program("getconf", &["GNU_LIBC_VERSION"]))?;
-    let libc = libc.trim().trim_start_matches("glibc ");
-    Ok(format!(
+fn control() -> String {
+    format!(
         "\
 Package: hive
 Version: {VERSION}
@@ -96,14 +118,14 @@ Architecture: amd64
 Maintainer: hive project
 Section: admin
 Priority: optional
-Depends: libc6 (>= {libc}), libgcc-s1, apt, ca-certificates, debian-archive-keyring, openssh-client, uidmap
+Depends: apt, ca-certificates, debian-archive-keyring, openssh-client, uidmap
 Recommends: libfaketime, ovmf, qemu-system-x86, qemu-utils
 Suggests: ansible
 Description: sealed host images for Docker Swarm with DRBD
  Builds one reproducible Debian image whose hosts form a swarm with mirrored
  volumes by themselves, and deploys services to them.
 "
-    ))
+    )
 }
 
 fn write(path: &Path, text: &str) -> Result {

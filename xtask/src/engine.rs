@@ -1,0 +1,37 @@
+//! The host image's Docker, for tests with real engines. It is unpacked beside the machine's own, which stays unchanged.
+
+use std::path::Path;
+
+use crate::debian;
+use crate::step::{Result, program, run};
+
+/// Hosts in namespaces hide `/home`, `/root` and `/var`, where the target directory may be.
+const DIRECTORY: &str = "/opt/hive-test-engine";
+/// A configuration directory in which the Docker CLI finds buildx.
+pub const CONFIG_WITH_BUILDX: &str = "/opt/hive-test-engine/usr/libexec/docker";
+
+/// runc is the machine's, since the image's needs a newer C library than Debian 12 has.
+const UNPACK: &str = r#"work=$(mktemp -d "$0.XXXXXX"); trap 'rm -r "$work"' EXIT; cd "$work"
+    mkdir -p lists/partial; echo "$APT_SOURCE" >sources.list
+    apt() {
+        apt-get -q -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=- -o Dir::Cache="$work" \
+            -o Dir::State::Lists="$work/lists" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root "$@"
+    }
+    apt update --error-on=any
+    apt download docker.io docker-cli docker-buildx containerd
+    for package in *.deb; do dpkg-deb --extract "$package" root; done
+    root/usr/sbin/dockerd --version
+    mv -T root "$0""#;
+
+/// Downloads it, unless that was done before. This needs root, as the tests do.
+pub fn install() -> Result {
+    if Path::new(DIRECTORY).exists() {
+        return Ok(());
+    }
+    run(program("sh", &["-ec", UNPACK, DIRECTORY]).env("APT_SOURCE", debian::image_source()?))
+}
+
+/// The directories to put first in `PATH`.
+pub fn path() -> String {
+    format!("{DIRECTORY}/usr/sbin:{DIRECTORY}/usr/bin")
+}
