@@ -49,6 +49,10 @@ pub fn measure(site: &Site) -> Result {
     shell(&format!(
         "rm -rf \"$HIVE_CACHE/steps/container\"; {PREPARE}"
     ))?;
+    // A host's first pull takes longer in either form, because Docker's code is not yet in memory.
+    shell(
+        "for name in image_first whole_first; do host \"docker pull -q $registry/$name && docker rmi $registry/$name\"; done",
+    )?;
     let mut rows = Vec::new();
     for image in ["first", "second"] {
         for (prefix, form) in [("image", "hive's layers"), ("whole", "one layer")] {
