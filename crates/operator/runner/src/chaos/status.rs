@@ -9,6 +9,9 @@ use serde::Deserialize;
 use crate::copy::TestCopy;
 use crate::failover::is_synced;
 
+/// Hosts without a route out report this some time after each boot. It must not pass for the report of an outage.
+const NO_TIME_SERVER: &str = "the clock is not synchronized";
+
 #[derive(Deserialize)]
 struct Status {
     hosts: Vec<Host>,
@@ -40,6 +43,7 @@ pub fn of_host(status: &NodeStatus) -> impl Iterator<Item = String> {
     });
     let notices = status.notices.iter().chain(&status.waiting_for).cloned();
     notices
+        .filter(|text| !text.starts_with(NO_TIME_SERVER))
         .chain(degraded.map(|(name, _)| format!("volume {name} is degraded")))
         .map(|text| format!("{}: {text}", status.host))
 }
