@@ -12,6 +12,7 @@
 set -eu
 state=/run/hive-proxy
 hold_port=2020
+max_start_seconds=60
 max_drain_seconds=86400
 export XDG_DATA_HOME=/data XDG_CONFIG_HOME=$state
 # Requests to services must not use the site's outbound proxy. ACME uses HTTPS_PROXY.
@@ -27,7 +28,11 @@ is_loaded() { printf %s "$CADDYFILE" | cmp -s - "$state/Caddyfile"; }
 start() {
     (cd "$next" && caddy start --config Caddyfile --pidfile pid 3>&- 4>&-) || return
     # Caddy 2.6 writes this file after it has reported its start.
-    until [ -s "$next/pid" ]; do sleep 0.1; done
+    local deadline=$((SECONDS + max_start_seconds))
+    until [ -s "$next/pid" ]; do
+        ((SECONDS < deadline)) || return
+        sleep 0.1
+    done
     pid=$(<"$next/pid")
     mv "$next/Caddyfile" "$state/Caddyfile"
 }
