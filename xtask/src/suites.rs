@@ -156,10 +156,8 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
     ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
     ("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]),
-    ("cloud-api", "no VM: production settings, Azure and OpenStack with injected faults, Azurite, Azure's clients, Keystone, Glance", &[
-        all("cli clouds").only("azure::"),
-        all("cli clouds").only("openstack::"),
-        all("cli clouds").only("production::"),
+    ("cloud-api", "no VM: production settings, injected faults, Azurite, Azure's clients, Keystone, Glance", &[
+        all("cli clouds"),
     ]),
     ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
     ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),

@@ -4,7 +4,7 @@ use hive_testkit::cloud::AWS;
 
 use crate::fixture::{assert_contains, with};
 
-crate::common::provider_tests!(&AWS);
+crate::common::provider_tests!(&AWS, #[ignore = "suite cloud-api"]);
 
 #[test]
 fn variables_precede_the_credential_chain() {

@@ -10,16 +10,18 @@ use crate::fixture::{Site, assert_contains};
 pub const DESTROY: &str = "build-infra -D --yes";
 const SSH_CONFIG: &str = ".hive/private/ssh_config";
 
-/// Defines these tests for one vendor. An attribute applies to all but the first.
+/// Defines these tests for one vendor. An attribute applies to the last group.
 macro_rules! provider_tests {
     ($vendor:expr) => {
         crate::common::provider_tests!($vendor, #[cfg(test)]);
     };
     ($vendor:expr, #[$attribute:meta]) => {
         crate::common::provider_tests!($vendor, #[cfg(test)]; lifecycle);
-        crate::common::provider_tests!($vendor, #[$attribute];
+        crate::common::provider_tests!($vendor, #[ignore = "suite cloud-api"];
             a_rerun_converges_after_a_failure_at_each_call,
-            transient_failures_are_retried,
+            transient_failures_are_retried
+        );
+        crate::common::provider_tests!($vendor, #[$attribute];
             a_quota_error_names_the_next_step,
             hosts_are_replaced_added_and_removed,
             inventory_changes_never_delete_data,
