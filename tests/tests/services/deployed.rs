@@ -183,6 +183,15 @@ pub fn site() -> Site {
         "    internal_cidr: 172.31.252.0/22\n    data_path_port: 4790",
     );
     drbd_packages::used_if_named(&site);
+    if let Some(directory) = std::env::var_os("HIVE_IMAGE_DEBS") {
+        let names = fs::read_dir(directory).unwrap().map(|entry| {
+            let entry = entry.unwrap();
+            let name = entry.file_name().into_string().unwrap();
+            fs::copy(entry.path(), site.path(&name)).unwrap();
+            name
+        });
+        site.image(&format!("debs: {:?}", Vec::from_iter(names)));
+    }
     fs::write(site.path("inventory/services.yml"), SERVICES).unwrap();
     site.ok(&["bake"]);
     site
