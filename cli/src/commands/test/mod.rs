@@ -237,9 +237,39 @@ impl Test {
         let cuts = Vec::from_iter(self.cut.iter().map(|cut| Cut::from(cut.as_str())));
         run.execute_with(&cuts, report).await?;
         match chaos {
-            Some(chaos) => chaos.execute(&run, report).await,
+            Some(chaos) => {
+                chaos
+                    .execute(&run, &self.chaos_command(settings, global)?, report)
+                    .await
+            }
             None => Ok(()),
         }
+    }
+
+    /// The command line that runs the same tests and limits on an equal copy.
+    fn chaos_command(&self, settings: &Settings, global: &Global) -> Result<String> {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let option =
+            |(name, value): (&str, Option<String>)| value.map(|value| [name.to_owned(), value]);
+        let before = [
+            ("-r", path(&global.root_dir)),
+            ("-i", path(&global.inventory_path)),
+            ("-c", path(&global.context_dir)),
+            ("-s", Some(settings.stage.clone())),
+        ];
+        let after = [
+            ("--hosts", settings.hosts.map(|count| count.to_string())),
+            ("--memory", settings.memory_mb.map(|size| size.to_string())),
+            ("--bake-with", path(&self.bake_with)),
+            ("--timeout", Some(self.timeout.to_string())),
+        ];
+        let mut words = vec!["hive".to_owned()];
+        words.extend(before.into_iter().filter_map(option).flatten());
+        words.extend(["test", "--chaos"].map(String::from));
+        words.extend(self.names.iter().cloned());
+        words.extend(settings.online.then(|| "--online".into()));
+        words.extend(after.into_iter().filter_map(option).flatten());
+        Ok(shlex::try_join(words.iter().map(String::as_str)).context("quoting the arguments")?)
     }
 
     fn injects_faults(&self) -> bool {
@@ -254,5 +284,42 @@ impl Test {
                 .with_context(|| format!("writing {}", path.display()))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+
+    use super::*;
+
+    #[test]
+    fn a_repeated_run_has_the_tests_and_limits_of_the_reused_copy() {
+        let words = [
+            "test",
+            "load data",
+            "--chaos",
+            "--reuse",
+            "--timeout=90",
+            "--seed=4",
+        ];
+        let matches = Test::augment_args(Command::new("test")).get_matches_from(words);
+        let settings = Settings {
+            stage: "staging".into(),
+            hosts: Some(3),
+            memory_mb: None,
+            online: true,
+        };
+        let global = Global {
+            root_dir: Some("my site".into()),
+            ..Global::default()
+        };
+        assert_eq!(
+            Test::from_arg_matches(&matches)
+                .unwrap()
+                .chaos_command(&settings, &global)
+                .unwrap(),
+            "hive -r 'my site' -s staging test --chaos 'load data' --online --hosts 3 --timeout 90"
+        );
     }
 }

@@ -61,8 +61,8 @@ impl Chaos {
         })
     }
 
-    /// Runs the rounds on a deployed copy, until the stage does not heal.
-    pub async fn execute(&self, run: &Run<'_>, report: &mut Report) -> Result<()> {
+    /// Runs the rounds on a deployed copy, until the stage does not heal. `command` repeats the run, given the seed and the faults.
+    pub async fn execute(&self, run: &Run<'_>, command: &str, report: &mut Report) -> Result<()> {
         let is_deployed = report
             .cases
             .iter()
@@ -85,7 +85,7 @@ impl Chaos {
                 has_healed = result.is_ok();
                 let outcome = self.record(run, directory, timeline.into_inner(), result)?;
                 if let Outcome::Failed(_) = outcome {
-                    self.advise(run, directory, number).await;
+                    self.advise(run, command, directory, number).await;
                 }
                 Ok(outcome)
             };
@@ -137,11 +137,11 @@ impl Chaos {
     }
 
     /// Collects a support archive, and prints how to repeat the run up to this round.
-    async fn advise(&self, run: &Run<'_>, directory: &Path, rounds: usize) {
+    async fn advise(&self, run: &Run<'_>, command: &str, directory: &Path, rounds: usize) {
         let faults = String::from_iter(self.kinds.iter().map(|kind| format!(" --fault {kind}")));
         output::say(&format!(
-            "Repeat it with: hive -s {} test --chaos --seed {} --rounds {rounds}{faults}",
-            run.stage.name, self.seed
+            "Repeat it with: {command} --seed {} --rounds {rounds}{faults}",
+            self.seed
         ));
         let (archive, log) = (
             directory.join("support.tar.gz"),
