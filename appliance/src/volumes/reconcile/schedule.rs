@@ -1,7 +1,7 @@
 //! When each volume gets its next reconcile pass.
 //!
 //! A reconciled volume gets one after a read of the records, which all volumes share. Reads may come several times a
-//! second while volumes are created, so it skips those within [`MIN_INTERVAL`]. Other volumes follow their backoff.
+//! second while volumes are created, so it skips those within [`rest`]. Other volumes follow their backoff.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,8 +15,13 @@ use crate::swarm::Records;
 /// The delay after a postponed pass.
 const POSTPONEMENT: Duration = Duration::from_secs(5);
 
-/// Shorter than the interval between periodic reads.
-const MIN_INTERVAL: Duration = Duration::from_secs(4);
+/// How much older than a retry its record may be. Many waiting volumes then share their reads.
+const RETRY_RECORD_AGE: Duration = Duration::from_secs(2);
+
+/// The least time between passes of a reconciled volume, which is shorter than the interval between periodic reads.
+fn rest(volumes: usize) -> Duration {
+    Duration::from_secs((volumes as u64 / 4).clamp(4, 12))
+}
 
 #[derive(Debug, Default)]
 pub struct Schedule(BTreeMap<String, Entry>);
@@ -35,7 +40,7 @@ struct Entry {
     /// `None` means after the first read at `idle_until` or later.
     due: Option<Instant>,
     idle_until: Instant,
-    /// The start of the read that made it due.
+    /// How old the record of the next pass may be. `None` needs a new read.
     read: Option<Instant>,
     running: bool,
     /// A pass was requested during the running one, which may have observed the host already.
@@ -97,10 +102,11 @@ impl Schedule {
     }
 
     pub fn finish(&mut self, name: &str, backoff: Backoff, outcome: &Outcome, now: Instant) {
+        let rest = rest(self.0.len());
         let Some(entry) = self.0.get_mut(name) else {
             return;
         };
-        (entry.running, entry.backoff, entry.idle_until) = (false, backoff, now + MIN_INTERVAL);
+        (entry.running, entry.backoff, entry.idle_until) = (false, backoff, now + rest);
         let again = std::mem::take(&mut entry.again);
         let retry = match outcome {
             Outcome::Removed => {
@@ -116,6 +122,7 @@ impl Schedule {
         entry.due = if again {
             Some(now)
         } else {
+            entry.read = retry.map(|retry| now + retry - RETRY_RECORD_AGE.min(retry / 2));
             retry.map(|retry| now + retry)
         };
     }
@@ -185,7 +192,7 @@ mod tests {
         let passes = schedule.start_due(later);
         let passes = passes.iter().map(|t| (t.name.as_str(), t.oldest));
         let passes: Vec<_> = passes.collect();
-        assert_eq!(passes, [("a", read), ("b", read), ("c", later)]);
+        assert_eq!(passes, [("a", read), ("b", read), ("c", read)]);
     }
 
     #[test]
@@ -207,6 +214,23 @@ mod tests {
         schedule.update(&records(&[("a", 2)]), read, now);
         assert_eq!(names(schedule.start_due(now)), ["a"]);
         assert!(!schedule.request("new", now));
+    }
+
+    #[test]
+    fn many_reconciled_volumes_skip_more_reads() {
+        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let all = Vec::from_iter((0..200).map(|number| format!("v{number}")));
+        let all = records(&Vec::from_iter(all.iter().map(|name| (name.as_str(), 1))));
+        let passes = [0, 5, 10, 15].map(|seconds| {
+            let time = now + Duration::from_secs(seconds);
+            schedule.update(&all, time, time);
+            let due = names(schedule.start_due(time));
+            for name in &due {
+                schedule.finish(name, Backoff::default(), &reconciled(1), time);
+            }
+            due.len()
+        });
+        assert_eq!(passes, [200, 0, 0, 200]);
     }
 
     #[test]
