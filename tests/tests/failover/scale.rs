@@ -29,7 +29,7 @@ fn services(image: &str, diskless: &str, target: &str, running: usize) -> String
             _ if number < VOLUMES + MOVING => format!("volumes: [{{{volume}, driver: local}}], placement: {{constraints: [node.hostname == {target}]}}"),
             _ => String::new(),
         };
-        format!("  s{number}: {{image: '{image}', command: [sleep, 999d], stop_signal: SIGKILL, replicas: {}, {storage}}}\n", u8::from(number <= running))
+        format!("  s{number}: {{image: '{image}', command: [sleep, 999d], stop_grace_period: 1s, replicas: {}, {storage}}}\n", u8::from(number <= running))
     });
     format!(
         "plugin: hive_services\nservices:\n{}",
