@@ -21,7 +21,7 @@ use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 
-const RELEASE: &str = "9cf4251";
+const RELEASE: &str = "7bb4273";
 const SERVICES: &str = "plugin: hive_services
 services:
   writer:
@@ -147,8 +147,6 @@ fn released_hosts_upgrade_without_losing_a_record() {
     );
 
     println!("== the remaining commands of the changelog");
-    run(&new, &root, &["setup-hosts", "--timeout", &timeout]);
-    run(&new, &root, &["build-volumes"]);
     run(&new, &root, &["apply", "--yes"]);
     let writer = verify(&cluster, &listener);
 
