@@ -1,7 +1,7 @@
 //! When each volume gets its next reconcile pass.
 //!
 //! A reconciled volume gets one after a read of the records, which all volumes share. Reads may come several times a
-//! second while volumes are created, so it skips those within [`rest`]. Other volumes follow their backoff.
+//! second while volumes are created, so it skips those within [`min_interval`]. Other volumes follow their backoff.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const POSTPONEMENT: Duration = Duration::from_secs(5);
 const RETRY_RECORD_AGE: Duration = Duration::from_secs(2);
 
 /// The least time between passes of a reconciled volume, which is shorter than the interval between periodic reads.
-fn rest(volumes: usize) -> Duration {
+fn min_interval(volumes: usize) -> Duration {
     Duration::from_secs((volumes as u64 / 4).clamp(4, 12))
 }
 
@@ -102,11 +102,11 @@ impl Schedule {
     }
 
     pub fn finish(&mut self, name: &str, backoff: Backoff, outcome: &Outcome, now: Instant) {
-        let rest = rest(self.0.len());
+        let interval = min_interval(self.0.len());
         let Some(entry) = self.0.get_mut(name) else {
             return;
         };
-        (entry.running, entry.backoff, entry.idle_until) = (false, backoff, now + rest);
+        (entry.running, entry.backoff, entry.idle_until) = (false, backoff, now + interval);
         let again = std::mem::take(&mut entry.again);
         let retry = match outcome {
             Outcome::Removed => {
