@@ -262,6 +262,7 @@ impl Test {
             ("--memory", settings.memory_mb.map(|size| size.to_string())),
             ("--bake-with", path(&self.bake_with)),
             ("--timeout", Some(self.timeout.to_string())),
+            ("--phase-timeout", Some(self.phase_timeout.to_string())),
         ];
         let mut words = vec!["hive".to_owned()];
         words.extend(before.into_iter().filter_map(option).flatten());
@@ -319,7 +320,7 @@ mod tests {
                 .unwrap()
                 .chaos_command(&settings, &global)
                 .unwrap(),
-            "hive -r 'my site' -s staging test --chaos 'load data' --online --hosts 3 --timeout 90"
+            "hive -r 'my site' -s staging test --chaos 'load data' --online --hosts 3 --timeout 90 --phase-timeout 3600"
         );
     }
 }
