@@ -22,6 +22,7 @@ use super::status;
 use super::timeline::{Source, Timeline};
 use crate::failover::probe::{self, Probe};
 use crate::failover::{self, Snapshot};
+use crate::fault::Kind;
 use crate::report::Outcome;
 use crate::run::{LOG, Run};
 
@@ -30,6 +31,8 @@ use crate::run::{LOG, Run};
 const PROBE_START: f64 = 60.0;
 /// The least duration of a fault. Swarm takes most of it to mark a node down.
 const HOLD: f64 = 45.0;
+/// Under emulation, `hog-memory` takes up to 75 s to exhaust a host.
+const MEMORY_HOLD: f64 = HOLD + 75.0;
 /// After which `hive status` has to show an outage. A hung disk takes 40 s to detect.
 const DETECTION: f64 = 60.0;
 
@@ -156,11 +159,13 @@ impl Round<'_> {
                 _ => injected.push(step),
             }
         }
-        sleep(self.observer.duration(HOLD)).await;
+        let is_leaking = injected.iter().any(|step| step.kind == Kind::HogMemory);
+        let hold = if is_leaking { MEMORY_HOLD } else { HOLD };
+        sleep(self.observer.duration(hold)).await;
         let must_recover = schedule::must_recover(&injected);
         let down = self
             .wait_for_probes(if must_recover {
-                limit - HOLD
+                limit - hold
             } else {
                 DETECTION
             })
