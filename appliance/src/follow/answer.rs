@@ -8,9 +8,10 @@ use std::time::Duration;
 use hive_inventory::node::SwarmRole;
 use hyper::body::Bytes;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::batch::Batcher;
 use super::engine::Engine;
 use super::view::SwarmView;
 use super::voter;
@@ -20,8 +21,6 @@ use crate::peers::Answers;
 
 /// The version of question and answer.
 const VERSION: u32 = 1;
-/// Questions to the swarm at once; a hive waits its turn or asks another manager.
-const AT_ONCE: usize = 4;
 
 /// What the swarm said last is asked for anew when it is older.
 const RENEW: Duration = Duration::from_millis(800);
@@ -131,10 +130,10 @@ impl Last {
 /// Answers for the engine of these paths, as a node that `hived` knows by its own view.
 pub fn answers(paths: &Paths, seen: watch::Receiver<View>, voter: Arc<voter::Service>) -> Answers {
     let engine = Engine::new(paths);
-    let (places, last) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(Last::default()));
+    let (batcher, last) = (Arc::new(Batcher::new()), Arc::new(Last::default()));
     Arc::new(move |name, question| {
         let (engine, seen, voter) = (engine.clone(), seen.clone(), Arc::clone(&voter));
-        let (places, last) = (Arc::clone(&places), Arc::clone(&last));
+        let (batcher, last) = (Arc::clone(&batcher), Arc::clone(&last));
         Box::pin(async move {
             let question: Question = serde_json::from_slice(&question).ok()?;
             if question.version != VERSION {
@@ -149,8 +148,7 @@ pub fn answers(paths: &Paths, seen: watch::Receiver<View>, voter: Arc<voter::Ser
             let view = match question.node {
                 Some(node) if manager => {
                     let view = if question.fresh {
-                        let _place = places.acquire().await.ok()?;
-                        engine.view().await.ok()
+                        batcher.run(engine.view()).await.ok()
                     } else {
                         last.renew(engine);
                         let known = last.lock();

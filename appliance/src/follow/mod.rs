@@ -10,6 +10,7 @@
 //! partitions and crashes.
 
 pub mod answer;
+mod batch;
 pub mod decide;
 pub mod engine;
 pub mod fence;
