@@ -12,6 +12,7 @@ use super::stage::{Stage, sh};
 const SERVICES: &str = "
   web:
     image: {build: web}
+    replicas: 1
     command: [sleep, '1000']
     environment: {MODE: first}
     initialize_roles: [count]
