@@ -156,7 +156,8 @@ pub fn split_brain(db: &Database) -> Option<Duration> {
             minor=$(drbdadm sh-minor db_data); drbdsetup disk-options $minor --fencing=dont-care
             drbdadm primary --force db_data
             dd if=/dev/urandom of=/dev/drbd$minor bs=4k count=64 oflag=direct
-            within 10 drbdadm secondary db_data; drbdadm disk-options db_data; sleep 5; systemctl start hived";
+            within 10 drbdadm secondary db_data; drbdsetup disk-options $minor --fencing=resource-and-stonith
+            sleep 5; systemctl start hived";
         db.cluster.sh(secondary, script);
         db.wait_for_metric(third, &series(DIVERGED, secondary, 1));
     });
@@ -172,7 +173,7 @@ pub fn concurrent_resyncs(db: &Database) -> Option<Duration> {
     let script = r#"drbdadm disk-options --c-plan-ahead=0 --resync-rate=250k all; drbdadm invalidate all
         states() { [ "$(grep -o 'cs:[A-Za-z]*' /proc/drbd | sort | xargs)" = "$1" ]; }
         within 30 states 'cs:PausedSyncT cs:SyncTarget cs:SyncTarget'
-        drbdadm disk-options all
+        drbdadm disk-options --c-plan-ahead=1 all
         within 120 states 'cs:Connected cs:Connected cs:Connected'"#;
     db.cluster.sh(db.roles().secondary, script);
     None
