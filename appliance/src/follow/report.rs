@@ -40,6 +40,8 @@ fn write(path: &Path, report: &FollowReport) -> io::Result<()> {
 pub struct Told {
     path: PathBuf,
     report: FollowReport,
+    /// The state that the journal shows. Unlike `report`, it keeps the problems that a fenced host cannot check.
+    logged: FollowReport,
     /// Why it is not on disk.
     fault: Option<String>,
 }
@@ -49,6 +51,7 @@ impl Told {
     pub fn before(path: &Path, report: FollowReport) -> Self {
         Self {
             path: path.to_owned(),
+            logged: report.clone(),
             report,
             fault: None,
         }
@@ -60,7 +63,14 @@ impl Told {
         if report == self.report && self.fault.is_none() {
             return Vec::new();
         }
-        let mut lines = news(&self.report, &report);
+        let mut logged = report.clone();
+        if report.fenced.is_some() {
+            let is_reported = |service| report.complaints.iter().any(|c| c.service == service);
+            let earlier = self.logged.complaints.iter();
+            let unchecked = earlier.filter(|c| !is_reported(c.service.as_str()));
+            logged.complaints.extend(unchecked.cloned());
+        }
+        let mut lines = news(&self.logged, &logged);
         let fault = write(&self.path, &report).err().map(|e| e.to_string());
         match (&self.fault, &fault) {
             (None, Some(words)) => lines.push(format!(
@@ -69,7 +79,7 @@ impl Told {
             (Some(words), None) => lines.push(format!("<6>resolved: {words}")),
             _ => {}
         }
-        (self.report, self.fault) = (report, fault);
+        (self.report, self.logged, self.fault) = (report, logged, fault);
         lines
     }
 }
@@ -182,6 +192,28 @@ mod tests {
             told[0].contains("EVENT=released") && told[1].contains("mended"),
             "{told:?}"
         );
+    }
+
+    #[test]
+    fn a_problem_is_resolved_only_after_the_host_has_regained_quorum() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = Told::before(&dir.path().join("follow.json"), report());
+        let mut healthy = report();
+        healthy.complaints.clear();
+        let fenced = FollowReport {
+            fenced: Some("no quorum".into()),
+            ..healthy.clone()
+        };
+        let mut events = |report: &FollowReport| -> Vec<String> {
+            let lines = log.tell(report.clone());
+            let words = lines.iter().flat_map(|line| line.split(' '));
+            let events = words.filter_map(|word| word.strip_prefix("EVENT="));
+            events.map(str::to_owned).collect()
+        };
+        assert_eq!(events(&fenced), ["fenced"]);
+        assert_eq!(events(&report()), ["unfenced"]);
+        assert_eq!(events(&fenced), ["fenced"]);
+        assert_eq!(events(&healthy), ["unfenced", "mended"]);
     }
 
     #[test]
