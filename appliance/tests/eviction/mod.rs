@@ -176,6 +176,10 @@ fn fail(site: &Site, id: u8, victim: usize, set_failed: impl Fn(&Machine, bool))
     );
     assert_eq!(gossip_port(), "open\n");
     site.docker(other, &format!("service rm web {mirrored} {plain}"));
+    // Otherwise they could exit between the next round's `docker ps` and `docker kill`.
+    wait("the services' containers have stopped", machines, || {
+        (0..machines.len()).all(|host| site.docker(host, "ps -q").is_empty())
+    });
     evicted
 }
 
