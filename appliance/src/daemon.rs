@@ -15,15 +15,22 @@ use tokio::runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
+use tracing::info;
 
-use crate::assess::{Assessment, Observed, assess};
-use crate::decisions::{self, Served};
-use crate::follow::{self, voter};
-use crate::member::site::{Place, place};
-use crate::member::{self, View};
+use crate::boot::esp;
+use crate::docker::image_cleanup;
+use crate::eviction;
+use crate::membership::handover;
+use crate::membership::requests::{self, Served};
+use crate::membership::site::{Place, place};
+use crate::membership::{self, View};
 use crate::paths::Paths;
 use crate::peers::{FOLLOW_PATH, Questions, VOLUMES_PATH};
-use crate::{console, durable, esp, handover, image_cleanup, notify, observe, swarm, volumes};
+use crate::status::assess::{Assessment, Observed, assess};
+use crate::status::console;
+use crate::status::observe;
+use crate::virtual_ips::{self, voter};
+use crate::{durable, notify, swarm, volumes};
 
 /// Pause between rounds until the node was ready once: somebody waits for it.
 const PAUSE_STARTING: Duration = Duration::from_secs(1);
@@ -60,15 +67,15 @@ pub fn run(paths: Paths) -> io::Result<()> {
 
 async fn work(paths: Paths) -> io::Result<()> {
     let seed = observe::seed(&paths.seed);
-    let (view, views) = watch::channel(member::first_view(&seed));
+    let (view, views) = watch::channel(membership::first_view(&seed));
     let (status, statuses) = watch::channel(None);
     let (decisions, decided) = mpsc::channel(DECISIONS);
     let known = seed.as_ref().ok().and_then(Option::as_ref);
     let host = volumes::host(known, &paths, views.clone()).unwrap_or_else(|fault| {
-        eprintln!("hived: mirrored volumes: {fault}");
+        info!("mirrored volumes: {fault}");
         None
     });
-    decisions::serve(
+    requests::serve(
         &paths.socket,
         Served {
             decisions,
@@ -81,13 +88,13 @@ async fn work(paths: Paths) -> io::Result<()> {
     }
     let mut questions = Questions::new();
     if let (Place::Hive(hive), Some(host)) = (place(known), &host) {
-        let silences = volumes::start_eviction(host, &hive).map_err(io::Error::other)?;
-        questions.insert(volumes::SILENCE_PATH, silences);
+        let silences = eviction::start(host, &hive).map_err(io::Error::other)?;
+        questions.insert(eviction::PATH, silences);
         let engine = hive_access::Engine(paths.docker.clone());
-        std::thread::spawn(move || scheduler::run(&engine, |error| eprintln!("hived: {error}")));
+        std::thread::spawn(move || scheduler::run(&engine, |error| info!("{error}")));
         let voter = voter::Service::new(&paths);
         questions.insert(voter::PATH, voter.serve(&paths, hive.config.me)?);
-        let answers = follow::answer::answers(&paths, views.clone(), voter);
+        let answers = virtual_ips::peer_api::answers(&paths, views.clone(), voter);
         questions.insert(FOLLOW_PATH, answers);
     }
     // Docker waits for what follows, and the first look asks docker.
@@ -102,17 +109,17 @@ async fn work(paths: Paths) -> io::Result<()> {
     let service_images = image_cleanup::answers(paths.docker.clone());
     questions.insert(image_cleanup::PATH, service_images);
     tokio::spawn(image_cleanup::run(paths.clone()));
-    if let Some((seed, list)) = known.zip(known.and_then(crate::operators::list)) {
+    if let Some((seed, list)) = known.zip(known.and_then(crate::peers::key_list::list)) {
         questions.insert(
             crate::peers::OPERATORS_PATH,
-            crate::operators::answers(&list),
+            crate::peers::key_list::answers(&list),
         );
-        tokio::spawn(crate::operators::run(paths.clone(), seed.clone()));
+        tokio::spawn(crate::peers::key_list::run(paths.clone(), seed.clone()));
     }
-    crate::usage::start(paths.clone());
-    crate::disk_growth::start(paths.clone());
-    tokio::spawn(crate::host_ports::run(paths.clone()));
-    let member = member::run(seed, paths.clone(), decided, view, questions);
+    crate::status::usage::start(paths.clone());
+    crate::boot::disk_growth::start(paths.clone());
+    tokio::spawn(crate::network::host_ports::run(paths.clone()));
+    let member = membership::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);
     tokio::select! {
         ended = rounds(&paths, views, host.as_deref(), &status, &last_round) => ended,
@@ -158,15 +165,15 @@ async fn rounds(
     };
     let (mut shown, mut written) = (String::new(), true);
     let mut engine = None;
-    let clock = crate::time_sync::start(paths.clone());
-    let heartbeat = crate::failover::watch_heartbeat(paths);
-    let interfaces = crate::interfaces::start(paths.clone());
-    let tunnels = crate::wireguard::start(paths.clone());
+    let clock = crate::network::time_sync::start(paths.clone());
+    let heartbeat = eviction::timers::watch_heartbeat(paths);
+    let interfaces = crate::network::interfaces::start(paths.clone());
+    let tunnels = crate::network::wireguard::start(paths.clone());
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
         let for_layers = paths.clone();
-        let layers = spawn_blocking(move || crate::layers::notices(&for_layers)).await?;
+        let layers = spawn_blocking(move || crate::boot::layers::notices(&for_layers)).await?;
         engine = seen.docker.as_ref().ok().cloned();
         let root = paths.root().to_owned();
         let backups = spawn_blocking(move || hive_repository::backup::notices(&root)).await?;
@@ -204,7 +211,7 @@ async fn rounds(
             let lines = console::issue_with_interfaces(&status, &network.lines);
             if lines != shown {
                 if let Err(e) = console::show(&lines, paths) {
-                    eprintln!("hived: showing the state at the console: {e}");
+                    info!("showing the state at the console: {e}");
                 }
                 shown = lines;
             }
@@ -228,7 +235,7 @@ fn write(path: &Path, status: &NodeStatus, told: bool) -> bool {
         return true;
     };
     if told {
-        eprintln!("hived: writing the status: {e}; check `df /run`");
+        info!("writing the status: {e}; check `df /run`");
     }
     // It may be gone already.
     drop(fs::remove_file(path));

@@ -1,50 +1,49 @@
-//! Lives on the node: `hived` brings the host into the site's swarm, sees how the machine is, says
-//! so, and calls a good boot good.
+//! The daemons of a host: `hived`, its subcommands, and `follow-swarm-service`.
 //!
-//! Level-triggered: every few seconds [`observe`] looks at everything anew, [`assess`] makes a
-//! status of it, and [`daemon`] writes that down and acts on it. Nothing depends on an event not
-//! being missed. The judgement in [`assess`], [`boot_entry`] and [`mount_table`] opens no file.
+//! Every loop is level-triggered: it observes the current state, decides without I/O, and applies the result. A missed
+//! event only delays it.
 //!
-//! Beside it [`member`] drives the protocol of `hive_membership`: [`peers`] carries its messages,
-//! [`swarm`] asks and changes Docker, [`decisions`] takes what a person decides.
-//!
-//! [`volumes`] sees to the host's part of mirrored volumes.
-//!
-//! [`follow`] is a program of its own, `follow-swarm-service`; [`follow_status`] is `hived status --follow`.
+//! | Module | Job |
+//! |---|---|
+//! | [`daemon`] | Starts the parts of `hived` |
+//! | [`boot`] | Marks the boot successful, prepares and grows disks, applies the layers of `/etc` |
+//! | [`status`] | Observes the host and reports its status |
+//! | [`membership`] | Joins the swarm, and drains the node for a reboot |
+//! | `eviction` | Moves services off a dead host before Swarm marks it down |
+//! | [`volumes`] | Mirrored volumes |
+//! | [`virtual_ips`] | Addresses and node labels that follow containers; a separate process |
+//! | [`guard`] | Keeps containers from starving the host; a separate process |
+//! | [`network`] | Interfaces, WireGuard, the firewall's ports, time, and the load balancer's health check |
+//! | [`docker`], [`swarm`] | The Docker client and Docker's configuration; requests about the swarm |
+//! | [`peers`] | Mutual TLS between hosts |
 
-pub mod assess;
-pub mod boot_entry;
+pub mod boot;
 pub mod calendar;
-pub mod console;
 pub mod daemon;
-pub mod decisions;
-mod disk_growth;
 pub mod docker;
-pub mod docker_network;
-pub mod docker_storage;
 pub mod durable;
-pub mod esp;
-mod failover;
-pub mod follow;
-pub mod follow_status;
+mod error;
+mod eviction;
 pub mod guard;
-pub mod handover;
-pub mod health;
-mod host_ports;
-mod image_cleanup;
-mod interfaces;
-pub mod layers;
-pub mod member;
-pub mod mirrored_disk;
-pub mod mount_table;
+pub mod logging;
+pub mod membership;
+pub mod network;
 pub mod notify;
-pub mod observe;
-mod operators;
 pub mod paths;
 pub mod peers;
+pub mod status;
 pub mod swarm;
-mod time_sync;
 pub mod unix_socket;
-pub mod usage;
+pub mod virtual_ips;
 pub mod volumes;
-pub mod wireguard;
+
+// The paths of earlier releases.
+#[doc(hidden)]
+pub use {
+    boot::{entry as boot_entry, esp, layers, mirrored_disk},
+    docker::{network as docker_network, storage as docker_storage},
+    membership::{self as member, handover, requests as decisions},
+    network::{health, wireguard},
+    status::{assess, console, mount_table, observe, stream as follow_status, usage},
+    virtual_ips as follow,
+};

@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use rustix::fs::Mode;
 use tokio::net::UnixListener;
 use tokio::time::sleep;
+use tracing::info;
 
 /// Pause after a connection could not be taken.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -42,7 +43,7 @@ where
             let stream = match listener.accept().await {
                 Ok((stream, _)) => stream,
                 Err(e) => {
-                    eprintln!("hived: taking a connection at a socket: {e}");
+                    info!("taking a connection at a socket: {e}");
                     sleep(PAUSE).await;
                     continue;
                 }

@@ -23,7 +23,7 @@ use bollard::models::{NodeSpecAvailabilityEnum, ServiceSpec};
 use bollard::query_parameters::UpdateNodeOptions;
 use engines::image::{busybox, import};
 use engines::{Machine, Switch, missing, runtime, wait};
-use hive_appliance::follow::fence::PROOF_AGE;
+use hive_appliance::virtual_ips::quorum::PROOF_AGE;
 use hive_inventory::seed::{Member, Peer, SEED_VERSION, Seed, SwarmOptions};
 use sample::Authority;
 use serde_json::json;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use hive_appliance::follow::run;
 use hive_appliance::paths::Paths;
+use hive_appliance::virtual_ips::run;
 
 const USAGE: &str = "\
 follow-swarm-service          run as the node's daemon (follow-swarm-service.service)
@@ -21,6 +21,7 @@ fn main() -> ExitCode {
         root = PathBuf::from(folder);
         words.drain(..2);
     }
+    hive_appliance::logging::init("");
     let paths = Paths::below(Path::new(&root));
     let result = match words.as_slice() {
         [] => run::run(paths),

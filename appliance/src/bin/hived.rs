@@ -4,10 +4,14 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use hive_appliance::decisions::{self, AskError};
+use hive_appliance::boot::mirrored_disk;
+use hive_appliance::daemon;
+use hive_appliance::membership::handover;
+use hive_appliance::membership::requests::{self, AskError};
 use hive_appliance::paths::Paths;
+use hive_appliance::status::console;
+use hive_appliance::status::stream;
 use hive_appliance::volumes::{fence, io_error, power, resync};
-use hive_appliance::{console, daemon, follow_status, handover, mirrored_disk};
 use hive_upgrade::agent::Agent;
 
 const USAGE: &str = "\
@@ -63,6 +67,8 @@ fn main() -> ExitCode {
         root = PathBuf::from(folder);
         words.drain(..2);
     }
+    // The guard's unit has an identifier of its own.
+    hive_appliance::logging::init(if words == ["guard"] { "" } else { "hived: " });
     if let ["repository", args @ ..] = words.as_slice() {
         return hive_repository::command::run(&root, args);
     }
@@ -78,7 +84,7 @@ fn main() -> ExitCode {
         ["status"] => status(&paths.status, false),
         ["status", "--json"] => status(&paths.status, true),
         ["status", "--follow"] => follow(&paths.status),
-        ["layer", arguments @ ..] => hive_appliance::layers::run(&paths, arguments)
+        ["layer", arguments @ ..] => hive_appliance::boot::layers::run(&paths, arguments)
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
         ["upgrade", arguments @ ..] => Agent::new(&root)
@@ -86,26 +92,28 @@ fn main() -> ExitCode {
             .map_err(|e| format!("{e:#}")),
         ["handover", "begin"] => handover::begin(&paths),
         ["handover", "end"] => handover::end(&paths),
-        ["health", "serve"] => hive_appliance::health::serve(&paths),
-        ["health", "stop"] => hive_appliance::health::stop(&paths),
+        ["health", "serve"] => hive_appliance::network::health::serve(&paths),
+        ["health", "stop"] => hive_appliance::network::health::stop(&paths),
         ["guard"] => hive_appliance::guard::run(&paths).map_err(|e| e.to_string()),
         ["guard", "kills"] => hive_appliance::guard::kills(&paths)
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
         ["jobs", "supported"] => Ok(()),
-        ["usage"] => hive_appliance::usage::latest(&paths)
+        ["usage"] => hive_appliance::status::usage::latest(&paths)
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
         ["disks"] => mirrored_disk::run(&paths),
-        ["wireguard-wait"] => hive_appliance::wireguard::wait(&paths).and_then(|text| say(&text)),
-        ["docker-mtu"] => hive_appliance::docker_network::configure_mtu(&paths),
-        ["docker-prepare"] => hive_appliance::docker_storage::keep_store(&paths)
+        ["wireguard-wait"] => {
+            hive_appliance::network::wireguard::wait(&paths).and_then(|text| say(&text))
+        }
+        ["docker-mtu"] => hive_appliance::docker::network::configure_mtu(&paths),
+        ["docker-prepare"] => hive_appliance::docker::storage::keep_store(&paths)
             .and(hive_appliance::guard::set_cgroup_parent(&paths))
             .map_err(|e| format!("updating /etc/docker/daemon.json: {e}"))
-            .and(hive_appliance::docker_network::configure_mtu(&paths)),
+            .and(hive_appliance::docker::network::configure_mtu(&paths)),
         ["volumes", "up"] => power::up(&paths),
         ["volumes", "down"] => power::down(&paths),
-        ["volumes", "request", json] => show(decisions::volumes(&paths.socket, json)),
+        ["volumes", "request", json] => show(requests::volumes(&paths.socket, json)),
         ["volumes", "before-resync", group, volume, minor] => {
             let lock = paths.run("hive-resync.lock");
             return ExitCode::from(u8::from(!resync::protect_in_turn(
@@ -117,8 +125,8 @@ fn main() -> ExitCode {
             Ok(())
         }
         ["help" | "--help" | "-h"] => say(USAGE),
-        words => match decisions::parse(words) {
-            Some(request) => show(decisions::ask(&paths.socket, &request)),
+        words => match requests::parse(words) {
+            Some(request) => show(requests::ask(&paths.socket, &request)),
             None => {
                 eprint!("hived: unknown arguments {words:?}\n\n{USAGE}");
                 return ExitCode::from(2);
@@ -147,7 +155,7 @@ fn status(path: &Path, json: bool) -> Result<(), String> {
 }
 
 fn follow(path: &Path) -> Result<(), String> {
-    match follow_status::run(path, io::stdin().lock(), io::stdout().lock()) {
+    match stream::run(path, io::stdin().lock(), io::stdout().lock()) {
         Err(e) if e.kind() != io::ErrorKind::BrokenPipe => Err(unread(path, &e)),
         _ => Ok(()),
     }

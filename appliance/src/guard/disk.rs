@@ -13,13 +13,14 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use hive_inventory::kills::{Cause, Kill};
-use hive_system::{Program, docker_http};
+use hive_system::Program;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use tracing::warn;
 
 use super::cgroup::Cgroups;
 use super::{INTERVAL, log};
 use crate::calendar;
+use crate::docker::Client;
 use crate::paths::Paths;
 
 /// Older files do not make a container the offender.
@@ -71,7 +72,7 @@ pub(super) fn watch(paths: &Paths, kills: &Sender<Kill>) {
     loop {
         let start = Instant::now();
         let pause = check(paths, kills).unwrap_or_else(|error| {
-            eprintln!("<4>checking what fills /var: {error}");
+            warn!("checking what fills /var: {error}");
             SEARCH_PAUSE
         });
         // A long search must not keep the disk busy.
@@ -95,11 +96,16 @@ fn check(paths: &Paths, kills: &Sender<Kill>) -> Result<Duration, Box<dyn Error>
         return Ok(INTERVAL);
     }
     let since = calendar::now().saturating_sub(RECENT_SECONDS);
-    let containers: Vec<Container> = get(paths, "/containers/json?all=1")?;
+    let client = Client::new(&paths.docker);
+    let containers: Vec<Container> = client.get(
+        "listing containers",
+        DOCKER_TIMEOUT,
+        "/containers/json?all=1",
+    )?;
     // A task that failed on the full disk still holds its layer. Other containers' layers belong to the operator.
     let candidates = (containers.into_iter()).filter(|c| c.is_task() || c.state == "running");
     let shares = candidates.filter_map(|container| {
-        let share = written(&layer(paths, &container.id)?, since).share(free, margin);
+        let share = written(&layer(&client, &container.id)?, since).share(free, margin);
         (share >= 1.0).then_some((container, share))
     });
     let Some((offender, _)) = shares.max_by(|a, b| a.1.total_cmp(&b.1)) else {
@@ -120,7 +126,7 @@ fn check(paths: &Paths, kills: &Sender<Kill>) -> Result<Duration, Box<dyn Error>
 }
 
 /// The directory of a container's writable layer. Only the `overlay2` driver reports one.
-fn layer(paths: &Paths, id: &str) -> Option<PathBuf> {
+fn layer(client: &Client, id: &str) -> Option<PathBuf> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Inspection {
@@ -131,7 +137,10 @@ fn layer(paths: &Paths, id: &str) -> Option<PathBuf> {
     struct Driver {
         data: BTreeMap<String, PathBuf>,
     }
-    let mut inspection: Inspection = get(paths, &format!("/containers/{id}/json")).ok()?;
+    let path = format!("/containers/{id}/json");
+    let mut inspection: Inspection = client
+        .get("inspecting a container", DOCKER_TIMEOUT, &path)
+        .ok()?;
     inspection.graph_driver.data.remove("UpperDir")
 }
 
@@ -154,14 +163,6 @@ fn written(directory: &Path, since: u64) -> Space {
         }
     }
     space
-}
-
-fn get<T: DeserializeOwned>(paths: &Paths, path: &str) -> Result<T, Box<dyn Error>> {
-    let response = docker_http::get(&paths.docker, path, DOCKER_TIMEOUT, u64::MAX)?;
-    match docker_http::parse(&response) {
-        Some((200, _, body)) => Ok(serde_json::from_str(body)?),
-        _ => Err(format!("Docker refused GET {path}").into()),
-    }
 }
 
 #[cfg(test)]

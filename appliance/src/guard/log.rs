@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, Sender};
 
 use hive_inventory::kills::{Cause, KILLS, Kill};
 use serde::Deserialize;
+use tracing::{error, warn};
 
 use super::cgroup::container_id;
 use crate::paths::Paths;
@@ -56,12 +57,12 @@ pub(super) fn record(paths: &Paths, receiver: Receiver<Kill>) {
     let mut kills = read(paths).unwrap_or_default();
     for kill in receiver {
         let (name, why) = (&kill.name, kill.cause.explanation());
-        eprintln!("<4>killed container {name}: {why}. EVENT=killed");
+        warn!(event = "killed", "killed container {name}: {why}.");
         kills.push(kill);
         kills = recent(kills, calendar::now());
         let text = serde_json::to_vec(&kills).map_err(io::Error::from);
         if let Err(error) = text.and_then(|text| durable::store(&path(paths), &text)) {
-            eprintln!("<3>recording the kill: {error}");
+            error!("recording the kill: {error}");
         }
     }
 }

@@ -20,8 +20,10 @@ use std::{fs, io};
 use hive_inventory::kills::{Cause, Kill};
 use hive_system::Program;
 use serde_json::{Map, Value};
+use tracing::{error, info, warn};
 
 use crate::durable;
+use crate::logging::notice;
 use crate::paths::Paths;
 use cgroup::{Cgroups, SLICE};
 use policy::{Growth, Limits, Pressure};
@@ -52,7 +54,7 @@ pub fn run(paths: &Paths) -> io::Result<()> {
         let (paths, sender) = (paths.clone(), sender.clone());
         move || {
             if let Err(error) = log::follow_kernel(&paths, &sender) {
-                eprintln!("<3>kills by the kernel are not recorded: reading /dev/kmsg: {error}");
+                error!("kills by the kernel are not recorded: reading /dev/kmsg: {error}");
             }
         }
     });
@@ -88,7 +90,7 @@ fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
         if let Some((id, cause)) = victim {
             match cgroups.kill(id) {
                 Ok(()) => {
-                    eprintln!("<5>killing {id:.12}: {:?} of {slice:?}", containers[id]);
+                    notice!("killing {id:.12}: {:?} of {slice:?}", containers[id]);
                     kills
                         .send(log::describe(paths, id, cause))
                         .map_err(io::Error::other)?;
@@ -99,7 +101,7 @@ fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
                     pressure = Pressure::default();
                 }
                 // It may have exited just now.
-                Err(error) => eprintln!("<4>killing container {id:.12}: {error}"),
+                Err(error) => warn!("killing container {id:.12}: {error}"),
             }
         }
         liveness::confirm(paths);
@@ -123,7 +125,7 @@ fn apply(limits: Limits) -> io::Result<()> {
         &[format!("MemoryHigh={high}"), format!("MemoryMax={max}")],
     )?;
     set("system.slice", &[format!("MemoryMin={protected}")])?;
-    eprintln!("<6>containers may use {} MiB of memory", high >> 20);
+    info!("containers may use {} MiB of memory", high >> 20);
     Ok(())
 }
 

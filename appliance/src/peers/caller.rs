@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpSocket;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
+use tracing::info;
 
 use super::tls::{self, Tls, TlsError};
 use super::{HANDSHAKE, LONGEST_ANSWER, MESSAGE_PATH, WAIT};
@@ -59,9 +60,9 @@ impl Caller {
                 if before.is_some() != trouble.is_some() {
                     match &trouble {
                         Some(trouble) => {
-                            eprintln!("hived: {} at {}: {trouble}", line.name, line.address);
+                            info!("{} at {}: {trouble}", line.name, line.address);
                         }
-                        None => eprintln!("hived: {} is reachable", line.name),
+                        None => info!("{} is reachable", line.name),
                     }
                 }
                 *before = trouble;
@@ -114,7 +115,9 @@ impl Shared {
 
 /// Why a message did not arrive. Reads after the hive's name.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CallError {
+pub(crate) enum CallError {
+    #[error("is not a swarm node in the seed")]
+    UnknownPeer,
     #[error("does not answer: {0}")]
     Unreachable(io::Error),
     #[error("cannot be contacted because this host does not have its address {0} yet: {1}")]

@@ -19,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_rustls::server::TlsStream;
+use tracing::info;
 
 use super::inbox::Slot;
 use super::strangers::Strangers;
@@ -50,7 +51,7 @@ pub async fn run(
         match bind(own).await {
             Ok(listener) => break listener,
             Err(e) => {
-                eprintln!("hived: listening at port {}: {e}", own.port());
+                info!("listening at port {}: {e}", own.port());
                 sleep(PAUSE).await;
             }
         }
@@ -62,7 +63,7 @@ pub async fn run(
         let (stream, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(e) => {
-                eprintln!("hived: taking a connection: {e}");
+                info!("taking a connection: {e}");
                 sleep(PAUSE).await;
                 continue;
             }

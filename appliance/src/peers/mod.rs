@@ -15,6 +15,7 @@
 mod caller;
 pub mod certificate;
 mod inbox;
+pub(crate) mod key_list;
 pub(crate) mod key_query;
 mod listener;
 mod questioner;
@@ -35,8 +36,10 @@ use hive_inventory::seed::{Identity, Peer};
 use hive_membership::{MESSAGE_AGE, Message};
 use hyper::body::Bytes;
 
+pub(crate) use caller::CallError;
 use caller::Caller;
 use strangers::Strangers;
+pub(crate) use tls::IdentityError;
 use tls::Tls;
 
 /// Longest message, in bytes: a token and the names of a hundred hives are far below it.
@@ -98,14 +101,14 @@ impl Peers {
     /// # Errors
     /// The identity can't be used, in words.
     pub fn start(site: &Site<'_>) -> Result<(Self, Inbox), String> {
-        Self::start_with_guests(site, &[])
+        Self::start_with_guests(site, &[]).map_err(|error| error.to_string())
     }
 
     /// Also lets `guests`, the stage's hosts outside the swarm, send a [`key_query`].
     pub(crate) fn start_with_guests(
         site: &Site<'_>,
         guests: &[Peer],
-    ) -> Result<(Self, Inbox), String> {
+    ) -> Result<(Self, Inbox), IdentityError> {
         let names: BTreeSet<String> = site.hives.iter().map(|h| h.host.clone()).collect();
         let tls = Tls::new(site.me, names, site.identity, site.clock)?;
         let strangers = Arc::new(Strangers::default());

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::{Identity, Peer};
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use tokio::sync::Mutex;
 
 use super::caller::{CallError, Line};
-use super::tls::Tls;
+use super::tls::{IdentityError, Tls};
+use crate::calendar;
+use crate::membership::site::Hive;
 
 /// The ways to all other hives, a connection each.
 pub struct Questioner(BTreeMap<String, Mutex<Line>>);
@@ -26,6 +29,22 @@ impl Questioner {
         port: u16,
         clock: fn() -> u64,
     ) -> Result<Self, String> {
+        Self::with(me, hives, identity, port, clock).map_err(|error| error.to_string())
+    }
+
+    /// For this host, with the usual port and clock.
+    pub(crate) fn of(node: &Hive) -> Result<Self, IdentityError> {
+        let me = &node.config.me;
+        Self::with(me, &node.hives, &node.identity, HIVED_PORT, calendar::now)
+    }
+
+    fn with(
+        me: &str,
+        hives: &[Peer],
+        identity: &Identity,
+        port: u16,
+        clock: fn() -> u64,
+    ) -> Result<Self, IdentityError> {
         let names: BTreeSet<String> = hives.iter().map(|hive| hive.host.clone()).collect();
         let tls = Tls::new(me, names, identity, clock)?;
         let own = hives.iter().find(|hive| hive.host == me);
@@ -55,9 +74,19 @@ impl Questioner {
         path: &'static str,
         question: Bytes,
     ) -> Result<Bytes, String> {
-        let line = self.0.get(hive).ok_or("is not a swarm node in the seed")?;
-        let mut line = line.lock().await;
-        line.ask(path, question).await.map_err(|e| e.to_string())
+        let response = self.request(hive, path, question).await;
+        response.map_err(|error| error.to_string())
+    }
+
+    /// [`Self::ask`] with a typed error.
+    pub(crate) async fn request(
+        &self,
+        peer: &str,
+        path: &'static str,
+        body: Bytes,
+    ) -> Result<Bytes, CallError> {
+        let line = self.0.get(peer).ok_or(CallError::UnknownPeer)?;
+        line.lock().await.ask(path, body).await
     }
 
     /// Like [`Self::ask`], but returns `None` if the peer's release does not have this path.
@@ -70,8 +99,7 @@ impl Questioner {
         path: &'static str,
         question: Bytes,
     ) -> Result<Option<Bytes>, String> {
-        let line = self.0.get(hive).ok_or("is not a swarm node in the seed")?;
-        match line.lock().await.ask(path, question).await {
+        match self.request(hive, path, question).await {
             Err(CallError::Refused(StatusCode::NOT_FOUND)) => Ok(None),
             response => response.map(Some).map_err(|e| e.to_string()),
         }

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use tracing::info;
+
 /// How long a machine is remembered after it was met last.
 const MEMORY: Duration = Duration::from_secs(15 * 60);
 /// How many are remembered: a network full of strangers is one notice's worth of news.
@@ -21,7 +23,7 @@ impl Strangers {
         forget_old(&mut met);
         let known = met.insert(address, (Instant::now(), what.to_owned()));
         if known.is_none_or(|(_, before)| before != what) {
-            eprintln!("hived: a machine at {address} {what}");
+            info!("a machine at {address} {what}");
         }
         if met.len() > MOST {
             let oldest = met.iter().min_by_key(|(_, (at, _))| *at).map(|(a, _)| *a);

@@ -16,6 +16,21 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::trust::{Judge, Stranger, Trust};
 
+/// Why the seed's TLS identity cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum IdentityError {
+    #[error("the seed's certificate is invalid: {0}")]
+    Certificate(rustls::pki_types::pem::Error),
+    #[error("the seed's private key is invalid: {0}")]
+    Key(rustls::pki_types::pem::Error),
+    #[error("the seed's CA certificate is invalid: {0}")]
+    Authority(rustls::pki_types::pem::Error),
+    #[error("the seed's certificate and key do not match: {0}")]
+    Mismatch(rustls::Error),
+    #[error("the CA certificate is invalid: {0}")]
+    Anchor(webpki::Error),
+}
+
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
@@ -37,31 +52,28 @@ pub struct Tls {
 
 impl Tls {
     /// Makes it of the seed's identity.
-    ///
-    /// # Errors
-    /// Certificate, key or authority do not read or do not fit, in words.
-    pub fn new(
+    pub(crate) fn new(
         me: &str,
         hives: BTreeSet<String>,
         identity: &Identity,
         clock: fn() -> u64,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, IdentityError> {
         let provider = Arc::new(ring::default_provider());
         let chain = CertificateDer::pem_slice_iter(identity.certificate.as_bytes())
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|e| format!("the seed's certificate is invalid: {e}"))?;
-        let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes())
-            .map_err(|e| format!("the seed's private key is invalid: {e}"))?;
+            .map_err(IdentityError::Certificate)?;
+        let key =
+            PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).map_err(IdentityError::Key)?;
         let authorities = CertificateDer::pem_slice_iter(identity.authority.as_bytes())
             .collect::<Result<Vec<_>, _>>()
             .and_then(|all| match all.is_empty() {
                 true => Err(rustls::pki_types::pem::Error::NoItemsFound),
                 false => Ok(all),
             })
-            .map_err(|e| format!("the seed's CA certificate is invalid: {e}"))?;
-        let own = CertifiedKey::from_der(chain, key, &provider)
-            .map_err(|e| format!("the seed's certificate and key do not match: {e}"))?;
-        let trust = Trust::new(me, hives, identity.policy().peers, &authorities, clock)?;
+            .map_err(IdentityError::Authority)?;
+        let own = CertifiedKey::from_der(chain, key, &provider).map_err(IdentityError::Mismatch)?;
+        let trust = Trust::new(me, hives, identity.policy().peers, &authorities, clock)
+            .map_err(IdentityError::Anchor)?;
         if let Some(first) = own.cert.first() {
             trust.saw(first);
         }

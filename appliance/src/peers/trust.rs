@@ -113,19 +113,18 @@ impl Trust {
     /// Trusts `authorities` and `keys` for `hives`, one of which is `me`.
     ///
     /// # Errors
-    /// The authority's certificate does not read, in words.
+    /// The authority's certificate is invalid.
     pub fn new(
         me: &str,
         hives: BTreeSet<String>,
         keys: PeerKeys,
         authorities: &[CertificateDer<'_>],
         clock: fn() -> u64,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, webpki::Error> {
         let anchors = authorities
             .iter()
             .map(|authority| webpki::anchor_from_trusted_cert(authority).map(|a| a.to_owned()))
-            .collect::<Result<_, _>>()
-            .map_err(|e| format!("the CA certificate is invalid: {e}"))?;
+            .collect::<Result<_, _>>()?;
         let trust = Self {
             me: me.to_owned(),
             hives,

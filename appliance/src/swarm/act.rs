@@ -91,7 +91,7 @@ impl Engine {
                 if !clock::is_right().await {
                     clock::advance_to(ticket.since);
                 } else if calendar::now() < ticket.since {
-                    return Err(EngineError::Early {
+                    return Err(EngineError::NotYetValid {
                         date: calendar::rfc3339(ticket.since),
                     });
                 }
@@ -148,7 +148,7 @@ impl Engine {
             .collect();
         let remotes = answering(remotes).await;
         if remotes.is_empty() {
-            return Err(EngineError::Answer {
+            return Err(EngineError::InvalidResponse {
                 doing,
                 what: format!("no manager of {managers:?} is in this host's seed"),
             });
@@ -202,7 +202,7 @@ impl Engine {
             let version = entry.version.and_then(|version| version.index);
             let version = version.and_then(|index| i64::try_from(index).ok());
             let (Some(mut spec), Some(version)) = (entry.spec, version) else {
-                return Err(EngineError::Answer {
+                return Err(EngineError::InvalidResponse {
                     doing,
                     what: "the node has no spec or version".into(),
                 });
@@ -269,7 +269,7 @@ where
             Ok(true) => return Ok(()),
             Err(e) if start.elapsed() >= within => return Err(e),
             Ok(false) if start.elapsed() >= within => {
-                return Err(EngineError::Slow { doing, within });
+                return Err(EngineError::Timeout { doing, within });
             }
             Ok(false) | Err(_) => sleep(PAUSE).await,
         }

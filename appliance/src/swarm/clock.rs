@@ -13,6 +13,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
+use tracing::info;
 
 use crate::calendar;
 use crate::peers::certificate;
@@ -68,9 +69,9 @@ pub(super) fn advance_to(first: u64) {
     let date = calendar::rfc3339(first);
     match clock_settime(ClockId::Realtime, time) {
         Ok(()) => {
-            eprintln!("hived: the clock was behind the swarm's certificates, and is {date} now");
+            info!("the clock was behind the swarm's certificates, and is {date} now");
         }
-        Err(e) => eprintln!("hived: setting the clock to {date}, so that Docker can start: {e}"),
+        Err(e) => info!("setting the clock to {date}, so that Docker can start: {e}"),
     }
 }
 

@@ -9,7 +9,7 @@ use bollard::query_parameters::{ListNodesOptions, UpdateSwarmOptions};
 use super::act::{LONG, wait};
 use super::standing::AGREED;
 use super::{Engine, EngineError};
-use crate::docker_network;
+use crate::docker::network;
 
 /// How long the certificates hold that the swarm gives to its nodes. Docker renews them when half to four fifths of
 /// that are over, but only while it runs. Of its own 90 days as few as 18 may be left when a whole stage is switched
@@ -84,7 +84,7 @@ impl Engine {
             ..SwarmSpec::default()
         };
         // A recovered swarm keeps the pool that it has.
-        let pool = (!force_new_cluster).then(|| docker_network::address_pool(&self.paths));
+        let pool = (!force_new_cluster).then(|| network::address_pool(&self.paths));
         SwarmInitRequest {
             default_addr_pool: pool.map(|pool| vec![pool.to_owned()]),
             subnet_size: pool.map(|_| 24),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::act::{LONG, wait};
 use super::{Engine, EngineError, GOSSIP_PORT};
@@ -26,7 +27,7 @@ impl Engine {
         if self.wait_for_gossip(NEW_AGENT_START).await.is_ok() {
             return Ok(());
         }
-        eprintln!("<4>hived: restarting dockerd, because its overlay networking did not start");
+        warn!("restarting dockerd, because its overlay networking did not start");
         self.stop_dockerd().await?;
         self.wait_for_gossip(LONG).await
     }
@@ -43,7 +44,7 @@ impl Engine {
     async fn stop_dockerd(&self) -> Result<(), EngineError> {
         let doing = "stopping dockerd";
         let file = self.socket.with_extension("pid");
-        let failed = |cause: String| EngineError::Answer {
+        let failed = |cause: String| EngineError::InvalidResponse {
             doing,
             what: format!(
                 "{}: {cause}; run `systemctl restart docker`",
@@ -59,7 +60,7 @@ impl Engine {
             wait(doing, LONG, async || Ok(!is_dockerd(pid))).await
         };
         match stop(Signal::TERM).await {
-            Err(EngineError::Slow { .. }) => stop(Signal::KILL).await,
+            Err(EngineError::Timeout { .. }) => stop(Signal::KILL).await,
             result => result,
         }
     }

@@ -11,7 +11,7 @@ use hive_inventory::seed::SwarmOptions;
 
 use super::act::wait;
 use super::{Engine, EngineError};
-use crate::docker_network::{MTU_OPTION, configured_mtu};
+use crate::docker::network::{MTU_OPTION, configured_mtu};
 
 /// Docker's name for the bridge between overlay networks and the host.
 const GATEWAY_BRIDGE: &str = "docker_gwbridge";
@@ -98,7 +98,7 @@ pub(super) async fn ingress(
     {
         return Ok(());
     }
-    let gateway = first_address(subnet).ok_or_else(|| EngineError::Answer {
+    let gateway = first_address(subnet).ok_or_else(|| EngineError::InvalidResponse {
         doing: "making the ingress network",
         what: format!("{subnet:?} in the seed is not a network"),
     })?;

@@ -133,7 +133,7 @@ impl Engine {
         let doing = "inspecting the swarm";
         let swarm = self.bounded(doing, AGREED, docker.inspect_swarm()).await?;
         let token = swarm.join_tokens.and_then(|tokens| tokens.worker);
-        let token = token.ok_or_else(|| EngineError::Answer {
+        let token = token.ok_or_else(|| EngineError::InvalidResponse {
             doing,
             what: "it has no token for workers".into(),
         })?;

@@ -112,7 +112,8 @@ impl Engine {
                 .and_then(|d| d.hostname.as_deref());
             let availability = node.spec.as_ref().and_then(|spec| spec.availability);
             let labels = node.spec.as_ref().and_then(|spec| spec.labels.as_ref());
-            let is_lost = labels.is_some_and(|labels| labels.contains_key(crate::handover::LABEL))
+            let is_lost = labels
+                .is_some_and(|labels| labels.contains_key(crate::membership::handover::LABEL))
                 && node.status.as_ref().and_then(|status| status.state) == Some(NodeState::DOWN);
             !is_lost
                 && self.hives.keys().any(|host| host.split('.').next() == name)

@@ -9,7 +9,7 @@
 //! | `storage` | LVM, file systems and mounts |
 //! | `drbd` | DRBD's state, commands, resource files and handlers |
 //! | `host` | The parts above, for one host |
-//! | `failover` | Probes, eviction, fencing, takeover, node labels and replacement |
+//! | `failover` | Fencing, takeover, node labels and replacement |
 //! | `reconcile` | One pass per volume: observe, get the next step, execute it, back off |
 //! | `requests`, [`plugin`] | Requests of peers, the operator and Docker |
 //! | `api` | The public methods of [`Host`] |
@@ -37,12 +37,13 @@ use hive_inventory::seed::Seed;
 use tokio::sync::watch;
 
 pub use drbd::{io_error, resync};
-pub(crate) use failover::eviction::{PATH as SILENCE_PATH, start as start_eviction};
 pub use failover::fence;
 pub use host::Host;
 pub use locks::Held;
+pub(crate) use locks::locked;
 pub use reconcile::observe::HereOwned;
 pub use reconcile::{power, report};
+pub(crate) use records::{is_evicted, short};
 pub(crate) use requests::operator::serve as serve_request;
 pub use requests::peer::answers;
 

@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hive_appliance::follow::decide::{
+use hive_appliance::virtual_ips::address::{Moment, Order, Outcome};
+use hive_appliance::virtual_ips::decide::{
     Answer, Container, Containers, Follower, Kernel, Observation,
 };
-use hive_appliance::follow::fence::Word;
-use hive_appliance::follow::leases::{Leases, Permit};
-use hive_appliance::follow::marks::Relabel;
-use hive_appliance::follow::view::SwarmView;
-use hive_appliance::follow::vip::{Moment, Order, Outcome};
+use hive_appliance::virtual_ips::leases::{Leases, Permit};
+use hive_appliance::virtual_ips::marks::Relabel;
+use hive_appliance::virtual_ips::quorum::PeerReply;
+use hive_appliance::virtual_ips::view::SwarmView;
 use hive_inventory::follow::FollowReport;
 use hive_lease::{Candidate, Request, SHORT_TERM, Voter, Votes};
 use hive_links::{Address, Interface};
@@ -185,7 +185,7 @@ impl Daemon {
             if *at > now {
                 return true;
             }
-            let word = Word {
+            let word = PeerReply {
                 asked: ms(*asked),
                 last: last.clone(),
             };

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use hive_appliance::follow::view::{Node, Service, Stage, SwarmView, Task};
+use hive_appliance::virtual_ips::view::{Node, Service, Stage, SwarmView, Task};
 
 use super::random::Random;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hive_appliance::follow::fence::Word;
-use hive_appliance::follow::view::Stage;
-use hive_appliance::follow::vip::{Order, Outcome};
+use hive_appliance::virtual_ips::address::{Order, Outcome};
+use hive_appliance::virtual_ips::quorum::PeerReply;
+use hive_appliance::virtual_ips::view::Stage;
 use hive_lease::Voter;
 use hive_links::Mac;
 
@@ -476,9 +476,9 @@ impl World {
 }
 
 /// As if every manager had answered, and knew of nothing.
-fn all(swarm: &Swarm, now: u64) -> BTreeMap<String, Word> {
+fn all(swarm: &Swarm, now: u64) -> BTreeMap<String, PeerReply> {
     let nodes = swarm.truth.nodes.iter();
-    let word = Word {
+    let word = PeerReply {
         asked: ms(now),
         last: None,
     };

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use hive_appliance::follow::fence::DECLARED_DEAD;
+use hive_appliance::virtual_ips::quorum::DECLARED_DEAD;
 use hive_inventory::follow::AddressState;
 
 use crate::{Site, VIP, holders, watch};

@@ -1,307 +1,62 @@
-//! Moves services with a DRBD 8.4 volume or a virtual IP off a dead or hung host before Swarm marks it down.
-//!
-//! Every manager [probes](super::probes) the kernel and the dockerd of every peer. Once a majority agrees that one is
-//! silent, the leader changes node labels that those services are constrained by. Swarm then replaces their tasks, and
-//! the other replica may take the volume. Neither the volume's lease nor the address's depends on this being right.
+//! What `crate::eviction` needs from the volumes.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use bollard::models::NodeState;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use hive_inventory::disk::HIVED_PORT;
-use hive_inventory::follow::{EVICTED, EVICTION_LABEL};
-use hive_membership::Action;
+use hive_inventory::follow::EVICTED;
 use hive_volumes::Module;
-use hive_volumes::eviction::{PROBE, Silences, Witness};
 use hive_volumes::record::document::CONFIG_PREFIX;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{connections, probes, takeover};
-use crate::failover::Timers;
-use crate::follow::view::{Stage, SwarmView};
-use crate::follow::{engine::Engine, voter, wish};
-use crate::member::site::Hive;
-use crate::peers::{Answers, Questioner};
-use crate::swarm::{GOSSIP_PORT, NodeEntry};
+use super::takeover;
+use crate::paths::Paths;
+use crate::swarm::Engine;
 use crate::volumes::host::Host;
 use crate::volumes::locks::locked;
-use crate::volumes::records::{self, is_evicted, short};
 
-/// Where the leader asks a manager how long a host has been silent.
-pub(crate) const PATH: &str = "/v1/silence";
-/// Between two probes of a dockerd that responds.
-const DOCKER_INTERVAL: Duration = Duration::from_secs(2);
-/// How much longer than its kernel a dockerd may be silent. A busy one then has as long as Swarm's heartbeats allow.
-const DOCKER_ALLOWANCE: Duration = Duration::from_secs(10);
-/// Shorter silences are not logged.
-const NOTABLE: Duration = Duration::from_secs(2);
-const RETRY: Duration = Duration::from_millis(250);
-const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Why a node is not evicted now.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Deferred {
-    #[error("this host is not the leader")]
-    NotLeader,
-    #[error("it may hold a virtual IP, and an older release relies on Swarm's timing for those")]
-    OlderRelease,
-    #[error("it has no mirrored volume or virtual IP")]
-    NothingToMove,
-    #[error("no majority of the managers has lost it")]
-    NoMajority,
-    #[error("it has responded")]
-    Responded,
-    #[error("{0}")]
-    Docker(String),
-}
-
-struct Evictor {
-    host: Arc<Host>,
-    peers: Questioner,
-    timers: Timers,
-    silences: Mutex<Silences>,
-    docker_silences: Mutex<Silences>,
-}
-
-/// Starts watching every peer, and returns the handler of [`PATH`].
-pub(crate) fn start(host: &Arc<Host>, hive: &Hive) -> Result<Answers, records::Error> {
-    let (me, clock) = (&hive.config.me, crate::calendar::now);
-    let peers = Questioner::new(me, &hive.hives, &hive.identity, HIVED_PORT, clock);
-    let peers = peers.map_err(records::Error::Peer)?;
-    let evictor = Arc::new(Evictor {
-        host: Arc::clone(host),
-        peers,
-        timers: Timers::read(&host.paths),
-        silences: Mutex::default(),
-        docker_silences: Mutex::default(),
-    });
-    for (peer, address) in host
-        .access()
-        .addresses()
-        .filter(|(peer, _)| *peer != host.me())
-    {
-        tokio::spawn(Arc::clone(&evictor).probe(peer.to_owned(), address));
-        tokio::spawn(Arc::clone(&evictor).probe_docker(peer.to_owned(), address));
-        tokio::spawn(Arc::clone(&evictor).watch(peer.to_owned(), address));
-    }
-    Ok(Arc::new(move |_, body| {
-        let peer = serde_json::from_slice::<String>(&body).ok();
-        let response = peer.and_then(|peer| serde_json::to_vec(&evictor.silence(&peer)).ok());
-        Box::pin(std::future::ready(response))
-    }))
-}
-
-fn log(peer: &str, step: &str, message: &str) {
-    eprintln!("<5>hived: {peer} {message} EVENT=eviction STEP={step} NODE={peer}");
-}
-
-impl Evictor {
-    fn silence(&self, peer: &str) -> Duration {
-        let docker = locked(&self.docker_silences).of(peer);
-        let kernel = locked(&self.silences).of(peer);
-        kernel.max(docker.saturating_sub(DOCKER_ALLOWANCE))
+impl Host {
+    pub(crate) fn engine(&self) -> &Engine {
+        &self.engine
     }
 
-    async fn probe(self: Arc<Self>, peer: String, address: IpAddr) {
-        loop {
-            let next = Instant::now() + PROBE;
-            if self.host.access().is_raft_member() {
-                let has_responded = probes::kernel_responds(address).await;
-                locked(&self.silences).record(
-                    &peer,
-                    has_responded,
-                    self.host.access().addresses().count(),
-                );
-            } else {
-                locked(&self.silences).forget(&peer);
-            }
-            sleep_until(next).await;
-        }
+    pub(crate) fn paths(&self) -> &Paths {
+        &self.paths
     }
 
-    async fn probe_docker(self: Arc<Self>, peer: String, address: IpAddr) {
-        let hosts = self.host.access().addresses().count();
-        let record =
-            |has_responded| locked(&self.docker_silences).record(&peer, has_responded, hosts);
-        loop {
-            if self.host.access().is_raft_member() {
-                // A dockerd that is not listening is left to Swarm, since it may be restarting.
-                let _ =
-                    probes::wait_for_server((address, GOSSIP_PORT).into(), || record(false)).await;
-            }
-            record(true);
-            sleep(DOCKER_INTERVAL).await;
-        }
+    /// Starts the grace period before a takeover from `peer`, even while the swarm has no leader.
+    pub(crate) fn record_absence(&self, peer: &str) {
+        takeover::record_absence(self, peer);
     }
 
-    async fn watch(self: Arc<Self>, peer: String, address: IpAddr) {
-        loop {
-            while self.silence(&peer) < NOTABLE {
-                sleep(PROBE).await;
-            }
-            let message = match locked(&self.silences).of(&peer) < NOTABLE {
-                true => format!(
-                    "has a dockerd that has hung for {:?}",
-                    NOTABLE + DOCKER_ALLOWANCE
-                ),
-                false => format!("has not responded for {NOTABLE:?}"),
-            };
-            log(&peer, "silent", &message);
-            tokio::join!(
-                connections::reject_gossip(address, true),
-                self.handle_outage(&peer, address)
-            );
-            locked(&self.host.evicted).remove(&peer);
-            self.host.wake.notify_one();
-            self.host.labeler.wake();
-            while !self.silence(&peer).is_zero() {
-                sleep(PROBE).await;
-            }
-            connections::reject_gossip(address, false).await;
-            log(&peer, "returned", "responds again");
-        }
+    /// Stops reconciling the labels of `peer`, which would undo its eviction.
+    pub(crate) fn begin_eviction(&self, peer: &str) {
+        locked(&self.evicted).insert(peer.to_owned());
     }
 
-    /// Returns when the peer responds or Swarm has marked it down.
-    async fn handle_outage(&self, peer: &str, address: IpAddr) {
-        let (mut logged, mut is_closed) = (None, false);
-        while !self.silence(peer).is_zero() {
-            if self.silence(peer) >= self.timers.eviction {
-                takeover::record_absence(&self.host, peer);
-                // Requests fail until the election is over.
-                let state = self.host.engine.node_state(peer).await;
-                if state.is_ok() && !std::mem::replace(&mut is_closed, true) {
-                    tokio::spawn(connections::close_to_manager(address));
-                }
-                let result = match state {
-                    Ok(None | Some((_, NodeState::DOWN))) => {
-                        return log(peer, "down", "is down in the swarm");
-                    }
-                    Ok(Some((node, _))) if is_evicted(&node) => {
-                        // This host may become the leader.
-                        locked(&self.host.evicted).insert(peer.to_owned());
-                        self.host.labeler.wake();
-                        Ok(())
-                    }
-                    Ok(Some((node, _))) => self.evict(node).await,
-                    Err(error) => Err(Deferred::Docker(error)),
-                };
-                match result {
-                    Ok(()) => sleep(PROBE).await,
-                    Err(reason) if Some(&reason) == logged.as_ref() => {}
-                    Err(reason) => {
-                        log(peer, "waiting", &format!("is not evicted: {reason}"));
-                        logged = Some(reason);
-                    }
-                }
-            }
-            sleep(RETRY).await;
-        }
+    /// Reconciles the labels of `peer` again.
+    pub(crate) fn end_eviction(&self, peer: &str) {
+        locked(&self.evicted).remove(peer);
+        self.wake.notify_one();
+        self.reconcile_labels();
     }
 
-    async fn evict(&self, node: NodeEntry) -> Result<(), Deferred> {
-        let (host, peer) = (&self.host, node.host.as_str());
-        let nodes = host.engine.nodes().await.map_err(Deferred::Docker)?;
-        if !nodes
-            .iter()
-            .any(|node| node.leader && node.host == host.me())
-        {
-            return Err(Deferred::NotLeader);
-        }
-        let view = Engine::new(&host.paths)
-            .view()
-            .await
-            .map_err(Deferred::Docker)?;
-        let mut labels = volume_labels(host, peer);
-        if has_virtual_ip(&view, &node.id) {
-            if voter::sees_older_release(&host.paths) {
-                return Err(Deferred::OlderRelease);
-            }
-            labels.insert(EVICTION_LABEL.into(), Some(EVICTED.into()));
-        }
-        if labels.is_empty() {
-            return Err(Deferred::NothingToMove);
-        }
-        if !self.majority_agrees(&view, peer).await {
-            return Err(Deferred::NoMajority);
-        }
-        let silence = self.silence(peer);
-        if silence < self.timers.eviction {
-            return Err(Deferred::Responded);
-        }
-        locked(&host.evicted).insert(peer.to_owned());
-        let node = node.id.clone();
-        host.engine
-            .act(&Action::Label { node, labels })
-            .await
-            .map_err(Deferred::Docker)?;
-        // A shared set needs a new primary.
-        host.labeler.wake();
-        let message = format!(
-            "has been unreachable for {silence:?}; moving its services with mirrored volumes or virtual IPs"
-        );
-        log(peer, "evicted", &message);
-        Ok(())
+    /// Requests a pass over the node labels.
+    pub(crate) fn reconcile_labels(&self) {
+        self.labeler.wake();
     }
 
-    async fn majority_agrees(&self, view: &SwarmView, peer: &str) -> bool {
-        let managers = view.managers();
-        let witnesses = self.peers.hives();
-        let mut witnesses: FuturesUnordered<_> = witnesses
-            .filter(|name| managers.contains(short(name)) && short(name) != peer)
-            .map(|name| self.ask(name, peer))
-            .collect();
-        let mut agreeing = 1;
-        while 2 * agreeing <= managers.len() {
-            let Some(witness) = witnesses.next().await else {
-                return false;
-            };
-            let agrees = |witness: Witness| {
-                witness.agrees(
-                    self.silence(peer),
-                    self.timers.eviction,
-                    Timers::SLOW.eviction,
+    /// The labels that evict the services with a volume on `peer`.
+    pub(crate) fn volume_labels(&self, peer: &str) -> BTreeMap<String, Option<String>> {
+        let cached = self.store.cached();
+        let records = cached.records.volumes.values();
+        records
+            .filter(|record| {
+                record.identity.module == Module::Drbd84 && record.state.part(peer).is_some()
+            })
+            .map(|record| {
+                (
+                    format!("{CONFIG_PREFIX}{}", record.identity.name),
+                    Some(EVICTED.into()),
                 )
-            };
-            agreeing += usize::from(witness.is_some_and(agrees));
-        }
-        true
+            })
+            .collect()
     }
-
-    async fn ask(&self, manager: &str, peer: &str) -> Option<Witness> {
-        let body = serde_json::to_vec(peer).ok()?;
-        let response = self.peers.ask_if_supported(manager, PATH, body.into());
-        match timeout(WITNESS_TIMEOUT, response).await.ok()?.ok()? {
-            Some(body) => serde_json::from_slice(&body).ok().map(Witness::Silence),
-            None => Some(Witness::OlderRelease),
-        }
-    }
-}
-
-fn has_virtual_ip(view: &SwarmView, node: &str) -> bool {
-    view.services
-        .iter()
-        .filter(|service| !wish::wishes(&service.labels).addresses.is_empty())
-        .flat_map(|service| &service.tasks)
-        .any(|task| task.node.as_deref() == Some(node) && task.stage != Stage::Ended)
-}
-
-fn volume_labels(host: &Host, peer: &str) -> BTreeMap<String, Option<String>> {
-    let cached = host.store.cached();
-    let records = cached.records.volumes.values();
-    records
-        .filter(|record| {
-            record.identity.module == Module::Drbd84 && record.state.part(peer).is_some()
-        })
-        .map(|record| {
-            (
-                format!("{CONFIG_PREFIX}{}", record.identity.name),
-                Some(EVICTED.into()),
-            )
-        })
-        .collect()
 }

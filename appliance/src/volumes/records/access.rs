@@ -96,7 +96,7 @@ impl Access {
     }
 
     /// Whether this host is a manager, with or without quorum.
-    pub(in crate::volumes) fn is_raft_member(&self) -> bool {
+    pub(crate) fn is_raft_member(&self) -> bool {
         let role = self.view.borrow().swarm.as_ref().map(|swarm| swarm.role);
         matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost))
     }

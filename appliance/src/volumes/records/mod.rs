@@ -16,10 +16,12 @@ use hive_volumes::{Record, State};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-pub(super) use access::{Access, short};
+pub(super) use access::Access;
+pub(crate) use access::short;
 pub(super) use error::Error;
 use error::Result;
-pub(super) use raft::{Snapshot, is_evicted};
+pub(super) use raft::Snapshot;
+pub(crate) use raft::is_evicted;
 
 use super::coalesce::Coalesced;
 use super::locks::locked;

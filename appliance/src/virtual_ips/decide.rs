@@ -1,0 +1,556 @@
+//! The decision: a function of the observation and of earlier decisions. It has no I/O and no clock, so the simulation
+//! runs the same code as the daemon.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hive_inventory::follow::{
+    AddressReport, AddressState, Complaint, FOLLOW_VERSION, FollowReport, MarkReport, RouterReport,
+};
+use hive_lease::{Candidate, Request, Votes};
+use hive_links::{Place, Port, choose};
+
+use super::address::{Before, Moment, Order, Outcome, Seen, Vip, Wanted};
+use super::leases::{LeaseDecision, Leases, Situation};
+use super::marks::{Relabel, marks};
+pub use super::observation::{Answer, Container, Containers, Kernel, Observation};
+use super::ownership::{Claim, OwnerHistory, claims};
+use super::quorum::{PROOF_AGE, proved_until};
+use super::view::SwarmView;
+use super::wish::{Wishes, wishes};
+use crate::calendar::rfc3339;
+
+/// A longer gap between two views of the swarm may hide a change of owner. While all responses are this slow, a new
+/// owner keeps waiting, because managers that cannot read the swarm keep confirming the former owner's view.
+const GAP: Duration = Duration::from_secs(3);
+
+/// The ports of a virtual IP that are forwarded to a container on this host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Forwarding {
+    /// The virtual IP.
+    pub ip: IpAddr,
+    /// Where it is.
+    pub place: Place,
+    /// The container's address on `docker_gwbridge`.
+    pub container: IpAddr,
+    /// Which ports; they are the same on both sides.
+    pub ports: Vec<Port>,
+    /// Whether what the container sends out through the interface leaves with the virtual IP.
+    pub snat: bool,
+}
+
+#[doc(hidden)]
+pub use Forwarding as Lead;
+
+/// The changes to make.
+#[derive(Debug)]
+pub struct Decision {
+    /// Numbered orders by address. A newer one cancels its predecessor.
+    pub orders: Vec<(IpAddr, u64, Order)>,
+    /// Changes of node labels.
+    pub relabels: Vec<Relabel>,
+    /// All forwarding rules; `None` leaves them unchanged, because the state is not known yet.
+    pub leads: Option<Vec<Forwarding>>,
+    /// The status report.
+    pub report: FollowReport,
+    /// When the next decision is due.
+    pub wake: Option<Duration>,
+    /// Lease requests and permits.
+    pub leases: LeaseDecision,
+}
+
+/// The state that is kept between decisions.
+#[derive(Debug, Clone, Default)]
+pub struct Follower {
+    vips: BTreeMap<IpAddr, Vip>,
+    owners: BTreeMap<IpAddr, OwnerHistory>,
+    /// Since when no view of the swarm was missed.
+    watching_since: Option<Duration>,
+    last_came: Duration,
+    /// When the proof of an earlier daemon expires.
+    kept_until: Duration,
+    /// How an earlier daemon held addresses.
+    held_before: BTreeMap<IpAddr, Before>,
+    /// The nodes whose labels are being changed, with the time at which that ended. Earlier views do not show the change.
+    relabelling: BTreeMap<String, Option<Duration>>,
+    wanted: BTreeMap<IpAddr, Wanted>,
+    /// Without them, it decides as older releases do.
+    leases: Option<Leases>,
+}
+
+impl Follower {
+    /// Resumes from the last report of an earlier daemon of this boot.
+    pub fn resumed(report: &FollowReport, wall_of: impl Fn(&str) -> Option<u64>) -> Self {
+        let held = report.addresses.iter().filter_map(|address| {
+            let answered = address.router.as_ref().and_then(|router| {
+                let moment = wall_of(router.answered.as_deref()?)?;
+                Some((router.address, moment))
+            });
+            let since = wall_of(address.since.as_deref()?)?;
+            Some((address.address, Before { since, answered }))
+        });
+        Self {
+            kept_until: Duration::from_millis(report.proved_until.unwrap_or_default()),
+            held_before: held.collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Holds addresses only under a lease.
+    #[must_use]
+    pub fn with_leases(mut self, leases: Leases) -> Self {
+        self.leases = Some(leases);
+        self
+    }
+
+    /// The state of the lease protocol.
+    pub fn candidate(&self) -> Option<&Candidate> {
+        self.leases.as_ref().map(|leases| &leases.candidate)
+    }
+
+    /// Records a voter's response. A decision has to follow.
+    pub fn voted(&mut self, now: Duration, voter: &str, request: &Request, votes: Votes) {
+        if let Some(leases) = &mut self.leases {
+            leases.candidate.record(now, voter, request, votes);
+        }
+    }
+
+    /// Records the outcome of an order. A decision has to follow.
+    pub fn outcome(&mut self, at: Moment, ip: IpAddr, turn: u64, outcome: Outcome) {
+        let wanted = self.wanted.get(&ip);
+        if let Some(vip) = self.vips.get_mut(&ip) {
+            vip.outcome(at, turn, outcome, wanted);
+        }
+    }
+
+    /// Records that a change of labels has succeeded or failed.
+    pub fn relabelled(&mut self, at: Moment, node: &str) {
+        self.relabelling.insert(node.to_owned(), Some(at.now));
+    }
+
+    /// Decides.
+    pub fn decide(&mut self, at: Moment, observed: &Observation) -> Decision {
+        let me = observed.me.as_deref().unwrap_or_default();
+        let (view, proved) = match &observed.swarm {
+            Some(answer) => {
+                let engine = observed.engine.as_ref().map(|engine| engine.asked);
+                let proved = engine.filter(|_| !me.is_empty()).and_then(|engine| {
+                    proved_until(&answer.view, answer.asked, engine, &observed.heard, me)
+                });
+                (Arc::clone(&answer.view), proved)
+            }
+            None => (Arc::default(), None),
+        };
+        let until = proved.unwrap_or_default().max(self.kept_until);
+        let proven = at.now < until;
+        // Until everything has been observed once, an earlier daemon's addresses stay as they are.
+        let answered =
+            observed.swarm.is_some() && observed.engine.is_some() && observed.kernel.is_some();
+        let waits = proven && !answered;
+        let asked: BTreeMap<String, Wishes> = view
+            .services
+            .iter()
+            .map(|service| (service.id.clone(), wishes(&service.labels)))
+            .collect();
+        let (claims, mut complaints) = claims(&view, &asked);
+        self.record_owners(observed, &claims, me);
+        self.wanted = BTreeMap::new();
+        if proven && !waits {
+            self.wanted = claims
+                .iter()
+                .filter_map(|(ip, claim)| {
+                    Some((*ip, self.wanted_here(claim, &view, observed, me)?))
+                })
+                .collect();
+        }
+        let leases = match waits {
+            true => LeaseDecision::default(),
+            false => self.lease(at.now, observed, &view, &claims, &mut complaints),
+        };
+        for (ip, claim) in &claims {
+            if !claim.service.single && self.follows_swarm(at.now, *ip) {
+                let text = "its virtual IP follows only the oldest task while hosts of an older release are running; finish `hive upgrade`";
+                complaints.push((claim.service.name.clone(), text.into()));
+            }
+        }
+        let orders = if waits {
+            Vec::new()
+        } else {
+            self.step(at, observed)
+        };
+        for service in &view.services {
+            for text in asked.get(&service.id).iter().flat_map(|w| &w.complaints) {
+                complaints.push((service.name.clone(), text.clone()));
+            }
+        }
+        // An address that is being added may be an earlier daemon's, whose rules must stay.
+        let settled = !waits && !self.vips.values().any(Vip::is_being_added);
+        let leads = settled
+            .then(|| self.forwardings(&claims, observed, me, &mut complaints))
+            .flatten();
+        let (relabels, marks) = self.marks(&view, &asked, observed, me, proven, &mut complaints);
+        for (ip, vip) in &self.vips {
+            if let Some(error) = &vip.trouble {
+                let service = claims.get(ip).map(|claim| claim.service.name.clone());
+                complaints.push((service.unwrap_or_default(), format!("{ip}: {error}")));
+            }
+        }
+        // The proof is not renewed while no service needs it.
+        let is_unused =
+            observed.swarm.is_some() && view.services.is_empty() && self.vips.is_empty();
+        let fenced = !proven && observed.me.is_some() && !is_unused;
+        let fenced = fenced.then(|| fence_reason(at, observed, &view, me));
+        let mut report = FollowReport {
+            version: FOLLOW_VERSION,
+            fenced,
+            proved_until: (until > Duration::ZERO)
+                .then(|| u64::try_from(until.as_millis()).unwrap_or(u64::MAX)),
+            addresses: self.addresses(at.now, &claims, &view, me),
+            marks,
+            complaints: complaints
+                .into_iter()
+                .map(|(service, text)| Complaint { service, text })
+                .collect(),
+        };
+        report.complaints.sort();
+        report.complaints.dedup();
+        let owners = self.owners.values();
+        let waiting = owners.filter_map(|t| t.free_at(&view, self.watching_since?));
+        let wakes = self.vips.values().filter_map(Vip::wake).chain(waiting);
+        let wakes = wakes.chain(
+            self.candidate()
+                .and_then(|candidate| candidate.wake(at.now)),
+        );
+        let wakes = wakes.chain([until]).filter(|wake| *wake > at.now);
+        Decision {
+            orders,
+            relabels,
+            leads,
+            report,
+            wake: wakes.min(),
+            leases,
+        }
+    }
+
+    fn lease(
+        &mut self,
+        now: Duration,
+        observed: &Observation,
+        view: &SwarmView,
+        claims: &BTreeMap<IpAddr, Claim<'_>>,
+        complaints: &mut Vec<(String, String)>,
+    ) -> LeaseDecision {
+        let (Some(leases), Some(kernel)) = (&mut self.leases, &observed.kernel) else {
+            return LeaseDecision::default();
+        };
+        let addresses = kernel.interfaces.iter().flat_map(|on| &on.addresses);
+        let present = addresses.filter(|address| address.ours).map(|a| a.ip);
+        let active = self
+            .vips
+            .iter()
+            .filter(|(_, vip)| vip.is_in_use(kernel.asked));
+        let moved = self
+            .owners
+            .iter()
+            .filter(|(_, owners)| owners.former(view).is_some());
+        let situation = Situation {
+            now,
+            me: observed.me.as_deref().unwrap_or_default(),
+            view,
+            claims,
+            vips: &self.vips,
+            in_use: present.chain(active.map(|(ip, _)| *ip)).collect(),
+            moved: moved.map(|(ip, _)| *ip).collect(),
+        };
+        leases.apply(&situation, &mut self.wanted, complaints)
+    }
+
+    /// Whether Swarm's rule picks the holder.
+    fn follows_swarm(&self, now: Duration, ip: IpAddr) -> bool {
+        let leases = self.leases.as_ref();
+        leases.is_none_or(|leases| leases.is_mixed(now, ip))
+    }
+
+    /// The container that an address would be for on this host.
+    fn container<'a>(
+        &self,
+        claim: &Claim<'_>,
+        observed: &'a Observation,
+        me: &str,
+    ) -> Option<&'a Container> {
+        let view = &observed.swarm.as_ref()?.view;
+        let is_leased = self.leases.is_some() && view.nodes.len() > 1;
+        container_here(claim, observed, me).or_else(|| {
+            view.node(me).filter(|node| is_leased && !node.down)?;
+            let running = &observed.engine.as_ref()?.running;
+            let tasks = claim.service.tasks.iter();
+            let here = tasks.filter(|task| task.wanted && task.node.as_deref() == Some(me));
+            let healthy = here.filter(|task| running.contains_key(&task.id));
+            running.get(&healthy.min_by_key(|task| (&task.created, &task.id))?.id)
+        })
+    }
+
+    /// Records the owners in the newest view.
+    fn record_owners(
+        &mut self,
+        observed: &Observation,
+        claims: &BTreeMap<IpAddr, Claim<'_>>,
+        me: &str,
+    ) {
+        let Some(answer) = &observed.swarm else {
+            return;
+        };
+        if answer.came == self.last_came && self.watching_since.is_some() {
+            return;
+        }
+        if let Some(leases) = &mut self.leases {
+            let managers = answer.view.managers();
+            leases.candidate.observe_managers(answer.came, managers);
+        }
+        if self.watching_since.is_none() || answer.came > self.last_came + GAP {
+            self.watching_since = Some(answer.came);
+            self.owners.clear();
+        }
+        self.last_came = answer.came;
+        // An address that is no longer requested may still be held, so its history stays.
+        for ip in claims.keys() {
+            self.owners.entry(*ip).or_default();
+        }
+        for (ip, owners) in &mut self.owners {
+            let task = claims.get(ip).and_then(|claim| claim.task);
+            let owner = task.and_then(|task| Some((task.id.as_str(), task.node.as_deref()?)));
+            owners.note_eviction(answer.came, &answer.view);
+            owners.note(answer.came, owner, me);
+        }
+    }
+
+    fn wanted_here(
+        &self,
+        claim: &Claim<'_>,
+        view: &SwarmView,
+        observed: &Observation,
+        me: &str,
+    ) -> Option<Wanted> {
+        self.container(claim, observed, me)?;
+        let kernel = observed.kernel.as_ref()?;
+        let ip = claim.wish.address.ip;
+        let place = choose(&claim.wish.address, &kernel.interfaces);
+        let here = kernel.interfaces.iter().find(|interface| {
+            let ours = interface.addresses.iter().any(|a| a.ip == ip && a.ours);
+            ours || place
+                .as_ref()
+                .is_ok_and(|place| place.index == interface.index)
+        });
+        Some(Wanted {
+            link_up: here.is_some_and(|interface| interface.up),
+            place: place.map_err(|e| e.to_string()),
+            router: claim.wish.router,
+            free_at: self
+                .owners
+                .get(&ip)
+                .and_then(|owners| owners.free_at(view, self.watching_since?))
+                .unwrap_or(Duration::MAX),
+        })
+    }
+
+    fn step(&mut self, at: Moment, observed: &Observation) -> Vec<(IpAddr, u64, Order)> {
+        let mut present: BTreeMap<IpAddr, Place> = BTreeMap::new();
+        for interface in observed.kernel.iter().flat_map(|kernel| &kernel.interfaces) {
+            for address in interface.addresses.iter().filter(|address| address.ours) {
+                present.insert(
+                    address.ip,
+                    Place {
+                        index: interface.index,
+                        interface: interface.name.clone(),
+                        prefix: address.prefix,
+                    },
+                );
+            }
+        }
+        for ip in self.wanted.keys().chain(present.keys()) {
+            let held_before = self.held_before.remove(ip);
+            self.vips
+                .entry(*ip)
+                .or_insert_with(|| Vip::held_before(held_before));
+        }
+        let listed = observed.kernel.as_ref().map(|kernel| kernel.asked);
+        let mut orders = Vec::new();
+        for (ip, vip) in &mut self.vips {
+            // A listing that began before the last change ended may be outdated.
+            let state = match (listed, present.get(ip)) {
+                (Some(listed), _) if listed < vip.changed => Seen::Unknown,
+                (None, _) => Seen::Unknown,
+                (_, Some(place)) => Seen::Present(place.clone()),
+                (_, None) => Seen::Absent,
+            };
+            let order = vip.step(at, self.wanted.get(ip), &state);
+            orders.extend(order.map(|order| (*ip, vip.turn, order)));
+        }
+        let wanted = &self.wanted;
+        self.vips
+            .retain(|ip, vip| !vip.is_over() || wanted.contains_key(ip));
+        orders
+    }
+
+    fn forwardings(
+        &self,
+        claims: &BTreeMap<IpAddr, Claim<'_>>,
+        observed: &Observation,
+        me: &str,
+        complaints: &mut Vec<(String, String)>,
+    ) -> Option<Vec<Forwarding>> {
+        let mut leads = Vec::new();
+        for (ip, vip) in &self.vips {
+            let (Some(held), Some(claim)) = (vip.held(), claims.get(ip)) else {
+                continue;
+            };
+            if claim.wish.ports.is_none() && !claim.wish.snat {
+                continue;
+            }
+            let Some(container) = self.container(claim, observed, me) else {
+                continue;
+            };
+            let fits = |address: &&IpAddr| address.is_ipv6() == ip.is_ipv6();
+            match container.addresses.as_ref()?.iter().find(fits) {
+                Some(address) => leads.push(Forwarding {
+                    ip: *ip,
+                    place: held.place.clone(),
+                    container: *address,
+                    ports: claim
+                        .wish
+                        .ports
+                        .iter()
+                        .flat_map(|p| p.ports().to_vec())
+                        .collect(),
+                    snat: claim.wish.snat,
+                }),
+                None => complaints.push((
+                    claim.service.name.clone(),
+                    format!(
+                        "{ip}: its container has no {} address on docker_gwbridge to forward \
+                         ports to; attach the service to a swarm network",
+                        if ip.is_ipv6() { "IPv6" } else { "IPv4" }
+                    ),
+                )),
+            }
+        }
+        Some(leads)
+    }
+
+    fn marks(
+        &mut self,
+        view: &SwarmView,
+        asked: &BTreeMap<String, Wishes>,
+        observed: &Observation,
+        me: &str,
+        proven: bool,
+        complaints: &mut Vec<(String, String)>,
+    ) -> (Vec<Relabel>, Vec<MarkReport>) {
+        let marks = marks(view, asked, &observed.groups);
+        complaints.extend(marks.complaints);
+        let is_leader = proven && view.node(me).is_some_and(|node| node.leader);
+        let asked_at = observed.swarm.as_ref().map(|answer| answer.asked);
+        self.relabelling
+            .retain(|_, ended| ended.is_none() || *ended >= asked_at);
+        let mut changes = marks.changes;
+        changes.retain(|change| is_leader && !self.relabelling.contains_key(&change.node));
+        let pending = changes.iter().map(|change| (change.node.clone(), None));
+        self.relabelling.extend(pending);
+        (changes, marks.report)
+    }
+
+    fn addresses(
+        &self,
+        now: Duration,
+        claims: &BTreeMap<IpAddr, Claim<'_>>,
+        view: &SwarmView,
+        me: &str,
+    ) -> Vec<AddressReport> {
+        let all: BTreeSet<IpAddr> = claims.keys().chain(self.vips.keys()).copied().collect();
+        let report = |ip: IpAddr| {
+            let (claim, vip) = (claims.get(&ip), self.vips.get(&ip));
+            let held = vip.and_then(Vip::held);
+            let owner = claim.and_then(|claim| match &self.leases {
+                Some(leases) if !claim.service.single && !leases.is_mixed(now, ip) => {
+                    leases.owner(now, claim, view, me)
+                }
+                _ => Some(view.host(claim.task?.node.as_deref()?)),
+            });
+            let state = match vip {
+                _ if held.is_some() => AddressState::Held,
+                Some(vip) if vip.claiming() => AddressState::Claiming,
+                _ if owner == Some(view.host(me)) => AddressState::Waiting,
+                _ => AddressState::Elsewhere,
+            };
+            AddressReport {
+                address: ip,
+                service: claim.map(|c| c.service.name.clone()).unwrap_or_default(),
+                state,
+                owner,
+                interface: held.map(|held| held.place.interface.clone()),
+                since: held.map(|held| rfc3339(held.since)),
+                router: held.and_then(|held| {
+                    Some(RouterReport {
+                        address: held.router.address?,
+                        answered: held.router.answered.map(rfc3339),
+                        failures: held.router.failures,
+                    })
+                }),
+            }
+        };
+        all.into_iter().map(report).collect()
+    }
+}
+
+/// The container on this host that Swarm's rule picks. The local list is newer than the swarm's view.
+fn container_here<'a>(
+    claim: &Claim<'_>,
+    observed: &'a Observation,
+    me: &str,
+) -> Option<&'a Container> {
+    let followed = claim.task.filter(|task| task.node.as_deref() == Some(me))?;
+    let running = &observed.engine.as_ref()?.running;
+    // An update with `start-first` ends a task once its successor runs. On the same host the address stays.
+    let others = claim.service.tasks.iter();
+    let others = others.filter(|task| task.node == followed.node);
+    // The swarm may report the successor before the engine does. Until then, the stopping task counts.
+    let (successors, ending): (Vec<_>, Vec<_>) = others.partition(|task| task.wanted);
+    let mut tasks = std::iter::once(followed).chain(successors).chain(ending);
+    tasks.find_map(|task| running.get(&task.id))
+}
+
+/// Which part of the proof is missing.
+fn fence_reason(at: Moment, observed: &Observation, view: &SwarmView, me: &str) -> String {
+    let fresh = |asked: Duration| at.now < asked + PROOF_AGE;
+    let within = PROOF_AGE.as_secs();
+    let cause = if !observed.engine.as_ref().is_some_and(|e| fresh(e.asked)) {
+        format!(
+            "Docker has not listed its containers for {within} s; see `systemctl status docker`"
+        )
+    } else if !observed.swarm.as_ref().is_some_and(|s| fresh(s.asked)) {
+        format!("the swarm has not responded for {within} s; see `hived status`")
+    } else {
+        let managers = view.nodes.iter().filter(|node| node.manager);
+        let unreachable: Vec<&str> = managers
+            .filter(|node| {
+                node.id != me
+                    && !observed
+                        .heard
+                        .get(&node.id)
+                        .is_some_and(|word| fresh(word.asked))
+            })
+            .map(|node| node.host.as_str())
+            .collect();
+        format!(
+            "no majority of the managers responds; unreachable: {}",
+            unreachable.join(", ")
+        )
+    };
+    format!("this host cannot confirm swarm quorum and holds no virtual IP: {cause}")
+}
+
+#[cfg(test)]
+#[path = "decide_tests.rs"]
+mod tests;

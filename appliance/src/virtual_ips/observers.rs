@@ -1,0 +1,334 @@
+//! Polls Docker, the peers and the kernel, each in a task of its own so that none delays another. A failed query is
+//! repeated, and never counts towards a quorum proof.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hive_lease::{Request, Votes};
+use hive_links::Links;
+use rustix::time::{ClockId, clock_gettime};
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::{sleep, timeout};
+use tracing::info;
+
+use super::engine::{Engine, Membership};
+use super::error::{Error, Result};
+use super::observation::{Answer, Containers, Kernel};
+use super::peer_api;
+use super::quorum::PeerReply;
+use super::view::SwarmView;
+use crate::logging::notice;
+use crate::peers::{FOLLOW_PATH, Questioner};
+use crate::volumes::locked;
+
+/// Between two polls. A proof outlasts two failed ones.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The same while no service has a virtual IP or a mark. No proof is needed then, a manager gets events for new
+/// services, and each poll costs this host and the leader CPU time.
+const IDLE_INTERVAL: Duration = Duration::from_secs(15);
+/// The same for a worker, which gets no events for services.
+const IDLE_WORKER_INTERVAL: Duration = Duration::from_secs(5);
+/// Combines the events of containers that start together.
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the role of a manager that keeps responding as one is not checked.
+const ROLE_LIFETIME: Duration = Duration::from_secs(60);
+/// The pause before a stream of events is opened again.
+const RETRY: Duration = Duration::from_secs(1);
+/// A later reply is too old for a proof.
+const PEER_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A new observation.
+pub enum Update {
+    /// Docker's ID of this node, if it is in a swarm.
+    NodeId(Option<String>),
+    Swarm(Answer),
+    /// The reply of the node with this ID.
+    Peer(String, PeerReply),
+    Containers(Containers),
+    Kernel(Kernel),
+    /// A voter's response to a lease request.
+    Votes(String, Request, Votes),
+}
+
+/// The time since boot. It includes suspension, so that a proof has expired when a machine resumes.
+pub fn now() -> Duration {
+    let time = clock_gettime(ClockId::Boottime);
+    Duration::new(
+        u64::try_from(time.tv_sec).unwrap_or_default(),
+        u32::try_from(time.tv_nsec).unwrap_or_default(),
+    )
+}
+
+/// Separate connections to the peers, because a query about the swarm blocks during an election.
+pub struct Peers {
+    pub proofs: Questioner,
+    pub swarm: Questioner,
+    pub leases: Questioner,
+    /// The full name of this host.
+    pub me: String,
+}
+
+/// The state that the observers and the main loop share. Each `Notify` requests a poll at once.
+#[derive(Debug, Default)]
+pub struct Shared {
+    /// Whether no service has a virtual IP or a mark.
+    pub is_idle: watch::Sender<bool>,
+    pub swarm: Notify,
+    pub containers: Notify,
+    pub kernel: Notify,
+    node_id: Mutex<Option<String>>,
+}
+
+impl Shared {
+    /// Waits until the next poll is due or `trigger` requests one.
+    async fn pause(&self, trigger: &Notify, idle_interval: Duration) {
+        let mut idle = self.is_idle.subscribe();
+        let is_idle = *idle.borrow_and_update();
+        sleep(MIN_INTERVAL).await;
+        tokio::select! {
+            () = sleep(if is_idle { idle_interval } else { INTERVAL }) => {}
+            () = trigger.notified() => {}
+            _ = idle.wait_for(|is_idle| !is_idle), if is_idle => {}
+        }
+    }
+}
+
+/// Starts all observers. They end with the runtime.
+pub fn start(
+    engine: &Engine,
+    links: Links,
+    peers: Option<Arc<Peers>>,
+    shared: &Arc<Shared>,
+    updates: &mpsc::Sender<Update>,
+) {
+    let observer = Observer {
+        engine: engine.clone(),
+        links,
+        peers,
+        shared: Arc::clone(shared),
+        updates: updates.clone(),
+    };
+    tokio::spawn(observer.clone().poll_swarm());
+    tokio::spawn(observer.clone().poll_containers());
+    tokio::spawn(observer.clone().poll_kernel());
+    tokio::spawn(observer.clone().watch_kernel());
+    tokio::spawn(observer.clone().watch_docker());
+    if let Some(peers) = &observer.peers {
+        for peer in peers.proofs.hives() {
+            tokio::spawn(observer.clone().poll_peer(Arc::clone(peers), peer.clone()));
+        }
+    }
+}
+
+/// Logs the first failure of a series, and its end.
+#[derive(Default)]
+struct FailureLog(Option<Error>);
+
+impl FailureLog {
+    fn record(&mut self, result: Result<()>) {
+        match (&self.0, &result) {
+            (None, Err(error)) => notice!("{error}"),
+            (Some(error), Ok(())) => info!("resolved: {error}"),
+            _ => {}
+        }
+        self.0 = result.err();
+    }
+}
+
+/// What one query about the swarm keeps for the next.
+#[derive(Debug, Default)]
+struct SwarmSource {
+    /// The manager that responded last.
+    relay: Option<String>,
+    /// This manager's node ID, and when Docker reported its role.
+    manager: Option<(String, Duration)>,
+}
+
+#[derive(Clone)]
+struct Observer {
+    engine: Engine,
+    links: Links,
+    peers: Option<Arc<Peers>>,
+    shared: Arc<Shared>,
+    updates: mpsc::Sender<Update>,
+}
+
+impl Observer {
+    async fn send(&self, update: Update) {
+        // The receiver is gone only when the daemon exits.
+        let _ = self.updates.send(update).await;
+    }
+
+    async fn poll_swarm(self) {
+        let (mut log, mut source) = (FailureLog::default(), SwarmSource::default());
+        loop {
+            log.record(self.query_swarm(&mut source).await);
+            let idle_interval = match source.manager {
+                Some(_) => IDLE_INTERVAL,
+                None => IDLE_WORKER_INTERVAL,
+            };
+            self.shared.pause(&self.shared.swarm, idle_interval).await;
+        }
+    }
+
+    async fn query_swarm(&self, source: &mut SwarmSource) -> Result<()> {
+        let start = now();
+        let (membership, reported) = match source.manager.take() {
+            Some((node, reported)) if start < reported + ROLE_LIFETIME => {
+                (Membership::Manager(node), reported)
+            }
+            _ => (self.engine.read_membership().await?, start),
+        };
+        let node = match &membership {
+            Membership::None => None,
+            Membership::Worker(node) | Membership::Manager(node) => Some(node.clone()),
+        };
+        locked(&self.shared.node_id).clone_from(&node);
+        self.send(Update::NodeId(node)).await;
+        let asked = now();
+        let (asked, view) = match membership {
+            Membership::None => return Ok(()),
+            Membership::Manager(node) => {
+                let view = self.engine.read_swarm().await?;
+                source.manager = Some((node, reported));
+                (asked, view)
+            }
+            Membership::Worker(node) => self.query_managers(&node, &mut source.relay).await?,
+        };
+        let answer = Answer {
+            asked,
+            came: now(),
+            view: Arc::new(view),
+        };
+        self.send(Update::Swarm(answer)).await;
+        Ok(())
+    }
+
+    /// Reads the swarm through the manager that responded last, or else through another one.
+    async fn query_managers(
+        &self,
+        node: &str,
+        relay: &mut Option<String>,
+    ) -> Result<(Duration, SwarmView)> {
+        let peers = &self.peers.as_ref().ok_or(Error::NoCertificate)?.swarm;
+        let first = relay.take();
+        let others = peers.hives().filter(|peer| Some(*peer) != first.as_ref());
+        for peer in first.iter().chain(others) {
+            let asked = now();
+            let response = request(peers, peer, Some(node.to_owned()), true).await;
+            if let Some(view) = response.ok().and_then(|response| response.view) {
+                *relay = Some(peer.clone());
+                return Ok((asked, view));
+            }
+        }
+        Err(Error::NoManager)
+    }
+
+    /// Collects a peer's part of the quorum proof.
+    async fn poll_peer(self, peers: Arc<Peers>, peer: String) {
+        let mut log = FailureLog::default();
+        loop {
+            log.record(self.query_peer(&peers.proofs, &peer).await);
+            self.shared.pause(&Notify::new(), IDLE_INTERVAL).await;
+        }
+    }
+
+    async fn query_peer(&self, peers: &Questioner, peer: &str) -> Result<()> {
+        let me = locked(&self.shared.node_id).clone();
+        let asked = now();
+        let response = request(peers, peer, me, false).await?;
+        let age = response.tried.map(Duration::from_millis);
+        // Counted from the request, the time errs on the early side.
+        let checked = age.and_then(|age| asked.checked_sub(age));
+        let last = checked.zip(response.view.map(Arc::new));
+        if let Some(node) = response.node {
+            self.send(Update::Peer(node, PeerReply { asked, last }))
+                .await;
+        }
+        Ok(())
+    }
+
+    async fn poll_containers(self) {
+        self.poll(&self.shared.containers, async || {
+            let asked = now();
+            let running = self.engine.read_containers().await?;
+            Ok(Update::Containers(Containers { asked, running }))
+        })
+        .await;
+    }
+
+    async fn poll_kernel(self) {
+        self.poll(&self.shared.kernel, async || {
+            let asked = now();
+            let interfaces = self.links.interfaces().await?;
+            Ok(Update::Kernel(Kernel { asked, interfaces }))
+        })
+        .await;
+    }
+
+    async fn poll<F: Future<Output = Result<Update>>>(
+        &self,
+        trigger: &Notify,
+        query: impl Fn() -> F,
+    ) {
+        let mut log = FailureLog::default();
+        loop {
+            match query().await {
+                Ok(update) => {
+                    self.send(update).await;
+                    log.record(Ok(()));
+                }
+                Err(error) => log.record(Err(error)),
+            }
+            self.shared.pause(trigger, IDLE_INTERVAL).await;
+        }
+    }
+
+    /// Requests a poll when an interface or address changes.
+    async fn watch_kernel(self) {
+        let mut log = FailureLog::default();
+        loop {
+            let ended = async {
+                let mut changes = self.links.watch().await?;
+                loop {
+                    changes.next().await?;
+                    self.shared.kernel.notify_one();
+                }
+            };
+            log.record(ended.await);
+            self.shared.kernel.notify_one();
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Requests polls on Docker's events, and when events may have been lost.
+    async fn watch_docker(self) {
+        let mut log = FailureLog::default();
+        let poll_now = || {
+            self.shared.swarm.notify_one();
+            self.shared.containers.notify_one();
+        };
+        loop {
+            poll_now();
+            log.record(self.engine.watch_events(poll_now).await);
+            sleep(RETRY).await;
+        }
+    }
+}
+
+async fn request(
+    peers: &Questioner,
+    peer: &str,
+    node: Option<String>,
+    fresh: bool,
+) -> Result<peer_api::Answer> {
+    let body = peer_api::Question::to_json(node, fresh);
+    let response = timeout(PEER_TIMEOUT, peers.request(peer, FOLLOW_PATH, body)).await;
+    let peer = peer.to_owned();
+    match response {
+        Err(_) => Err(Error::PeerTimeout { peer }),
+        Ok(Err(source)) => Err(Error::Peer { peer, source }),
+        Ok(Ok(body)) => peer_api::Answer::from_json(&body)
+            .map_err(|reason| Error::InvalidResponse { peer, reason }),
+    }
+}
