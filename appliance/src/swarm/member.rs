@@ -53,7 +53,7 @@ fn member(sign: &str, certificate: &Path) -> Option<Member> {
 }
 
 /// The ids of the node and of the swarm in the node's certificate: its owner's name and organization.
-pub(crate) fn certified(path: &Path) -> Option<(String, String)> {
+pub(super) fn certified(path: &Path) -> Option<(String, String)> {
     let certificate = CertificateDer::from_pem_file(path).ok()?;
     let facts = certificate::facts(&certificate)?;
     let whole = !facts.name.is_empty() && !facts.organization.is_empty();

@@ -31,7 +31,6 @@ use crate::paths::Paths;
 
 pub use clock::advance_clock;
 pub use local_volumes::DRIVER;
-pub(crate) use member::certified;
 pub use member::{Member, sign};
 pub use nodes::NodeEntry;
 pub use standing::takes_part;

@@ -1,14 +1,15 @@
 //! The decision: a function of the observation and of earlier decisions. It has no I/O and no clock, so the simulation
 //! runs the same code as the daemon.
 
-use std::collections::{BTreeMap, BTreeSet};
+#[path = "decide_report.rs"]
+mod report;
+
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hive_inventory::follow::{
-    AddressReport, AddressState, Complaint, FOLLOW_VERSION, FollowReport, MarkReport, RouterReport,
-};
+use hive_inventory::follow::{Complaint, FOLLOW_VERSION, FollowReport, MarkReport};
 use hive_lease::{Candidate, Request, Votes};
 use hive_links::{Place, Port, choose};
 
@@ -17,10 +18,10 @@ use super::leases::{LeaseDecision, Leases, Situation};
 use super::marks::{Relabel, marks};
 pub use super::observation::{Answer, Container, Containers, Kernel, Observation};
 use super::ownership::{Claim, OwnerHistory, claims};
-use super::quorum::{PROOF_AGE, proved_until};
+use super::quorum::{managers_known_until, proved_until};
+use super::selection;
 use super::view::SwarmView;
 use super::wish::{Wishes, wishes};
-use crate::calendar::rfc3339;
 
 /// A longer gap between two views of the swarm may hide a change of owner. While all responses are this slow, a new
 /// owner keeps waiting, because managers that cannot read the swarm keep confirming the former owner's view.
@@ -59,6 +60,16 @@ pub struct Decision {
     pub wake: Option<Duration>,
     /// Lease requests and permits.
     pub leases: LeaseDecision,
+}
+
+/// When this host's proofs expire; see [`super::quorum`].
+struct Proof {
+    /// The one that it needs to hold addresses.
+    until: Duration,
+    /// The one that older releases rely on.
+    full_until: Duration,
+    /// Whether they are the same, because such a release is running.
+    needs_docker: bool,
 }
 
 /// The state that is kept between decisions.
@@ -133,17 +144,10 @@ impl Follower {
     /// Decides.
     pub fn decide(&mut self, at: Moment, observed: &Observation) -> Decision {
         let me = observed.me.as_deref().unwrap_or_default();
-        let (view, proved) = match &observed.swarm {
-            Some(answer) => {
-                let engine = observed.engine.as_ref().map(|engine| engine.asked);
-                let proved = engine.filter(|_| !me.is_empty()).and_then(|engine| {
-                    proved_until(&answer.view, answer.asked, engine, &observed.heard, me)
-                });
-                (Arc::clone(&answer.view), proved)
-            }
-            None => (Arc::default(), None),
-        };
-        let until = proved.unwrap_or_default().max(self.kept_until);
+        let view =
+            (observed.swarm.as_ref()).map_or_else(Arc::default, |answer| Arc::clone(&answer.view));
+        let proof = self.proof(at.now, observed);
+        let until = proof.until;
         let proven = at.now < until;
         // Until everything has been observed once, an earlier daemon's addresses stay as they are.
         let answered =
@@ -161,13 +165,13 @@ impl Follower {
             self.wanted = claims
                 .iter()
                 .filter_map(|(ip, claim)| {
-                    Some((*ip, self.wanted_here(claim, &view, observed, me)?))
+                    Some((*ip, self.wanted_here(at.now, claim, &view, observed)?))
                 })
                 .collect();
         }
         let leases = match waits {
             true => LeaseDecision::default(),
-            false => self.lease(at.now, observed, &view, &claims, &mut complaints),
+            false => self.lease(at.now, &proof, observed, &view, &claims, &mut complaints),
         };
         for (ip, claim) in &claims {
             if !claim.service.single && self.follows_swarm(at.now, *ip) {
@@ -188,9 +192,11 @@ impl Follower {
         // An address that is being added may be an earlier daemon's, whose rules must stay.
         let settled = !waits && !self.vips.values().any(Vip::is_being_added);
         let leads = settled
-            .then(|| self.forwardings(&claims, observed, me, &mut complaints))
+            .then(|| self.forwardings(at.now, &claims, observed, &mut complaints))
             .flatten();
-        let (relabels, marks) = self.marks(&view, &asked, observed, me, proven, &mut complaints);
+        let has_full_proof = at.now < proof.full_until;
+        let (relabels, marks) =
+            self.marks(&view, &asked, observed, me, has_full_proof, &mut complaints);
         for (ip, vip) in &self.vips {
             if let Some(error) = &vip.trouble {
                 let service = claims.get(ip).map(|claim| claim.service.name.clone());
@@ -201,7 +207,7 @@ impl Follower {
         let is_unused =
             observed.swarm.is_some() && view.services.is_empty() && self.vips.is_empty();
         let fenced = !proven && observed.me.is_some() && !is_unused;
-        let fenced = fenced.then(|| fence_reason(at, observed, &view, me));
+        let fenced = fenced.then(|| report::fence_reason(at, &proof, observed, &view, me));
         let mut report = FollowReport {
             version: FOLLOW_VERSION,
             fenced,
@@ -223,7 +229,9 @@ impl Follower {
             self.candidate()
                 .and_then(|candidate| candidate.wake(at.now)),
         );
-        let wakes = wakes.chain([until]).filter(|wake| *wake > at.now);
+        let wakes = wakes
+            .chain([until, proof.full_until])
+            .filter(|wake| *wake > at.now);
         Decision {
             orders,
             relabels,
@@ -234,9 +242,34 @@ impl Follower {
         }
     }
 
+    fn proof(&self, now: Duration, observed: &Observation) -> Proof {
+        let needs_docker = self.leases.is_none()
+            || self
+                .owners
+                .keys()
+                .chain(self.vips.keys())
+                .any(|ip| self.follows_swarm(now, *ip));
+        let (mut full, mut for_leases) = (None, None);
+        if let (Some(Answer { asked, view, .. }), Some(engine), Some(me)) =
+            (&observed.swarm, &observed.engine, &observed.me)
+        {
+            full = proved_until(view, *asked, engine.asked, &observed.heard, me);
+            if !needs_docker {
+                for_leases = managers_known_until(now, view, *asked, &observed.heard, me);
+            }
+        }
+        let full_until = full.unwrap_or_default().max(self.kept_until);
+        Proof {
+            until: for_leases.unwrap_or_default().max(full_until),
+            full_until,
+            needs_docker,
+        }
+    }
+
     fn lease(
         &mut self,
         now: Duration,
+        proof: &Proof,
         observed: &Observation,
         view: &SwarmView,
         claims: &BTreeMap<IpAddr, Claim<'_>>,
@@ -257,6 +290,7 @@ impl Follower {
             .filter(|(_, owners)| owners.former(view).is_some());
         let situation = Situation {
             now,
+            has_full_proof: now < proof.full_until,
             me: observed.me.as_deref().unwrap_or_default(),
             view,
             claims,
@@ -276,20 +310,14 @@ impl Follower {
     /// The container that an address would be for on this host.
     fn container<'a>(
         &self,
+        now: Duration,
         claim: &Claim<'_>,
         observed: &'a Observation,
-        me: &str,
     ) -> Option<&'a Container> {
-        let view = &observed.swarm.as_ref()?.view;
-        let is_leased = self.leases.is_some() && view.nodes.len() > 1;
-        container_here(claim, observed, me).or_else(|| {
-            view.node(me).filter(|node| is_leased && !node.down)?;
-            let running = &observed.engine.as_ref()?.running;
-            let tasks = claim.service.tasks.iter();
-            let here = tasks.filter(|task| task.wanted && task.node.as_deref() == Some(me));
-            let healthy = here.filter(|task| running.contains_key(&task.id));
-            running.get(&healthy.min_by_key(|task| (&task.created, &task.id))?.id)
-        })
+        match self.leases {
+            Some(_) => selection::leased(now, claim, observed),
+            None => selection::followed(claim, observed),
+        }
     }
 
     /// Records the owners in the newest view.
@@ -302,7 +330,8 @@ impl Follower {
         let Some(answer) = &observed.swarm else {
             return;
         };
-        if answer.came == self.last_came && self.watching_since.is_some() {
+        // A cached view says nothing about the owners since.
+        if answer.came.is_zero() || answer.came == self.last_came && self.watching_since.is_some() {
             return;
         }
         if let Some(leases) = &mut self.leases {
@@ -328,12 +357,12 @@ impl Follower {
 
     fn wanted_here(
         &self,
+        now: Duration,
         claim: &Claim<'_>,
         view: &SwarmView,
         observed: &Observation,
-        me: &str,
     ) -> Option<Wanted> {
-        self.container(claim, observed, me)?;
+        self.container(now, claim, observed)?;
         let kernel = observed.kernel.as_ref()?;
         let ip = claim.wish.address.ip;
         let place = choose(&claim.wish.address, &kernel.interfaces);
@@ -396,9 +425,9 @@ impl Follower {
 
     fn forwardings(
         &self,
+        now: Duration,
         claims: &BTreeMap<IpAddr, Claim<'_>>,
         observed: &Observation,
-        me: &str,
         complaints: &mut Vec<(String, String)>,
     ) -> Option<Vec<Forwarding>> {
         let mut leads = Vec::new();
@@ -409,7 +438,7 @@ impl Follower {
             if claim.wish.ports.is_none() && !claim.wish.snat {
                 continue;
             }
-            let Some(container) = self.container(claim, observed, me) else {
+            let Some(container) = self.container(now, claim, observed) else {
                 continue;
             };
             let fits = |address: &&IpAddr| address.is_ipv6() == ip.is_ipv6();
@@ -460,95 +489,6 @@ impl Follower {
         self.relabelling.extend(pending);
         (changes, marks.report)
     }
-
-    fn addresses(
-        &self,
-        now: Duration,
-        claims: &BTreeMap<IpAddr, Claim<'_>>,
-        view: &SwarmView,
-        me: &str,
-    ) -> Vec<AddressReport> {
-        let all: BTreeSet<IpAddr> = claims.keys().chain(self.vips.keys()).copied().collect();
-        let report = |ip: IpAddr| {
-            let (claim, vip) = (claims.get(&ip), self.vips.get(&ip));
-            let held = vip.and_then(Vip::held);
-            let owner = claim.and_then(|claim| match &self.leases {
-                Some(leases) if !claim.service.single && !leases.is_mixed(now, ip) => {
-                    leases.owner(now, claim, view, me)
-                }
-                _ => Some(view.host(claim.task?.node.as_deref()?)),
-            });
-            let state = match vip {
-                _ if held.is_some() => AddressState::Held,
-                Some(vip) if vip.claiming() => AddressState::Claiming,
-                _ if owner == Some(view.host(me)) => AddressState::Waiting,
-                _ => AddressState::Elsewhere,
-            };
-            AddressReport {
-                address: ip,
-                service: claim.map(|c| c.service.name.clone()).unwrap_or_default(),
-                state,
-                owner,
-                interface: held.map(|held| held.place.interface.clone()),
-                since: held.map(|held| rfc3339(held.since)),
-                router: held.and_then(|held| {
-                    Some(RouterReport {
-                        address: held.router.address?,
-                        answered: held.router.answered.map(rfc3339),
-                        failures: held.router.failures,
-                    })
-                }),
-            }
-        };
-        all.into_iter().map(report).collect()
-    }
-}
-
-/// The container on this host that Swarm's rule picks. The local list is newer than the swarm's view.
-fn container_here<'a>(
-    claim: &Claim<'_>,
-    observed: &'a Observation,
-    me: &str,
-) -> Option<&'a Container> {
-    let followed = claim.task.filter(|task| task.node.as_deref() == Some(me))?;
-    let running = &observed.engine.as_ref()?.running;
-    // An update with `start-first` ends a task once its successor runs. On the same host the address stays.
-    let others = claim.service.tasks.iter();
-    let others = others.filter(|task| task.node == followed.node);
-    // The swarm may report the successor before the engine does. Until then, the stopping task counts.
-    let (successors, ending): (Vec<_>, Vec<_>) = others.partition(|task| task.wanted);
-    let mut tasks = std::iter::once(followed).chain(successors).chain(ending);
-    tasks.find_map(|task| running.get(&task.id))
-}
-
-/// Which part of the proof is missing.
-fn fence_reason(at: Moment, observed: &Observation, view: &SwarmView, me: &str) -> String {
-    let fresh = |asked: Duration| at.now < asked + PROOF_AGE;
-    let within = PROOF_AGE.as_secs();
-    let cause = if !observed.engine.as_ref().is_some_and(|e| fresh(e.asked)) {
-        format!(
-            "Docker has not listed its containers for {within} s; see `systemctl status docker`"
-        )
-    } else if !observed.swarm.as_ref().is_some_and(|s| fresh(s.asked)) {
-        format!("the swarm has not responded for {within} s; see `hived status`")
-    } else {
-        let managers = view.nodes.iter().filter(|node| node.manager);
-        let unreachable: Vec<&str> = managers
-            .filter(|node| {
-                node.id != me
-                    && !observed
-                        .heard
-                        .get(&node.id)
-                        .is_some_and(|word| fresh(word.asked))
-            })
-            .map(|node| node.host.as_str())
-            .collect();
-        format!(
-            "no majority of the managers responds; unreachable: {}",
-            unreachable.join(", ")
-        )
-    };
-    format!("this host cannot confirm swarm quorum and holds no virtual IP: {cause}")
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ use crate::volumes::locked;
 /// A later response is too old for a quorum proof.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout of a request that must not delay the list of containers.
-const GATEWAY_TIMEOUT: Duration = Duration::from_secs(1);
+const DETAIL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The states in a ping's `Swarm` header of a node that is not a working member.
 const OUTSIDE: [&str; 3] = ["inactive", "pending", "locked"];
 /// The container label with the task's ID.
@@ -148,8 +148,8 @@ impl Engine {
         Ok(SwarmView { services, nodes })
     }
 
-    /// The containers of the tasks that run on this host and are not unhealthy, by task ID.
-    pub(super) async fn read_containers(&self) -> Result<BTreeMap<String, Container>> {
+    /// The containers of the tasks that run on this host and are not unhealthy, with their IDs, by task ID.
+    pub(super) async fn read_containers(&self) -> Result<BTreeMap<String, (String, Container)>> {
         let docker = self.client.connect()?;
         let filters = HashMap::from([
             ("label".to_owned(), owned(&[TASK_LABEL])),
@@ -169,9 +169,18 @@ impl Engine {
             let task = container.labels?.remove(TASK_LABEL)?;
             let id = container.id?;
             let addresses = (addresses.as_mut()).map(|all| all.remove(&id).unwrap_or_default());
-            Some((task, Container { addresses }))
+            Some((task, (id, Container { addresses })))
         });
         Ok(containers.collect())
+    }
+
+    /// The PID of a container's main process, if it is running and Docker responds.
+    pub(super) async fn read_pid(&self, container: &str) -> Option<u32> {
+        let inspect = async |docker: Docker| docker.inspect_container(container, None).await;
+        let response = self
+            .client
+            .request("inspecting a container", DETAIL_TIMEOUT, inspect);
+        response.await.ok()?.state?.pid?.try_into().ok()
     }
 
     /// The addresses on `docker_gwbridge` by container ID, or the previous ones if Docker is slow. `None` until it has
@@ -181,7 +190,7 @@ impl Engine {
     async fn gateway_addresses(&self, docker: &Docker) -> Option<HashMap<String, Vec<IpAddr>>> {
         let id = locked(&self.gateway).id.clone();
         let (network, within) = match &id {
-            Some(id) => (id.as_str(), GATEWAY_TIMEOUT),
+            Some(id) => (id.as_str(), DETAIL_TIMEOUT),
             None => (GATEWAY_BRIDGE, TIMEOUT),
         };
         let request = docker.inspect_network(network, None::<InspectNetworkOptions>);
@@ -258,7 +267,10 @@ impl Engine {
     }
 
     pub async fn containers(&self) -> Result<BTreeMap<String, Container>, String> {
-        Ok(self.read_containers().await?)
+        let containers = self.read_containers().await?.into_iter();
+        Ok(containers
+            .map(|(task, (_, container))| (task, container))
+            .collect())
     }
 
     pub async fn watch(&self, on_event: impl FnMut()) -> Result<(), String> {

@@ -34,6 +34,8 @@ pub struct LeaseDecision {
 /// What the rest of the decision has found.
 pub(super) struct Situation<'a> {
     pub now: Duration,
+    /// Whether this host has the full proof on which older releases rely.
+    pub has_full_proof: bool,
     /// Docker's ID of this node.
     pub me: &'a str,
     pub view: &'a SwarmView,
@@ -142,7 +144,8 @@ impl Leases {
             situation.in_use.iter().map(|ip| (*ip, leftover)).collect();
         for (ip, claim) in situation.claims {
             let mut tasks = claim.service.tasks.iter();
-            if !tasks.any(|task| task.wanted && task.node.as_deref() == me) {
+            let is_assigned = tasks.any(|task| task.wanted && task.node.as_deref() == me);
+            if !is_assigned && !wanted.contains_key(ip) {
                 continue;
             }
             let (is_single, is_in_use) = (claim.service.single, situation.in_use.contains(ip));
@@ -155,7 +158,8 @@ impl Leases {
             let wish = Wish {
                 is_wanted: wanted.get(ip).is_some_and(is_able),
                 is_in_use,
-                is_followed: claim.task.is_some_and(|task| task.node.as_deref() == me),
+                is_followed: situation.has_full_proof
+                    && claim.task.is_some_and(|task| task.node.as_deref() == me),
                 term: if is_single {
                     LONG_TERM
                 } else {

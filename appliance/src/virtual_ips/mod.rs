@@ -8,9 +8,11 @@
 //! |---|---|---|
 //! | [`run`] | The main loop | yes |
 //! | `observers`, [`engine`] | Poll Docker, the peers and the kernel | yes |
-//! | [`decide`] | Combines the five below; `tests/follow_simulation` runs it | no |
+//! | `processes`, `cache` | Keep what Docker reported usable while it does not respond | yes |
+//! | [`decide`] | Combines the six below; `tests/follow_simulation` runs it | no |
 //! | [`quorum`] | Whether this host may hold addresses at all | no |
 //! | [`ownership`] | Which service has an address | no |
+//! | `selection` | Which local container it is for | no |
 //! | [`leases`] | Which host holds it | no |
 //! | [`address`] | The state machine of one address | no |
 //! | [`marks`] | Node labels | no |
@@ -19,6 +21,7 @@
 
 pub mod address;
 mod batch;
+mod cache;
 pub mod decide;
 pub mod engine;
 mod error;
@@ -29,6 +32,7 @@ mod observation;
 mod observers;
 pub mod ownership;
 pub mod peer_api;
+mod processes;
 pub mod quorum;
 #[cfg(test)]
 mod regression_tests;
@@ -36,6 +40,7 @@ pub mod report;
 pub mod run;
 #[cfg(test)]
 mod sample;
+mod selection;
 pub mod view;
 pub mod voter;
 mod votes;

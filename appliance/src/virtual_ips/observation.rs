@@ -32,7 +32,7 @@ pub struct Observation {
 pub struct Answer {
     /// When the request was sent.
     pub asked: Duration,
-    /// When the response arrived.
+    /// When the response arrived; zero for one that an earlier daemon has cached.
     pub came: Duration,
     /// The state.
     pub view: Arc<SwarmView>,
@@ -43,7 +43,7 @@ pub struct Answer {
 pub struct Containers {
     /// When the request to Docker was sent.
     pub asked: Duration,
-    /// By task ID.
+    /// By task ID, without those that have exited since.
     pub running: BTreeMap<String, Container>,
 }
 

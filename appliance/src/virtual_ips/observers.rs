@@ -1,9 +1,12 @@
 //! Polls Docker, the peers and the kernel, each in a task of its own so that none delays another. A failed query is
 //! repeated, and never counts towards a quorum proof.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::{join_all, select_ok};
 use hive_lease::{Request, Votes};
 use hive_links::Links;
 use rustix::time::{ClockId, clock_gettime};
@@ -15,6 +18,7 @@ use super::engine::{Engine, Membership};
 use super::error::{Error, Result};
 use super::observation::{Answer, Containers, Kernel};
 use super::peer_api;
+use super::processes::Process;
 use super::quorum::PeerReply;
 use super::view::SwarmView;
 use crate::logging::notice;
@@ -28,6 +32,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_secs(15);
 /// The same for a worker, which gets no events for services.
 const IDLE_WORKER_INTERVAL: Duration = Duration::from_secs(5);
+/// Between two requests to a peer while the swarm does not respond.
+const URGENT_INTERVAL: Duration = Duration::from_millis(400);
 /// Combines the events of containers that start together.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the role of a manager that keeps responding as one is not checked.
@@ -38,13 +44,15 @@ const RETRY: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A new observation.
-pub enum Update {
+pub(super) enum Update {
     /// Docker's ID of this node, if it is in a swarm.
     NodeId(Option<String>),
     Swarm(Answer),
     /// The reply of the node with this ID.
     Peer(String, PeerReply),
     Containers(Containers),
+    /// The main process of the task with this ID.
+    Process(String, Process),
     Kernel(Kernel),
     /// A voter's response to a lease request.
     Votes(String, Request, Votes),
@@ -76,7 +84,13 @@ pub struct Shared {
     pub swarm: Notify,
     pub containers: Notify,
     pub kernel: Notify,
-    node_id: Mutex<Option<String>>,
+    /// Requests the swarm's state from the peers, because the local Docker has failed to provide it.
+    relay: Notify,
+    /// Whether the last query about the swarm failed, so that the proof depends on the peers' views.
+    is_swarm_silent: AtomicBool,
+    pub node_id: Mutex<Option<String>>,
+    /// The IDs of the tasks that may get an address, and whose process is not known yet.
+    pub unknown_tasks: Mutex<BTreeSet<String>>,
 }
 
 impl Shared {
@@ -94,7 +108,7 @@ impl Shared {
 }
 
 /// Starts all observers. They end with the runtime.
-pub fn start(
+pub(super) fn start(
     engine: &Engine,
     links: Links,
     peers: Option<Arc<Peers>>,
@@ -114,6 +128,7 @@ pub fn start(
     tokio::spawn(observer.clone().watch_kernel());
     tokio::spawn(observer.clone().watch_docker());
     if let Some(peers) = &observer.peers {
+        tokio::spawn(observer.clone().relay_swarm(Arc::clone(peers)));
         for peer in peers.proofs.hives() {
             tokio::spawn(observer.clone().poll_peer(Arc::clone(peers), peer.clone()));
         }
@@ -162,7 +177,14 @@ impl Observer {
     async fn poll_swarm(self) {
         let (mut log, mut source) = (FailureLog::default(), SwarmSource::default());
         loop {
-            log.record(self.query_swarm(&mut source).await);
+            let result = self.query_swarm(&mut source).await;
+            if matches!(result, Err(Error::Docker(_) | Error::Ping(_))) {
+                self.shared.relay.notify_one();
+            }
+            self.shared
+                .is_swarm_silent
+                .store(result.is_err(), Ordering::Relaxed);
+            log.record(result);
             let idle_interval = match source.manager {
                 Some(_) => IDLE_INTERVAL,
                 None => IDLE_WORKER_INTERVAL,
@@ -224,12 +246,40 @@ impl Observer {
         Err(Error::NoManager)
     }
 
+    /// Reads the swarm through whichever manager responds first. Only failed polls cause this, which bounds its load.
+    async fn relay_swarm(self, peers: Arc<Peers>) {
+        loop {
+            self.shared.relay.notified().await;
+            let (node, asked) = (locked(&self.shared.node_id).clone(), now());
+            let query = async |peer: &str| {
+                let response = request(&peers.swarm, peer, node.clone(), true).await?;
+                response.view.ok_or(Error::NoManager)
+            };
+            let queries = Vec::from_iter(peers.swarm.hives().map(|peer| Box::pin(query(peer))));
+            if node.is_none() || queries.is_empty() {
+                continue;
+            }
+            if let Ok(view) = select_ok(queries).await.map(|(view, _)| Arc::new(view)) {
+                let came = now();
+                self.send(Update::Swarm(Answer { asked, came, view })).await;
+            }
+        }
+    }
+
     /// Collects a peer's part of the quorum proof.
     async fn poll_peer(self, peers: Arc<Peers>, peer: String) {
         let mut log = FailureLog::default();
         loop {
-            log.record(self.query_peer(&peers.proofs, &peer).await);
-            self.shared.pause(&Notify::new(), IDLE_INTERVAL).await;
+            let result = self.query_peer(&peers.proofs, &peer).await;
+            // A peer's view is up to 3 s old when it arrives, which leaves little of the proof for a slow reply.
+            let is_urgent = result.is_ok()
+                && self.shared.is_swarm_silent.load(Ordering::Relaxed)
+                && !*self.shared.is_idle.borrow();
+            log.record(result);
+            match is_urgent {
+                true => sleep(URGENT_INTERVAL).await,
+                false => self.shared.pause(&Notify::new(), IDLE_INTERVAL).await,
+            }
         }
     }
 
@@ -249,39 +299,53 @@ impl Observer {
     }
 
     async fn poll_containers(self) {
-        self.poll(&self.shared.containers, async || {
-            let asked = now();
-            let running = self.engine.read_containers().await?;
-            Ok(Update::Containers(Containers { asked, running }))
-        })
-        .await;
+        let mut log = FailureLog::default();
+        loop {
+            log.record(self.query_containers().await);
+            (self.shared)
+                .pause(&self.shared.containers, IDLE_INTERVAL)
+                .await;
+        }
+    }
+
+    async fn query_containers(&self) -> Result<()> {
+        let asked = now();
+        let (mut ids, mut running) = (BTreeMap::new(), BTreeMap::new());
+        for (task, (id, container)) in self.engine.read_containers().await? {
+            ids.insert(task.clone(), id);
+            running.insert(task, container);
+        }
+        self.send(Update::Containers(Containers { asked, running }))
+            .await;
+        let unknown = locked(&self.shared.unknown_tasks).clone();
+        ids.retain(|task, _| unknown.contains(task));
+        let find = async |(task, id): (String, String)| {
+            Some((task, Process::find(self.engine.read_pid(&id).await?)?))
+        };
+        for (task, process) in join_all(ids.into_iter().map(find))
+            .await
+            .into_iter()
+            .flatten()
+        {
+            self.send(Update::Process(task, process)).await;
+        }
+        Ok(())
     }
 
     async fn poll_kernel(self) {
-        self.poll(&self.shared.kernel, async || {
-            let asked = now();
-            let interfaces = self.links.interfaces().await?;
-            Ok(Update::Kernel(Kernel { asked, interfaces }))
-        })
-        .await;
-    }
-
-    async fn poll<F: Future<Output = Result<Update>>>(
-        &self,
-        trigger: &Notify,
-        query: impl Fn() -> F,
-    ) {
         let mut log = FailureLog::default();
         loop {
-            match query().await {
-                Ok(update) => {
-                    self.send(update).await;
-                    log.record(Ok(()));
-                }
-                Err(error) => log.record(Err(error)),
-            }
-            self.shared.pause(trigger, IDLE_INTERVAL).await;
+            log.record(self.query_kernel().await);
+            self.shared.pause(&self.shared.kernel, IDLE_INTERVAL).await;
         }
+    }
+
+    async fn query_kernel(&self) -> Result<()> {
+        let asked = now();
+        let interfaces = self.links.interfaces().await?;
+        self.send(Update::Kernel(Kernel { asked, interfaces }))
+            .await;
+        Ok(())
     }
 
     /// Requests a poll when an interface or address changes.

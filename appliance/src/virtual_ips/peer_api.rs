@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use hive_inventory::node::SwarmRole;
+use hive_inventory::node::{SwarmRole, SwarmStatus};
 use hyper::body::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -88,6 +88,8 @@ struct Last(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     view: Option<SwarmView>,
+    /// The last status in which Docker reported this node.
+    member: Option<SwarmStatus>,
     /// When the last finished refresh began, successful or not.
     tried: Option<Instant>,
     asking: bool,
@@ -98,6 +100,21 @@ struct Known {
 impl Last {
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
+    }
+
+    /// The status to respond with. While Docker hangs or restarts, this host still votes on leases, so a sender that
+    /// respects them gets the last known one.
+    fn membership(&self, status: Option<SwarmStatus>, has_leases: bool) -> Option<SwarmStatus> {
+        let mut known = self.lock();
+        match &status {
+            Some(status) if status.node.is_none() && status.role == SwarmRole::Joining => {
+                if has_leases && known.member.is_some() {
+                    return known.member.clone();
+                }
+            }
+            _ => known.member.clone_from(&status),
+        }
+        status
     }
 
     /// Refreshes the view in the background, unless that is in progress or recent.
@@ -138,7 +155,8 @@ pub fn answers(paths: &Paths, seen: watch::Receiver<View>, voter: Arc<voter::Ser
             }
             // A response without a node ID does not count towards a proof.
             let is_admitted = question.leases || question.fresh || voter.admit_older_release(&name);
-            let swarm = seen.borrow().swarm.clone().filter(|_| is_admitted);
+            let swarm = last.membership(seen.borrow().swarm.clone(), question.leases);
+            let swarm = swarm.filter(|_| is_admitted);
             let role = swarm.as_ref().map(|swarm| swarm.role);
             let manager = matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost));
             let mut tried = None;
@@ -185,6 +203,30 @@ mod tests {
         assert!(is(&view, "1", "h1.example"));
         assert!(!is(&view, "1", "h2.example"));
         assert!(!is(&view, "9", "h1.example"));
+    }
+
+    #[test]
+    fn a_manager_whose_docker_hangs_still_counts_for_leases() {
+        let status = |role, node: Option<&str>| {
+            Some(SwarmStatus {
+                role,
+                node: node.map(str::to_owned),
+                known: None,
+                quorum: None,
+                managers: None,
+                managers_reachable: None,
+            })
+        };
+        let (manager, hung) = (
+            status(SwarmRole::Manager, Some("1")),
+            status(SwarmRole::Joining, None),
+        );
+        let last = Last::default();
+        assert_eq!(last.membership(manager.clone(), true), manager);
+        assert_eq!(last.membership(hung.clone(), true), manager);
+        assert_eq!(last.membership(hung.clone(), false), hung);
+        last.membership(status(SwarmRole::Removed, None), true);
+        assert_eq!(last.membership(hung.clone(), true).unwrap().node, None);
     }
 
     #[tokio::test]

@@ -7,7 +7,10 @@
 //! During an election the swarm neither responds nor changes. The last view then stays valid while a majority of the
 //! managers knows no other: a new leader would need one of them, and that one would know.
 //!
-//! Older releases rely on the following bound instead of [leases](super::leases). A partitioned host releases its
+//! An exclusive [lease](super::leases) needs less: only that the list of managers is current. Neither the local Docker nor
+//! the swarm has to respond for that.
+//!
+//! Older releases rely on the full proof and the following bound instead of leases. A partitioned host releases its
 //! addresses within [`PROOF_AGE`]. Swarm marks a node down three heartbeat periods (4.5 to 5.5 s each) after its last
 //! heartbeat, which was at most one period before the partition. No task is therefore replaced before [`DECLARED_DEAD`].
 //! If the leader itself is partitioned, the election takes at least 10 s, and the new leader allows twice the time.
@@ -48,20 +51,58 @@ pub fn proved_until(
     replies: &BTreeMap<String, PeerReply>,
     me: &str,
 ) -> Option<Duration> {
-    // This host counts as of its engine's last response.
-    let heard = majority(view, |node| match node == me {
-        true => Some(engine),
+    let agrees = |other: &SwarmView| other.agrees_with(view);
+    let confirmed = confirmed_at(view, asked, (me, engine), replies, agrees)?;
+    Some(confirmed.min(engine) + PROOF_AGE)
+}
+
+/// Until when `view` is known to have the current managers, which is all that an exclusive lease needs.
+///
+/// Unlike [`proved_until`], this needs no response from any Docker.
+pub(super) fn managers_known_until(
+    now: Duration,
+    view: &SwarmView,
+    asked: Duration,
+    replies: &BTreeMap<String, PeerReply>,
+    me: &str,
+) -> Option<Duration> {
+    let managers = view.managers();
+    let mut views = replies.values().filter_map(|reply| reply.last.as_ref());
+    let is_disputed =
+        views.any(|(checked, other)| *checked > asked && other.managers() != managers);
+    // In whole seconds, so that the report does not change with each decision.
+    let own = Duration::from_secs(now.as_secs());
+    let agrees = |other: &SwarmView| other.managers() == managers;
+    let confirmed = confirmed_at(view, asked, (me, own), replies, agrees)?;
+    Some(
+        if is_disputed {
+            confirmed.min(asked)
+        } else {
+            confirmed
+        } + PROOF_AGE,
+    )
+}
+
+/// When a majority of the managers was last reachable and knew nothing newer than `view`. This node counts as of `own`.
+fn confirmed_at(
+    view: &SwarmView,
+    asked: Duration,
+    (me, own): (&str, Duration),
+    replies: &BTreeMap<String, PeerReply>,
+    agrees: impl Fn(&SwarmView) -> bool,
+) -> Option<Duration> {
+    let reachable = majority(view, |node| match node == me {
+        true => Some(own),
         false => replies.get(node).map(|reply| reply.asked),
     });
     let confirmed = majority(view, |node| match node == me {
-        true => Some(engine),
+        true => Some(own),
         false => {
-            let (known, last) = replies.get(node)?.last.as_ref()?;
-            last.agrees_with(view).then_some(*known)
+            let (checked, last) = replies.get(node)?.last.as_ref()?;
+            agrees(last).then_some(*checked)
         }
     });
-    let swarm = confirmed.map_or(asked, |confirmed| confirmed.max(asked));
-    Some(heard?.min(swarm).min(engine) + PROOF_AGE)
+    Some(reachable?.min(confirmed.unwrap_or_default().max(asked)))
 }
 
 /// The latest time that a majority of the managers has reached.
@@ -74,7 +115,7 @@ fn majority(view: &SwarmView, time_of: impl Fn(&str) -> Option<Duration>) -> Opt
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{node, running, view};
+    use super::super::sample::{manager, node, running, view};
     use super::*;
 
     fn seconds(n: u64) -> Duration {
@@ -113,6 +154,24 @@ mod tests {
         assert_eq!(until("1", &moved, &[("2", 99)]), seconds(56));
         // A worker does not count itself.
         assert_eq!(until("w", &then, &[("2", 99), ("3", 98)]), seconds(104));
+    }
+
+    #[test]
+    fn a_lease_needs_only_that_the_managers_are_unchanged() {
+        let then = view(vec![running("web", "1", &[])]);
+        let (mut deployed, mut promoted) = (then.clone(), then.clone());
+        deployed.services.clear();
+        promoted.nodes.push(manager("4"));
+        let until = |second: &SwarmView, third: &SwarmView| {
+            let mut all = replies(&[("2", 99)], Some(second));
+            all.extend(replies(&[("3", 98)], Some(third)));
+            managers_known_until(seconds(100), &then, seconds(50), &all, "1").unwrap()
+        };
+        assert_eq!(until(&deployed, &deployed), seconds(105));
+        // The second manager may be as uninformed as this one.
+        assert_eq!(until(&then, &promoted), seconds(56));
+        let alone = managers_known_until(seconds(100), &then, seconds(100), &BTreeMap::new(), "1");
+        assert_eq!(alone, None);
     }
 
     #[test]

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::address::Moment;
+use super::cache::{self, Cache};
 use super::decide::{Decision, Follower, Forwarding};
 use super::engine::Engine;
 use super::error::{Error, Result};
@@ -22,6 +23,7 @@ use super::leases::{LeaseDecision, Leases, Permit};
 use super::marks::Relabel;
 use super::observation::Observation;
 use super::observers::{self, Peers, Shared, Update, now};
+use super::processes::{self, Processes};
 use super::report::{self, Reporter};
 use super::view::SwarmView;
 use super::workers::{self, Workers};
@@ -32,6 +34,7 @@ use crate::membership::site::{Place, place};
 use crate::paths::Paths;
 use crate::peers::Questioner;
 use crate::status::observe;
+use crate::volumes::locked;
 use crate::{calendar, notify};
 
 /// The longest time between two decisions. Each one resets systemd's watchdog.
@@ -109,7 +112,10 @@ struct Daemon {
     inputs: Inputs,
     outputs: Outputs,
     leases_file: PathBuf,
+    cache_file: PathBuf,
+    cache: Cache,
     observation: Observation,
+    processes: Processes,
     follower: Follower,
     reporter: Reporter,
 }
@@ -137,6 +143,10 @@ impl Daemon {
             let me = peers.as_ref().and_then(|peers| peers.me.split('.').next());
             Candidate::new(me.unwrap_or_default())
         });
+        let cache_file = paths.run(cache::FILE);
+        let cache: Cache = voter::load(&cache_file).unwrap_or_default();
+        let processes = cache.clone().restore(&mut observation, &candidate);
+        locked(&shared.node_id).clone_from(&observation.me);
         let leases = Leases::new(candidate, Timers::read(paths).standby_term);
         observers::start(&engine, links, peers, &shared, &update_sender);
         tokio::spawn(workers::rules(forwardings_receiver, rules_error_sender));
@@ -160,7 +170,10 @@ impl Daemon {
                 lease_requests,
             },
             leases_file,
+            cache_file,
+            cache,
             observation,
+            processes,
             follower: resumed.unwrap_or_default().with_leases(leases),
             reporter: Reporter::before(&paths.follow, last_report.unwrap_or_else(empty_report)),
         })
@@ -171,6 +184,8 @@ impl Daemon {
         let mut pause = Duration::ZERO;
         loop {
             self.receive(pause).await;
+            self.check_processes();
+            self.store_cache();
             let decision = self.follower.decide(moment(), &self.observation);
             let wake = decision.wake;
             self.dispatch(decision);
@@ -210,11 +225,22 @@ impl Daemon {
                 }
                 observation.me = me;
             }
-            Update::Swarm(answer) => observation.swarm = Some(answer),
+            Update::Swarm(answer) => {
+                // A relayed response can overtake a local one.
+                if (observation.swarm.as_ref()).is_none_or(|last| last.asked <= answer.asked) {
+                    observation.swarm = Some(answer);
+                }
+            }
             Update::Peer(node, reply) => {
                 observation.heard.insert(node, reply);
             }
-            Update::Containers(containers) => observation.engine = Some(containers),
+            Update::Containers(containers) => {
+                (self.processes).retain(|task, _| containers.running.contains_key(task));
+                observation.engine = Some(containers);
+            }
+            Update::Process(task, process) => {
+                self.processes.insert(task, process);
+            }
             Update::Kernel(kernel) => observation.kernel = Some(kernel),
             Update::Votes(voter, request, votes) => {
                 self.follower.voted(now(), &voter, &request, votes);
@@ -233,6 +259,32 @@ impl Daemon {
             notice!("{error}");
         }
         self.shared.swarm.notify_one();
+    }
+
+    /// Drops the containers that have exited, and requests the processes of new ones.
+    fn check_processes(&mut self) {
+        let (Some(containers), Some(swarm)) =
+            (&mut self.observation.engine, &self.observation.swarm)
+        else {
+            return;
+        };
+        processes::remove_exited(containers, &self.processes, now());
+        let is_unknown =
+            |task: &&String| !self.processes.contains_key(*task) && swarm.view.task(task).is_some();
+        let unknown = BTreeSet::from_iter(containers.running.keys().filter(is_unknown).cloned());
+        let mut requested = locked(&self.shared.unknown_tasks);
+        if !unknown.is_subset(&requested) {
+            self.shared.containers.notify_one();
+        }
+        *requested = unknown;
+    }
+
+    fn store_cache(&mut self) {
+        let cache = Cache::of(&self.observation, &self.processes);
+        if cache != self.cache {
+            voter::store(&self.cache_file, &cache);
+            self.cache = cache;
+        }
     }
 
     fn dispatch(&mut self, decision: Decision) {

@@ -28,7 +28,11 @@ enum Route {
 }
 
 /// Starts the tasks. Responses go to `out`.
-pub fn start(paths: &Paths, peers: Option<&Arc<Peers>>, out: &mpsc::Sender<Update>) -> Outbox {
+pub(super) fn start(
+    paths: &Paths,
+    peers: Option<&Arc<Peers>>,
+    out: &mpsc::Sender<Update>,
+) -> Outbox {
     let outbox = Outbox::default();
     if let Some(peers) = peers {
         let others = peers.leases.hives();

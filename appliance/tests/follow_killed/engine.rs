@@ -225,6 +225,10 @@ impl State {
                 });
                 (200, listed.collect())
             }
+            // The containers share a process that never exits, so only the list shows their end.
+            ("GET", path) if path.starts_with("/containers/c") => {
+                (200, json!({"State": {"Pid": 1}}))
+            }
             ("GET", "/networks/docker_gwbridge" | "/networks/bridge1") => {
                 let ends = self.services.iter().map(|service| {
                     let address = format!(

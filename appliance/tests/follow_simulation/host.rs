@@ -1,6 +1,6 @@
 //! A host: its kernel, its daemon, and how long everything takes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +55,7 @@ pub struct Daemon {
     /// When they come, and from which host.
     pub votes: Vec<(u64, usize, Request, Votes)>,
     pub ask_at: u64,
+    pub relay_at: u64,
     pub wake: u64,
     pub engine_at: u64,
     pub kernel_at: u64,
@@ -81,6 +82,10 @@ pub struct Host {
     pub permits: BTreeMap<IpAddr, Permit>,
     /// The daemon hangs until then.
     pub hung_until: u64,
+    pub docker_paused_until: u64,
+    pub listed: BTreeSet<String>,
+    /// The view and the containers that the daemon has cached in `/run`.
+    pub cache: Option<(Arc<SwarmView>, BTreeMap<String, Container>)>,
 }
 
 impl Host {
@@ -99,6 +104,9 @@ impl Host {
             voter: None,
             permits: BTreeMap::new(),
             hung_until: 0,
+            docker_paused_until: 0,
+            listed: BTreeSet::new(),
+            cache: None,
         }
     }
 
@@ -112,12 +120,24 @@ impl Host {
             let candidate = stored.unwrap_or_else(|| Candidate::new(&format!("h{id}")));
             follower = follower.with_leases(Leases::new(candidate, SHORT_TERM));
         }
+        let mut seen = Observation {
+            me: Some(format!("n{id}")),
+            ..Observation::default()
+        };
+        let voters = follower.candidate().map(Candidate::voters);
+        if let Some((view, running)) = self
+            .cache
+            .clone()
+            .filter(|(view, _)| Some(view.managers()) == voters)
+        {
+            let (asked, came) = (Duration::ZERO, Duration::ZERO);
+            seen.swarm = Some(Answer { asked, came, view });
+            seen.engine = Some(Containers { asked, running });
+        }
         self.daemon = Some(Daemon {
             follower,
-            seen: Observation {
-                me: Some(format!("n{id}")),
-                ..Observation::default()
-            },
+            seen,
+            relay_at: now,
             work: BTreeMap::new(),
             relabels: Vec::new(),
             views: Vec::new(),
@@ -128,6 +148,11 @@ impl Host {
             engine_at: now,
             kernel_at: now,
         });
+    }
+
+    /// Whether Docker had listed the task's container, and the swarm the task, at any time.
+    pub fn has_listed(&self, task: &str) -> bool {
+        self.listed.contains(task)
     }
 
     pub fn interfaces(&self) -> Vec<Interface> {

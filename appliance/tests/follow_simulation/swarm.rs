@@ -17,6 +17,12 @@ pub struct Life {
     pub until: u64,
 }
 
+impl Life {
+    pub fn includes(&self, time: u64) -> bool {
+        (self.from..self.until).contains(&time)
+    }
+}
+
 pub struct Swarm {
     /// What the majority has agreed on.
     pub truth: SwarmView,

@@ -5,14 +5,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hive_appliance::virtual_ips::address::{Order, Outcome};
-use hive_appliance::virtual_ips::quorum::PeerReply;
+use hive_appliance::virtual_ips::decide::Observation;
+use hive_appliance::virtual_ips::quorum::{PROOF_AGE, PeerReply};
 use hive_appliance::virtual_ips::view::Stage;
 use hive_lease::Voter;
 use hive_links::Mac;
 
 use super::host::{Host, Work, moment, ms};
 use super::random::Random;
-use super::swarm::Swarm;
+use super::swarm::{Hears, Swarm};
 
 const STEP: u64 = 50;
 const NAMES: [&str; 3] = ["web", "zabbix", "mail"];
@@ -25,13 +26,25 @@ pub enum Fault {
     NoFence,
     /// It takes the swarm's answer alone for a proof.
     SwarmAlone,
+    /// It forgets its containers when Docker has not listed them for 6 s.
+    NeedsDocker,
+    /// It believes Docker's last list, without checking the processes.
+    NoProcessCheck,
+    /// It forgets a container as soon as Swarm no longer wants its task.
+    TrustsSwarm,
+    /// It learns about the swarm only from its own Docker.
+    NoPeerViews,
+    /// It keeps nothing that Docker reported across a restart.
+    NoCache,
 }
 
 pub struct World {
     pub now: u64,
     pub random: Random,
-    hosts: Vec<Host>,
-    swarm: Swarm,
+    pub hosts: Vec<Host>,
+    pub swarm: Swarm,
+    /// Of one response in ten, in milliseconds.
+    pub max_latency: u64,
     storm: bool,
     has_leases: bool,
     fault: Option<Fault>,
@@ -54,6 +67,7 @@ impl World {
             random,
             hosts: (0..hosts).map(|_| Host::new()).collect(),
             swarm,
+            max_latency: 4000,
             storm: true,
             has_leases: false,
             fault,
@@ -86,6 +100,7 @@ impl World {
         for host in &mut self.hosts {
             host.group = 0;
             host.on_at = self.now;
+            host.docker_paused_until = 0;
         }
         self.run(length);
     }
@@ -100,12 +115,22 @@ impl World {
             if self.storm && self.has_leases && self.random.chance(4) {
                 self.scale_or_hang();
             }
+            if self.storm && self.has_leases && self.random.chance(1) {
+                self.pause_docker();
+            }
             self.step();
             self.judge();
         }
     }
 
-    fn say(&self, words: impl FnOnce() -> String) {
+    /// One step without a mishap.
+    pub fn tick(&mut self) {
+        self.now += STEP;
+        self.step();
+        self.judge();
+    }
+
+    pub fn say(&self, words: impl FnOnce() -> String) {
         if self.trace {
             println!("{:>7} {}", self.now, words());
         }
@@ -178,7 +203,7 @@ impl World {
 
     fn power_cut(&mut self, id: usize) {
         let host = &mut self.hosts[id];
-        host.candidate = None;
+        (host.candidate, host.cache, host.docker_paused_until) = (None, None, 0);
         (host.on, host.daemon, host.report, host.last) = (false, None, None, None);
         host.addresses.clear();
         host.on_at = self.now + self.random.within(5_000, 60_000);
@@ -207,11 +232,13 @@ impl World {
         let links: Vec<(bool, usize)> = self.hosts.iter().map(|h| (h.on, h.group)).collect();
         let hears =
             |a: usize, b: usize| links[a].0 && links[b].0 && (a == b || links[a].1 == links[b].1);
-        self.swarm.step(now, &hears, &mut self.random);
+        let responds = Vec::from_iter(self.hosts.iter().map(|h| now >= h.docker_paused_until));
+        let docker_hears = |a: usize, b: usize| hears(a, b) && responds[a] && responds[b];
+        self.swarm.step(now, &docker_hears, &mut self.random);
         for id in 0..self.hosts.len() {
             if self.hosts[id].on && now >= self.hosts[id].renew_at {
                 self.hosts[id].renew_at = now + self.random.within(800, 2500);
-                let view = self.swarm.answer(id, now, &hears);
+                let view = self.swarm.answer(id, now, &docker_hears);
                 let host = &mut self.hosts[id];
                 let view = match (view, host.last.take()) {
                     (Some(view), _) => Some(Arc::new(view)),
@@ -220,12 +247,12 @@ impl World {
                 host.last = view.map(|view| (ms(now), view));
             }
             if now >= self.hosts[id].hung_until {
-                self.daemon(id, &hears);
+                self.daemon(id, &hears, &docker_hears);
             }
         }
     }
 
-    fn daemon(&mut self, id: usize, hears: &dyn Fn(usize, usize) -> bool) {
+    fn daemon(&mut self, id: usize, hears: Hears, docker_hears: Hears) {
         let now = self.now;
         let others: BTreeMap<IpAddr, usize> = self
             .hosts
@@ -240,12 +267,24 @@ impl World {
         if now >= daemon.ask_at {
             daemon.ask_at = now + 1000;
             let slow = match self.random.chance(100) {
-                true => 4000,
+                true => self.max_latency,
                 false => 300,
             };
             // Answered some time between the two.
             let late = self.random.within(10, slow);
-            let view = self.swarm.answer(id, now, hears);
+            let mut view = self.swarm.answer(id, now, docker_hears);
+            let can_relay =
+                self.hosts[id].voter.is_some() && self.fault != Some(Fault::NoPeerViews);
+            if view.is_none() && can_relay && now >= daemon.relay_at {
+                daemon.relay_at = now + 4200;
+                let is_manager = |peer: &usize| self.swarm.truth.nodes[*peer].manager;
+                let mut peers = (0..self.hosts.len()).filter(is_manager);
+                view = peers.find_map(|peer| {
+                    self.swarm
+                        .answer(peer, now, docker_hears)
+                        .filter(|_| hears(id, peer))
+                });
+            }
             daemon.views.push((now + late, now, view));
             for manager in 0..self.hosts.len() {
                 let is = self.swarm.truth.nodes[manager].manager;
@@ -263,13 +302,16 @@ impl World {
         }
         let came = daemon.receive(now);
         let looked = now >= daemon.engine_at || self.random.chance(200);
-        if looked {
+        if looked && docker_hears(id, id) {
             let here = self
                 .swarm
                 .containers
                 .iter()
                 .filter(|(_, (on, life))| *on == id && life.from <= now && now < life.until);
             daemon.engine(now, here.map(|(task, _)| task.clone()).collect());
+        }
+        if self.hosts[id].voter.is_some() {
+            self.check_processes(id, &mut daemon.seen);
         }
         let look = now >= daemon.kernel_at;
         self.hosts[id].daemon = Some(daemon);
@@ -289,7 +331,7 @@ impl World {
                 daemon.seen.heard = all(&self.swarm, now);
             }
             Some(Fault::SwarmAlone) => daemon.seen.heard = all(&self.swarm, now),
-            None => {}
+            _ => {}
         }
         if !(look || worked || came || looked || now >= daemon.wake) {
             host.daemon = Some(daemon);
@@ -309,7 +351,10 @@ impl World {
         }
         for (_, change) in daemon.relabels.extract_if(.., |(at, _)| *at <= now) {
             daemon.follower.relabelled(moment(now), &change.node);
-            let leads = self.swarm.leader.is_some_and(|leader| hears(id, leader));
+            let leads = self
+                .swarm
+                .leader
+                .is_some_and(|leader| docker_hears(id, leader));
             let nodes = &mut self.swarm.truth.nodes;
             let node = nodes
                 .iter_mut()
@@ -347,6 +392,33 @@ impl World {
             }
         }
         self.hosts[id].daemon = Some(daemon);
+    }
+
+    /// What the daemon does before each decision, and the defects that concern Docker.
+    fn check_processes(&mut self, id: usize, seen: &mut Observation) {
+        let (Some(list), Some(answer), now) = (&mut seen.engine, &seen.swarm, self.now) else {
+            return;
+        };
+        let (host, view) = (&mut self.hosts[id], &answer.view);
+        let known = list.running.keys().filter(|task| view.task(task).is_some());
+        host.listed.extend(known.cloned());
+        let asked = list.asked;
+        list.running.retain(|task, _| match self.fault {
+            Some(Fault::NoProcessCheck) => true,
+            Some(Fault::NeedsDocker) if ms(now) > asked + PROOF_AGE => false,
+            Some(Fault::TrustsSwarm) if view.task(task).is_some_and(|task| !task.wanted) => false,
+            _ => self.swarm.containers[task].1.includes(now),
+        });
+        match self.fault {
+            Some(Fault::NoCache) => return,
+            Some(Fault::NoPeerViews) => {
+                for (_, last) in seen.heard.values_mut().flat_map(|reply| &mut reply.last) {
+                    *last = Arc::clone(view);
+                }
+            }
+            _ => {}
+        }
+        host.cache = Some((Arc::clone(view), list.running.clone()));
     }
 
     /// Carries out orders one after the other; whether the kernel was changed.

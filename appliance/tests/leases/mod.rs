@@ -1,5 +1,7 @@
 //! The address of a service with several tasks, on real engines. Every wait also checks that it has at most one holder.
 
+mod paused_docker;
+
 use std::time::{Duration, Instant};
 
 use hive_appliance::virtual_ips::quorum::DECLARED_DEAD;
