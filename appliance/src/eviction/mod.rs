@@ -2,9 +2,12 @@
 //!
 //! Every manager [probes] the kernel and the dockerd of every peer. Once a majority agrees that one is
 //! silent, the leader changes node labels that those services are constrained by. Swarm then replaces their tasks, and
-//! the other replica may take the volume. Neither the volume's lease nor the address's depends on this being right.
+//! the other replica may take the volume. A service with no other usable host is [left alone](plan).
+//!
+//! Neither the volume's lease nor the address's depends on this being right.
 
 mod connections;
+mod plan;
 mod probes;
 pub(crate) mod timers;
 
@@ -15,18 +18,20 @@ use std::time::Duration;
 use bollard::models::NodeState;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use hive_inventory::follow::{EVICTED, EVICTION_LABEL};
+use hive_inventory::follow::EVICTED;
 use hive_membership::Action;
 use hive_volumes::eviction::{PROBE, Silences, Witness};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::docker::Client;
 use crate::logging::notice;
 use crate::membership::site::Hive;
 use crate::peers::{Answers, IdentityError, Questioner};
 use crate::swarm::{GOSSIP_PORT, NodeEntry};
-use crate::virtual_ips::view::{Stage, SwarmView};
+use crate::virtual_ips::view::{Service, Stage, SwarmView, Task};
 use crate::virtual_ips::{engine::Engine, voter, wish};
 use crate::volumes::{Host, is_evicted, locked, short};
+use plan::AddressService;
 use timers::Timers;
 
 /// Where the leader asks a manager how long a host has been silent.
@@ -38,6 +43,7 @@ const DOCKER_ALLOWANCE: Duration = Duration::from_secs(10);
 /// Shorter silences are not logged.
 const NOTABLE: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(250);
+const DOCKER_TIMEOUT: Duration = Duration::from_secs(5);
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a node is not evicted now.
@@ -47,7 +53,7 @@ enum Deferred {
     NotLeader,
     #[error("it may hold a virtual IP, and an older release relies on Swarm's timing for those")]
     OlderRelease,
-    #[error("it has no mirrored volume or virtual IP")]
+    #[error("none of its services with a mirrored volume or virtual IP can run elsewhere")]
     NothingToMove,
     #[error("no majority of the managers has lost it")]
     NoMajority,
@@ -209,13 +215,14 @@ impl Evictor {
             .view()
             .await
             .map_err(Deferred::Docker)?;
-        let mut labels = host.volume_labels(peer);
-        if has_virtual_ip(&view, &node.id) {
-            if voter::sees_older_release(host.paths()) {
-                return Err(Deferred::OlderRelease);
-            }
-            labels.insert(EVICTION_LABEL.into(), Some(EVICTED.into()));
+        if with_virtual_ip(&view, &node.id).next().is_some()
+            && voter::sees_older_release(host.paths())
+        {
+            return Err(Deferred::OlderRelease);
         }
+        let (cluster, addresses) =
+            tokio::join!(host.cluster(), self.address_services(&view, &node.id));
+        let labels = plan::labels(&cluster.map_err(Deferred::Docker)?, peer, &addresses?);
         if labels.is_empty() {
             return Err(Deferred::NothingToMove);
         }
@@ -228,6 +235,10 @@ impl Evictor {
         }
         host.begin_eviction(peer);
         let node = node.id.clone();
+        let labels = labels
+            .into_iter()
+            .map(|label| (label, Some(EVICTED.into())))
+            .collect();
         host.engine()
             .act(&Action::Label { node, labels })
             .await
@@ -239,6 +250,40 @@ impl Evictor {
         );
         log(peer, "evicted", &message);
         Ok(())
+    }
+
+    /// The services that the node's eviction label would stop.
+    async fn address_services(
+        &self,
+        view: &SwarmView,
+        node: &str,
+    ) -> Result<Vec<AddressService>, Deferred> {
+        let (client, mut services) = (Client::new(&self.host.paths().docker), Vec::new());
+        for service in with_virtual_ip(view, node) {
+            let inspect =
+                async |docker: bollard::Docker| docker.inspect_service(&service.id, None).await;
+            let inspected = client
+                .request("inspecting a service", DOCKER_TIMEOUT, inspect)
+                .await;
+            let spec = inspected
+                .map_err(|error| Deferred::Docker(error.to_string()))?
+                .spec
+                .unwrap_or_default();
+            let is_standby = |task: &Task| {
+                let host = task.node.as_deref().and_then(|id| view.node(id));
+                task.wanted
+                    && task.stage == Stage::Running
+                    && host.is_some_and(|host| host.id != node && !host.down)
+            };
+            // A global service has no constraint on the label.
+            if spec.mode.as_ref().is_none_or(|mode| mode.global.is_none()) {
+                services.push(AddressService {
+                    service: hive_records::placement::service(&spec, |_| true),
+                    has_standby: service.tasks.iter().any(is_standby),
+                });
+            }
+        }
+        Ok(services)
     }
 
     async fn majority_agrees(&self, view: &SwarmView, peer: &str) -> bool {
@@ -275,10 +320,11 @@ impl Evictor {
     }
 }
 
-fn has_virtual_ip(view: &SwarmView, node: &str) -> bool {
-    view.services
-        .iter()
-        .filter(|service| !wish::wishes(&service.labels).addresses.is_empty())
-        .flat_map(|service| &service.tasks)
-        .any(|task| task.node.as_deref() == Some(node) && task.stage != Stage::Ended)
+/// The services with a virtual IP and a task on `node`.
+fn with_virtual_ip<'a>(view: &'a SwarmView, node: &'a str) -> impl Iterator<Item = &'a Service> {
+    let is_there =
+        move |task: &Task| task.node.as_deref() == Some(node) && task.stage != Stage::Ended;
+    view.services.iter().filter(move |service| {
+        service.tasks.iter().any(is_there) && !wish::wishes(&service.labels).addresses.is_empty()
+    })
 }

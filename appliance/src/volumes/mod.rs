@@ -28,7 +28,7 @@ mod reconcile;
 mod records;
 mod requests;
 #[cfg(test)]
-mod sample;
+pub(crate) mod sample;
 mod storage;
 
 use std::sync::Arc;

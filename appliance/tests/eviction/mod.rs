@@ -217,6 +217,41 @@ fn an_unreachable_or_stalled_host_is_evicted() {
 
 #[test]
 #[ignore = "suite failover"]
+fn a_host_is_not_evicted_if_its_services_have_nowhere_to_go() {
+    let Some(site) = Site::start() else { return };
+    let (runtime, machines) = (runtime(), &site.machines.each_ref());
+    let leader = site.leader();
+    let (victim, replica) = ((leader + 1) % 3, (leader + 2) % 3);
+    let swarm = Observer(&runtime, machines[leader].docker());
+    let constraint = swarm
+        .create_volume(&site, 1, [victim, replica])
+        .replace(' ', "");
+    site.docker(
+        leader,
+        &format!("node update --availability drain f{}", replica + 1),
+    );
+    site.docker(leader, &format!(
+        "service create -d --name db --label HIVE_VIP={VIP} --network host --mount src=data1,dst=/data \
+         --constraint node.labels.{EVICTION_LABEL}!={EVICTED} --constraint {constraint} \
+         --no-resolve-image tiny /bin/busybox sleep 100000"
+    ));
+    watch("the address is held", &site.machines, |now| now == [victim]);
+    let before = site.docker(leader, "service ps -q db");
+    // Swarm would mark the node down 9 s after the partition at the earliest.
+    site.docker(leader, "swarm update --dispatcher-heartbeat 30s");
+    sleep(Duration::from_secs(6));
+    machines[victim].plug(&site.switch, false);
+    wait("the leader declines", machines, || {
+        site.daemon_logs().contains("can run elsewhere")
+    });
+    machines[victim].plug(&site.switch, true);
+    watch("the address is back", &site.machines, |now| now == [victim]);
+    assert_eq!(site.docker(leader, "service ps -q db"), before);
+    assert!(!site.daemon_logs().contains("STEP=evicted"));
+}
+
+#[test]
+#[ignore = "suite failover"]
 fn load_and_short_pauses_evict_nobody() {
     let Some(site) = Site::start() else { return };
     let (runtime, machines) = (runtime(), &site.machines.each_ref());

@@ -1,10 +1,6 @@
 //! What `crate::eviction` needs from the volumes.
 
-use std::collections::BTreeMap;
-
-use hive_inventory::follow::EVICTED;
-use hive_volumes::Module;
-use hive_volumes::record::document::CONFIG_PREFIX;
+use hive_volumes::sets::Cluster;
 
 use super::takeover;
 use crate::paths::Paths;
@@ -43,20 +39,13 @@ impl Host {
         self.labeler.wake();
     }
 
-    /// The labels that evict the services with a volume on `peer`.
-    pub(crate) fn volume_labels(&self, peer: &str) -> BTreeMap<String, Option<String>> {
+    /// The nodes and services, with the cached volume records.
+    pub(crate) async fn cluster(&self) -> Result<Cluster, String> {
+        let epoch = self.access().epoch().map_err(|error| error.to_string())?;
         let cached = self.store.cached();
-        let records = cached.records.volumes.values();
-        records
-            .filter(|record| {
-                record.identity.module == Module::Drbd84 && record.state.part(peer).is_some()
-            })
-            .map(|record| {
-                (
-                    format!("{CONFIG_PREFIX}{}", record.identity.name),
-                    Some(EVICTED.into()),
-                )
-            })
-            .collect()
+        (self
+            .engine
+            .volume_cluster(&cached.records, epoch, |_| false))
+        .await
     }
 }

@@ -6,10 +6,12 @@
 //! | Module | Decides |
 //! |---|---|
 //! | [`labels`] | The node labels that send tasks to usable hosts, and sharing services to the same one |
+//! | [`eviction`] | Which volumes can leave a host that does not respond |
 //! | [`pair`] | Which two hosts hold a set |
 //! | [`moves`] | The moves that bring a set together, off a host, or away from a lost one |
 //! | [`readiness`] | Whether a service has a second usable host |
 
+pub mod eviction;
 pub mod labels;
 pub mod moves;
 mod node;
