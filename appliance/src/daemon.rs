@@ -20,12 +20,13 @@ use tracing::info;
 use crate::boot::esp;
 use crate::docker::image_cleanup;
 use crate::eviction;
+use crate::guard::reservations;
 use crate::membership::handover;
 use crate::membership::requests::{self, Served};
 use crate::membership::site::{Place, place};
 use crate::membership::{self, View};
 use crate::paths::Paths;
-use crate::peers::{FOLLOW_PATH, Questions, VOLUMES_PATH};
+use crate::peers::{FOLLOW_PATH, Questioner, Questions, VOLUMES_PATH};
 use crate::status::assess::{Assessment, Observed, assess};
 use crate::status::console;
 use crate::status::observe;
@@ -90,6 +91,9 @@ async fn work(paths: Paths) -> io::Result<()> {
     if let (Place::Hive(hive), Some(host)) = (place(known), &host) {
         let silences = eviction::start(host, &hive).map_err(io::Error::other)?;
         questions.insert(eviction::PATH, silences);
+        questions.insert(reservations::PATH, reservations::answers(&paths));
+        let peers = Questioner::of(&hive).map_err(io::Error::other)?;
+        tokio::spawn(reservations::run(paths.clone(), peers));
         let engine = hive_access::Engine(paths.docker.clone());
         std::thread::spawn(move || scheduler::run(&engine, |error| info!("{error}")));
         let voter = voter::Service::new(&paths);

@@ -26,6 +26,7 @@ const LEAK: &str = r#"exec awk -v N=$0 'BEGIN { s = sprintf("%1000000s", "")
   for (i = 0; ; i++) { a[i] = s i; if (i > N && i % 4 == 0) system("sleep 1") } }'"#;
 /// Retries, where a shell would exit at the first failed fork.
 const FORK_BOMB: &str = "exec perl -e 'while (1) { defined(fork) or sleep 20 }'";
+const BATCH: &str = "containers.slice/containers-batch.slice";
 const DAEMONS: &str = "docker containerd hived hive-guard ssh systemd-journald";
 const MAX_STALL_SECONDS: u64 = 15;
 
@@ -126,6 +127,25 @@ fn containers_starve_neither_the_host_nor_a_database() {
     let text = site.ok(&["ps", "leak"]);
     assert!(text.contains("leak: killed on p-hive0"), "{text}");
     stage.sh(r#"hived repository metrics | grep -Fx 'hive_container_kills{service="leak",host="p-hive0",cause="memory"} 1'"#);
+
+    // In the two cgroups that BuildKit's steps run in, with dockerd's protection from the OOM killer.
+    for cgroup in [
+        &format!("{BATCH}/buildkit/step"),
+        "system.slice/containers.slice:docker:step",
+    ] {
+        stage.sh(&format!(
+            "cd /sys/fs/cgroup; mkdir -p {cgroup}; for parent in {BATCH} {BATCH}/buildkit; do \
+             echo +memory +pids >$parent/cgroup.subtree_control; done; \
+             (echo 0 >{cgroup}/cgroup.procs; exec choom -n -500 -- sh -c '{}' {available}) >/dev/null 2>&1 &",
+            quoted(LEAK)
+        ));
+        kills.push("image-build batch");
+        stage.wait(&format!(
+            "test $(hived guard kills | grep -c cause) = {}",
+            kills.len()
+        ));
+        stage.check("build", &kills);
+    }
 
     stage.container("limited", "--memory 50m", LEAK);
     stage.wait("hived guard kills | grep limited");

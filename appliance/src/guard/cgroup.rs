@@ -1,40 +1,81 @@
-//! Reads the containers' cgroups, and kills a container through its cgroup.
+//! Reads the cgroups of containers and batch work, and kills their processes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use hive_inventory::kills::BATCH_CGROUP;
+
 use super::policy::Slice;
 
 /// Docker's `cgroup-parent`.
 pub(super) const SLICE: &str = "containers.slice";
 
-/// What a container uses.
+/// Without `--cgroup-parent`, BuildKit puts a step beside dockerd under this prefix.
+const UNCONFINED_STEP: &str = "containers.slice:docker:";
+/// The name of a BuildKit step in the record of kills.
+const BUILD: &str = "image-build";
+
+/// A cgroup that has processes. Memory is in bytes.
 #[derive(Debug)]
-pub(super) struct Usage {
-    /// Bytes that cannot be reclaimed.
+pub(super) struct Group {
+    pub path: PathBuf,
+    /// The name of batch work that is not a container.
+    pub batch: Option<String>,
+    /// What cannot be reclaimed.
     pub memory: u64,
+    pub memory_limit: Option<u64>,
+    pub memory_reservation: u64,
     pub processes: u64,
+}
+
+impl Group {
+    /// `None` if it is empty, or is removed while it is read.
+    fn read(path: PathBuf, batch: Option<&str>) -> Option<Self> {
+        Some(Self {
+            processes: number(&path, "pids.current")
+                .ok()
+                .filter(|count| *count > 0)?,
+            memory: memory(&path).ok()?.0,
+            memory_limit: number(&path, "memory.max")
+                .ok()
+                .filter(|limit| *limit != u64::MAX),
+            memory_reservation: number(&path, "memory.low").unwrap_or(0),
+            batch: batch.map(str::to_owned),
+            path,
+        })
+    }
+
+    /// Sends SIGKILL to all its processes at once.
+    pub fn kill(&self) -> io::Result<()> {
+        fs::write(self.path.join("cgroup.kill"), "1")
+    }
+
+    pub fn is_populated(&self) -> bool {
+        read(&self.path.join("cgroup.events")).is_ok_and(|text| field(&text, "populated") > 0)
+    }
 }
 
 pub(super) struct Cgroups {
     slice: PathBuf,
+    batch: PathBuf,
+    proc: PathBuf,
     system: PathBuf,
-    meminfo: PathBuf,
 }
 
 impl Cgroups {
     pub fn below(root: &Path) -> Self {
         Self {
             slice: root.join("sys/fs/cgroup").join(SLICE),
+            batch: root.join(format!("sys/fs/cgroup{BATCH_CGROUP}")),
+            proc: root.join("proc"),
             system: root.join("sys/fs/cgroup/system.slice"),
-            meminfo: root.join("proc/meminfo"),
         }
     }
 
     pub fn slice(&self) -> io::Result<Slice> {
-        let meminfo = read(&self.meminfo)?;
+        let meminfo = read(&self.proc.join("meminfo"))?;
         let host = |key| field(&meminfo, key) * 1024;
         let (system, system_cache) = memory(&self.system)?;
         let protected = number(&self.system, "memory.min")?.saturating_sub(system);
@@ -55,33 +96,63 @@ impl Cgroups {
         })
     }
 
-    /// The containers that have processes, by ID.
-    pub fn containers(&self) -> io::Result<BTreeMap<String, Usage>> {
-        // A container can exit while it is read.
-        let container = |entry: fs::DirEntry| {
-            let id = container_id(entry.file_name().to_str()?)?.to_owned();
-            let usage = Usage {
-                memory: memory(&entry.path()).ok()?.0,
-                processes: number(&entry.path(), "pids.current").ok()?,
-            };
-            (usage.processes > 0).then_some((id, usage))
+    /// The containers by ID, and other batch work by the name of its cgroup.
+    pub fn groups(&self) -> io::Result<BTreeMap<String, Group>> {
+        let mut groups = BTreeMap::new();
+        let mut add = |id: &str, path, batch: Option<&str>| {
+            groups.extend(Group::read(path, batch).map(|group| (id.to_owned(), group)));
         };
-        let entries = fs::read_dir(&self.slice)?.flatten();
-        Ok(entries.filter_map(container).collect())
+        for (name, path) in children(&self.slice)? {
+            if let Some(id) = container_id(&name) {
+                add(id, path, None);
+            }
+        }
+        for (name, path) in children(&self.batch).unwrap_or_default() {
+            if let Some(unit) = name.strip_suffix(".service") {
+                add(&name, path, Some(unit));
+            }
+        }
+        for (name, path) in children(&self.batch.join("buildkit")).unwrap_or_default() {
+            add(&name, path, Some(BUILD));
+        }
+        for (name, path) in children(&self.system)? {
+            if let Some(id) = name.strip_prefix(UNCONFINED_STEP) {
+                add(id, path, Some(BUILD));
+            }
+        }
+        Ok(groups)
     }
 
-    /// Sends SIGKILL to all its processes at once.
+    /// Makes the kernel's OOM killer choose these processes first. A build step inherits dockerd's protection.
+    pub fn expose_to_oom_killer(&self, group: &Group) {
+        // Any of them may have exited.
+        let processes = read(&group.path.join("cgroup.procs")).unwrap_or_default();
+        for pid in processes.lines() {
+            drop(fs::write(self.proc.join(pid).join("oom_score_adj"), "1000"));
+        }
+    }
+
+    /// Sends SIGKILL to all processes of a container.
     pub fn kill(&self, id: &str) -> io::Result<()> {
-        fs::write(self.scope(id).join("cgroup.kill"), "1")
+        fs::write(
+            self.slice.join(format!("docker-{id}.scope/cgroup.kill")),
+            "1",
+        )
     }
+}
 
-    pub fn is_populated(&self, id: &str) -> bool {
-        read(&self.scope(id).join("cgroup.events")).is_ok_and(|text| field(&text, "populated") > 0)
-    }
-
-    fn scope(&self, id: &str) -> PathBuf {
-        self.slice.join(format!("docker-{id}.scope"))
-    }
+/// The names and paths of a cgroup's children.
+fn children(cgroup: &Path) -> io::Result<Vec<(String, PathBuf)>> {
+    let entries = fs::read_dir(cgroup)?.flatten();
+    let directories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    Ok(directories
+        .map(|entry| {
+            (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.path(),
+            )
+        })
+        .collect())
 }
 
 /// The ID in the name of a container's cgroup.

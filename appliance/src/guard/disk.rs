@@ -18,6 +18,7 @@ use serde::Deserialize;
 use tracing::warn;
 
 use super::cgroup::Cgroups;
+use super::container::{Description, SERVICE_LABEL};
 use super::{INTERVAL, log};
 use crate::calendar;
 use crate::docker::Client;
@@ -64,7 +65,7 @@ struct Container {
 
 impl Container {
     fn is_task(&self) -> bool {
-        (self.labels.iter()).any(|labels| labels.contains_key(log::SERVICE_LABEL))
+        (self.labels.iter()).any(|labels| labels.contains_key(SERVICE_LABEL))
     }
 }
 
@@ -112,7 +113,7 @@ fn check(paths: &Paths, kills: &Sender<Kill>) -> Result<Duration, Box<dyn Error>
         return Ok(SEARCH_PAUSE);
     };
     let (id, cgroups) = (&offender.id, Cgroups::below(paths.root()));
-    let kill = log::describe(paths, id, Cause::Disk);
+    let kill = log::entry(id, Description::read(paths, id), Cause::Disk);
     let was_killed = cgroups.kill(id).is_ok();
     let mut removed = Ok(false);
     if offender.is_task() {

@@ -7,14 +7,13 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender};
 
 use hive_inventory::kills::{Cause, KILLS, Kill};
-use serde::Deserialize;
 use tracing::{error, warn};
 
 use super::cgroup::container_id;
+use super::container::Description;
 use crate::paths::Paths;
 use crate::{calendar, durable};
 
-pub(super) const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
 const RETENTION_SECONDS: u64 = 24 * 3600;
 /// So that a service in a restart loop does not displace the others.
 const MAX_PER_OWNER: usize = 20;
@@ -67,30 +66,13 @@ pub(super) fn record(paths: &Paths, receiver: Receiver<Kill>) {
     }
 }
 
-/// Reads Docker's own file, because dockerd may be slow, or remove the container before it responds.
-pub(super) fn describe(paths: &Paths, id: &str, cause: Cause) -> Kill {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Container {
-        name: String,
-        config: Config,
-    }
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Config {
-        labels: Option<BTreeMap<String, String>>,
-    }
-    let file = format!("var/lib/docker/containers/{id}/config.v2.json");
-    let text = fs::read(paths.root().join(file)).unwrap_or_default();
-    let container = serde_json::from_slice::<Container>(&text).ok();
+/// The record of a kill that happens now.
+pub(super) fn entry(id: &str, description: Description, cause: Cause) -> Kill {
     Kill {
         time: calendar::now(),
         container: id.to_owned(),
-        name: match &container {
-            Some(container) => container.name.trim_start_matches('/').to_owned(),
-            None => format!("{id:.12}"),
-        },
-        service: container.and_then(|container| container.config.labels?.remove(SERVICE_LABEL)),
+        name: description.name,
+        service: description.service,
         cause,
     }
 }
@@ -109,7 +91,7 @@ pub(super) fn follow_kernel(paths: &Paths, kills: &Sender<Kill>) -> io::Result<(
             length => length?,
         };
         if let Some(id) = oom_victim(&String::from_utf8_lossy(&buffer[..length])) {
-            let kill = describe(paths, id, Cause::OomKiller);
+            let kill = entry(id, Description::read(paths, id), Cause::OomKiller);
             kills.send(kill).map_err(io::Error::other)?;
         }
     }

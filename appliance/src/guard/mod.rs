@@ -3,13 +3,19 @@
 //!
 //! The kernel confines all containers to one slice. The guard sizes that slice, and picks the container to kill when the
 //! slice is full: the kernel would pick the largest process and systemd-oomd the one that scans most pages, and either is
-//! often a database. [`policy`] decides, [`cgroup`] measures, [`disk`] watches `/var`, and [`log`] records each kill.
+//! often a database. [`cgroup`] measures, [`policy`] detects a shortage, [`ranking`] chooses,
+//! [`disk`] watches `/var`, and [`log`] records each kill.
 
 mod cgroup;
+mod container;
 mod disk;
 mod liveness;
 mod log;
 mod policy;
+mod ranking;
+pub(crate) mod reservations;
+#[cfg(test)]
+mod simulation;
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Sender};
@@ -25,8 +31,10 @@ use tracing::{error, info, warn};
 use crate::durable;
 use crate::logging::notice;
 use crate::paths::Paths;
-use cgroup::{Cgroups, SLICE};
-use policy::{Growth, Limits, Pressure};
+use cgroup::{Cgroups, Group, SLICE};
+use container::Description;
+use policy::{Limits, Pressure, Shortage, Slice, Trend};
+use ranking::{Ranking, Reason, Workload};
 
 pub(crate) use liveness::notice;
 pub use log::kills;
@@ -63,49 +71,119 @@ pub fn run(paths: &Paths) -> io::Result<()> {
 
 /// Checks memory and processes.
 fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
-    let cgroups = Cgroups::below(paths.root());
+    let (mut guard, start) = (Guard::new(paths), Instant::now());
     let mut host_memory = 0;
-    let mut pressure = Pressure::default();
-    let (mut memory, mut processes) = (Growth::default(), Growth::default());
-    let start = Instant::now();
     loop {
-        let slice = cgroups.slice()?;
+        let slice = guard.cgroups.slice()?;
         // At the start, and after memory was added to a running machine.
         if slice.host_memory != host_memory {
             host_memory = slice.host_memory;
             apply(Limits::for_host(host_memory))?;
             continue;
         }
-        let (now, containers) = (start.elapsed(), cgroups.containers()?);
-        let of = |value: fn(&cgroup::Usage) -> u64| -> BTreeMap<String, u64> {
-            let all = containers.iter();
-            all.map(|(id, usage)| (id.clone(), value(usage))).collect()
-        };
-        memory.update(now, slice.memory_limit, &of(|usage| usage.memory));
-        processes.update(now, slice.process_limit, &of(|usage| usage.processes));
-        let victim = match slice.shortage(pressure.update(now, slice.stalled)) {
-            Some(Cause::Processes) => processes.offender(now).zip(Some(Cause::Processes)),
-            cause => cause.and_then(|cause| Some((memory.offender(now)?, cause))),
-        };
-        if let Some((id, cause)) = victim {
-            match cgroups.kill(id) {
+        if let Some((group, kill)) = guard.check(start.elapsed(), &slice)? {
+            match group.kill() {
                 Ok(()) => {
-                    notice!("killing {id:.12}: {:?} of {slice:?}", containers[id]);
-                    kills
-                        .send(log::describe(paths, id, cause))
-                        .map_err(io::Error::other)?;
+                    notice!("killing {:.12}: {group:?} of {slice:?}", kill.container);
+                    kills.send(kill).map_err(io::Error::other)?;
                     let killed = Instant::now();
-                    while cgroups.is_populated(id) && killed.elapsed() < RELEASE_TIMEOUT {
+                    while group.is_populated() && killed.elapsed() < RELEASE_TIMEOUT {
                         sleep(INTERVAL / 4);
                     }
-                    pressure = Pressure::default();
+                    guard.pressure = Pressure::default();
                 }
                 // It may have exited just now.
-                Err(error) => warn!("killing container {id:.12}: {error}"),
+                Err(error) => warn!("killing container {:.12}: {error}", kill.container),
             }
         }
         liveness::confirm(paths);
         sleep(INTERVAL);
+    }
+}
+
+/// The state that is kept between checks.
+struct Guard<'a> {
+    paths: &'a Paths,
+    cgroups: Cgroups,
+    /// By the keys of [`Cgroups::groups`].
+    descriptions: BTreeMap<String, Description>,
+    pressure: Pressure,
+    trend: Trend,
+    memory: Ranking,
+    processes: Ranking,
+}
+
+impl<'a> Guard<'a> {
+    fn new(paths: &'a Paths) -> Self {
+        Self {
+            paths,
+            cgroups: Cgroups::below(paths.root()),
+            descriptions: BTreeMap::new(),
+            pressure: Pressure::default(),
+            trend: Trend::default(),
+            memory: Ranking::default(),
+            processes: Ranking::default(),
+        }
+    }
+
+    /// Returns the cgroup to kill, if there is a shortage.
+    fn check(&mut self, now: Duration, slice: &Slice) -> io::Result<Option<(Group, Kill)>> {
+        let mut groups = self.cgroups.groups()?;
+        self.record(now, slice, &groups);
+        let pressure = self.pressure.update(now, slice.stalled);
+        let (choice, cause) = match slice.shortage(pressure, self.trend.update(now, slice)) {
+            None => return Ok(None),
+            Some(Shortage::Memory) => (self.memory.choose(false), Cause::Memory),
+            Some(Shortage::HostMemory) => (self.memory.choose(true), Cause::Memory),
+            Some(Shortage::Processes) => (self.processes.choose(false), Cause::Processes),
+        };
+        Ok(choice.and_then(|(id, reason)| {
+            let cause = match reason {
+                Reason::Growth => cause,
+                Reason::Batch => Cause::Batch,
+                Reason::Overcommitted => Cause::Overcommit,
+                Reason::Displaced => Cause::Displaced,
+            };
+            let kill = log::entry(&id, self.descriptions.get(&id)?.clone(), cause);
+            Some((groups.remove(&id)?, kill))
+        }))
+    }
+
+    fn record(&mut self, now: Duration, slice: &Slice, groups: &BTreeMap<String, Group>) {
+        self.descriptions.retain(|id, _| groups.contains_key(id));
+        let reservations = reservations::read(self.paths);
+        let (mut memory, mut processes) = (BTreeMap::new(), BTreeMap::new());
+        for (id, group) in groups {
+            let description =
+                self.descriptions
+                    .entry(id.clone())
+                    .or_insert_with(|| match &group.batch {
+                        Some(name) => Description::batch(name),
+                        None => Description::read(self.paths, id),
+                    });
+            if description.is_batch {
+                self.cgroups.expose_to_oom_killer(group);
+            }
+            let service = description.service.as_ref();
+            let by_processes = Workload {
+                owner: service.unwrap_or(&description.name).clone(),
+                is_batch: description.is_batch,
+                has_volume: description.has_volume,
+                used: group.processes,
+                ..Workload::default()
+            };
+            let reserved = service.and_then(|name| reservations.get(name));
+            let by_memory = Workload {
+                used: group.memory,
+                limit: group.memory_limit,
+                reservation: reserved.copied().unwrap_or(group.memory_reservation),
+                ..by_processes.clone()
+            };
+            memory.insert(id.clone(), by_memory);
+            processes.insert(id.clone(), by_processes);
+        }
+        self.memory.update(now, slice.memory_limit, memory);
+        self.processes.update(now, slice.process_limit, processes);
     }
 }
 
@@ -147,6 +225,81 @@ pub fn set_cgroup_parent(paths: &Paths) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn builds_go_first_and_a_reserved_service_last() {
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::below(root.path());
+        let write = |path: &str, text: &str| {
+            durable::replace(&root.path().join(path), text.as_bytes()).unwrap()
+        };
+        let cgroup = |path: &str, mib: u64| {
+            write(
+                &format!("sys/fs/cgroup/{path}/memory.stat"),
+                &format!("active_anon {}", mib << 20),
+            );
+            write(&format!("sys/fs/cgroup/{path}/pids.current"), "1");
+            write(
+                &format!("sys/fs/cgroup/{path}/cgroup.procs"),
+                &mib.to_string(),
+            );
+            write(&format!("proc/{mib}/oom_score_adj"), "-500");
+        };
+        let container = |id: &str, mib, config: &str, shares: u32| {
+            cgroup(&format!("containers.slice/docker-{id}.scope"), mib);
+            write(
+                &format!("var/lib/docker/containers/{id}/config.v2.json"),
+                config,
+            );
+            write(
+                &format!("var/lib/docker/containers/{id}/hostconfig.json"),
+                &format!(r#"{{"CpuShares":{shares}}}"#),
+            );
+        };
+        container(
+            "0a",
+            500,
+            r#"{"Name":"/db.1.x","Config":{"Labels":{"com.docker.swarm.service.name":"db"}}}"#,
+            0,
+        );
+        container("0b", 200, r#"{"Name":"/app"}"#, 0);
+        container("0c", 90, r#"{"Name":"/build_web"}"#, 256);
+        cgroup(
+            "containers.slice/containers-batch.slice/hive-backup.service",
+            80,
+        );
+        cgroup("containers.slice/containers-batch.slice/buildkit/step1", 70);
+        cgroup("system.slice/containers.slice:docker:step2", 60);
+        cgroup("system.slice/docker.service", 300);
+        write("run/hive/reservations.json", r#"{"db":600000000}"#);
+        let slice = Slice {
+            host_memory: 1400 << 20,
+            host_available: 200 << 20,
+            memory: 1000 << 20,
+            memory_limit: 1000 << 20,
+            stalled: Duration::ZERO,
+            processes: 6,
+            process_limit: 1000,
+        };
+        let (mut guard, mut kills) = (Guard::new(&paths), Vec::new());
+        while let Some((group, kill)) = guard.check(Duration::ZERO, &slice).unwrap() {
+            kills.push(format!("{} {}", kill.owner(), kill.cause.name()));
+            fs::remove_dir_all(group.path).unwrap();
+        }
+        let batch = ["build_web", "hive-backup", "image-build", "image-build"]
+            .map(|name| format!("{name} batch"));
+        assert_eq!(
+            kills,
+            [&batch[..], &["app memory".into(), "db overcommit".into()]].concat()
+        );
+        let score = |pid| {
+            fs::read_to_string(root.path().join(format!("proc/{pid}/oom_score_adj"))).unwrap()
+        };
+        assert_eq!(
+            [60, 90, 200, 300].map(score),
+            ["1000", "1000", "-500", "-500"]
+        );
+    }
 
     #[test]
     fn docker_gets_the_slice_unless_the_site_names_another() {

@@ -2,6 +2,7 @@
 
 use std::process::Stdio;
 
+use hive_inventory::kills::BATCH_CPU_SHARES;
 use hive_inventory::seed::Peer;
 use hive_system::Program;
 
@@ -52,6 +53,7 @@ pub fn shell(host: &Host, peer: &Peer, options: &[String]) -> Result<Shell> {
         docker()
             .args(["run", "--rm", "-i", "--name", CONTAINER])
             .args(["--network=none", "--log-driver=none"])
+            .arg(format!("--cpu-shares={BATCH_CPU_SHARES}"))
             // The attributes `trusted.*` and `security.*` need this capability.
             .args(["--cap-add=SYS_ADMIN", "--volume=/usr:/usr:ro"])
             .args(options)

@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hive_context::output;
 use hive_deploy::logins::Logins;
+use hive_inventory::kills::BATCH_CGROUP;
 use hive_system::Program;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -50,6 +51,8 @@ impl Build<'_> {
         let mut command = docker(builder.socket, private.path());
         command.args([
             "--progress=plain",
+            "--cgroup-parent",
+            BATCH_CGROUP,
             "--tag",
             self.tag,
             "--file",

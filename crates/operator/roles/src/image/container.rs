@@ -13,6 +13,7 @@ use bollard::query_parameters::{
     StopContainerOptions,
 };
 use futures_util::StreamExt;
+use hive_inventory::kills::BATCH_CPU_SHARES;
 
 use super::engine::{Engine, found, message};
 use super::{Job, Source};
@@ -74,6 +75,7 @@ pub(super) async fn create<'a>(
         host_config: Some(HostConfig {
             privileged: Some(build.privileged),
             extra_hosts: Some(hosts.to_vec()),
+            cpu_shares: Some(BATCH_CPU_SHARES.into()),
             ..host_config
         }),
         ..Default::default()

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use bollard::query_parameters::BuildImageOptions;
 use futures_util::StreamExt;
 use hive_context::output;
+use hive_inventory::kills::BATCH_CPU_SHARES;
 use walkdir::WalkDir;
 
 use super::engine::{message, upload};
@@ -122,6 +123,7 @@ impl BuildContext {
             nocache: builder.force,
             rm: true,
             forcerm: true,
+            cpushares: Some(BATCH_CPU_SHARES.cast_signed()),
             buildargs: Some(builder.environment.clone().into_iter().collect()),
             ..Default::default()
         };
