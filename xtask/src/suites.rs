@@ -112,7 +112,12 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests starvation"),
         all("tests failover").only("sick::").cluster(),
     ]),
-    ("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL", &[all("tests failover").only("chaos::").cluster()]),
+    ("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
+        all("tests failover").only("chaos::a_database").cluster(),
+    ]),
+    ("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
+        all("tests failover").only("chaos::ordinary").cluster(),
+    ]),
     ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
     ("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),

@@ -50,6 +50,7 @@ fn bad_requests_are_refused_before_a_bake() {
         ("test --failover --hosts 2", "exit 2", "needs 3 managers"),
         ("test --chaos --hosts 2", "exit 2", "--chaos needs 3"),
         ("test --chaos --fault flood", "exit 2", "hang-disk"),
+        ("test --chaos --scenario idle", "exit 2", "pause-docker"),
         ("test --chaos --rounds 0", "exit 2", "--rounds"),
         ("test --seed 1", "exit 2", "--chaos"),
         ("fault fail-disk p-hive0", "exit 1", "not a local VM"),

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use hive_tests::{cloud_guest, is_root, skipped};
+
 use crate::site::Tested;
 
 const SECOND_VOLUME: &str =
@@ -22,7 +24,18 @@ fn a_database_survives_each_fault() {
     fs::create_dir_all(site.0.path("tests/probes")).unwrap();
     fs::write(site.0.path("tests/probes/db.sh"), PROBE).unwrap();
     let seed = std::env::var("HIVE_SEED").unwrap_or("1".into());
-    let report = site.test(&["--chaos", "--seed", &seed, "--timeout", "300"], 0);
+    let report = site.test(
+        &[
+            "--chaos",
+            "--seed",
+            &seed,
+            "--rounds",
+            "14",
+            "--timeout",
+            "300",
+        ],
+        0,
+    );
     let rounds = report["cases"]
         .as_array()
         .unwrap()
@@ -31,5 +44,50 @@ fn a_database_survives_each_fault() {
     assert_eq!(
         Vec::from_iter(rounds.map(|case| &case["result"])),
         ["passed"; 14]
+    );
+}
+
+/// Runs scenarios on examples/https, which has PostgreSQL and a domain behind a virtual IP. With `HIVE_BOXES`, only
+/// those. With `HIVE_BASELINE`, the hosts are of that release.
+fn scenarios_pass(all: &str) {
+    if !is_root() {
+        return skipped("a network namespace requires root");
+    }
+    let site = Tested::new();
+    for directory in ["inventory", "tests"] {
+        fs::remove_dir_all(site.0.path(directory)).unwrap();
+    }
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/https/.");
+    let copied = std::process::Command::new("cp")
+        .args(["-r", example])
+        .arg(site.0.path(""))
+        .status();
+    assert!(copied.unwrap().success());
+    // This fills the cache, so that the rest needs no route out.
+    site.0.ok(&["bundle", "create", "site.bundle"]);
+    fs::remove_file(site.0.path("site.bundle")).unwrap();
+    cloud_guest::isolate();
+
+    let selected = std::env::var("HIVE_BOXES").unwrap_or(all.into());
+    let baker = std::env::var("HIVE_BASELINE").map(|path| format!("--bake-with={path}"));
+    let mut options = vec!["--chaos", "--scenario", &selected, "--timeout", "300"];
+    options.extend(baker.as_deref());
+    let report = site.test(&options, 0);
+    let cases = report["cases"].as_array().unwrap().iter();
+    let passed = cases.filter(|case| case["group"] == "chaos" && case["result"] == "passed");
+    assert_eq!(passed.count(), selected.split(',').count());
+}
+
+#[test]
+#[ignore = "suite ordinary"]
+fn ordinary_work_disturbs_nothing() {
+    scenarios_pass("busy,pause-docker,election,build,backup,verify,deploy,rotate-keys");
+}
+
+#[test]
+#[ignore = "suite chaos"]
+fn a_database_survives_correlated_faults() {
+    scenarios_pass(
+        "both-disks-fail,both-disks-hang,all-dockers-hang,fault-while-off,fault-during-rollout",
     );
 }

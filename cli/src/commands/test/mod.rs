@@ -14,7 +14,7 @@ use hive_operations::cluster::session;
 use hive_operations::site_folder;
 use hive_operations::variables::Variables;
 use hive_operations::variables::definition::PHASES;
-use hive_runner::chaos::Chaos;
+use hive_runner::chaos::{Chaos, Scenario};
 use hive_runner::copy::{Settings, TestCopy};
 use hive_runner::failover::Cut;
 use hive_runner::fault::Kind;
@@ -44,18 +44,21 @@ pub struct Test {
     /// Cut only this host: `leader`, `follower` or a name; repeat it for several cuts in order
     #[arg(long, value_name = "HOST", requires = "failover")]
     cut: Vec<String>,
-    /// Inject faults in a seeded order, and check that no write is lost, services return and the status is true
+    /// Check that ordinary work disturbs no service, and that after faults no write is lost, services return and the status is true
     #[arg(long, conflicts_with_all = ["clean", "list"])]
     chaos: bool,
     /// Repeat the faults of an earlier run [default: random]
     #[arg(long, value_name = "N", requires = "chaos")]
     seed: Option<u32>,
-    /// Number of rounds; every third has two faults [default: enough for each fault once]
+    /// Number of rounds; every third has two faults [default: each fault once, and every scenario]
     #[arg(long, value_name = "N", requires = "chaos", value_parser = value_parser!(u16).range(1..=1000))]
     rounds: Option<u16>,
     /// Use only these subcommands of `hive fault`, comma-separated
     #[arg(long, value_name = "NAME", requires = "chaos", value_delimiter = ',')]
     fault: Vec<Kind>,
+    /// Run these named rounds, comma-separated, such as `busy`, `election` or `both-disks-fail`
+    #[arg(long, value_name = "NAME", requires = "chaos", value_delimiter = ',')]
+    scenario: Vec<Scenario>,
     /// Use this many hosts, all of them swarm nodes
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=32))]
     hosts: Option<u8>,
@@ -131,7 +134,8 @@ impl Test {
         let chaos = self
             .chaos
             .then(|| Chaos::new(real.root(), self.seed, self.rounds, &self.fault))
-            .transpose()?;
+            .transpose()?
+            .map(|chaos| chaos.with_scenarios(&self.scenario));
         let work = self.execute(
             &copy,
             &settings,

@@ -1,4 +1,4 @@
-"""Reports a host's acknowledged writes, virtual IPs and events as JSON lines, until its input ends.
+"""Reports a host's boot ID, acknowledged writes, virtual IPs and events as JSON lines, until its input ends.
 
 Arguments: VOLUME=MINOR for each mirrored volume, and each virtual IP.
 """
@@ -58,12 +58,13 @@ def watch(address: str) -> None:
 
 
 def follow() -> None:
-    command = "journalctl -qf -n0 -o cat -t hived -t follow-swarm-service".split()
+    command = "journalctl -qf -n0 -o cat -t hived -t follow-swarm-service -t hive-guard".split()
     for line in subprocess.Popen(command, stdout=subprocess.PIPE, errors="replace").stdout or []:
         if "EVENT=" in line and "EVENT=vote" not in line:
             report(logged=line.strip()[:500])
 
 
+report(booted=Path("/proc/sys/kernel/random/boot_id").read_text().strip())
 Thread(target=follow).start()
 for word in sys.argv[1:]:
     Thread(target=write if "=" in word else watch, args=[word]).start()

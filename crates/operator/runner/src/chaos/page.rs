@@ -30,10 +30,7 @@ fn section(round: &Timeline) -> String {
     let lane =
         |name: &str, bars: String| format!("<span>{}</span><div>{bars}</div>\n", escape(name));
     let mut lanes = String::new();
-    for (name, source) in [
-        ("faults and restore", Source::Step),
-        ("hive's actions", Source::Action),
-    ] {
+    for (name, source) in [("steps", Source::Step), ("hive's actions", Source::Action)] {
         let events = round.events.iter().filter(|event| event.source == source);
         lanes += &lane(
             name,

@@ -17,9 +17,10 @@ use hive_ssh::ssh_files;
 use tokio::time::sleep;
 
 use super::observer::Observer;
-use super::schedule::{self, Draw, Roles, Step};
-use super::status;
+use super::scenario::{Faults, Plan};
+use super::schedule::{self, Roles};
 use super::timeline::{Source, Timeline};
+use super::{ordinary, status};
 use crate::failover::probe::{self, Probe};
 use crate::failover::{self, Snapshot};
 use crate::fault::Kind;
@@ -35,6 +36,11 @@ const HOLD: f64 = 45.0;
 const MEMORY_HOLD: f64 = HOLD + 75.0;
 /// After which `hive status` has to show an outage. A hung disk takes 40 s to detect.
 const DETECTION: f64 = 60.0;
+/// For which a round without a fault is observed after its work. Swarm reacts to missed heartbeats within that time.
+const AFTERMATH: f64 = 20.0;
+/// From the start of a rolling reboot to the fault. The first host is being drained or rebooted by then.
+const ROLLOUT_DELAY: f64 = 40.0;
+const ROLLOUT: [&str; 2] = ["reboot", "--yes"];
 
 fn roles(snapshot: &Snapshot, statuses: &[NodeStatus]) -> Roles {
     let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
@@ -65,7 +71,7 @@ fn roles(snapshot: &Snapshot, statuses: &[NodeStatus]) -> Roles {
 /// Returns why faults were skipped. Violations go into `timeline`; an error means that no further round can run.
 pub async fn execute(
     run: &Run<'_>,
-    draw: &Draw,
+    plan: impl FnOnce(&Roles) -> Plan,
     scripts: &[Probe],
     directory: &Path,
     timeline: &RefCell<Timeline>,
@@ -75,13 +81,26 @@ pub async fn execute(
     let (cluster, snapshot, statuses) =
         failover::stable(&context, run.stage, run.phase_timeout).await?;
     let roles = roles(&snapshot, &statuses);
-    let steps = draw.steps(&roles);
-    let spared = roles
-        .managers
-        .iter()
-        .filter(|host| steps.iter().all(|step| step.host != **host));
-    let client =
-        spared.min_by_key(|host| steps.iter().any(|step| step.peer.as_ref() == Some(host)));
+    let plan = plan(&roles);
+    let steps = match &plan {
+        Plan::Inapplicable(reason) => return Ok(vec![(*reason).into()]),
+        Plan::Ordinary(_) => &[][..],
+        Plan::Faults(faults) => &faults.steps,
+    };
+    let is_primary = |host| {
+        roles
+            .replicas
+            .iter()
+            .any(|hosts| hosts.first() == Some(host))
+    };
+    let client = roles.managers.iter().min_by_key(|host| {
+        (
+            steps.iter().any(|step| step.host == **host),
+            steps.iter().any(|step| step.arguments.contains(host)),
+            steps.iter().any(|step| step.peer.as_ref() == Some(host)),
+            steps.is_empty() && is_primary(*host),
+        )
+    });
     let client = client.context("no manager is left to run the probes")?;
     let observer = Observer {
         timeline,
@@ -123,8 +142,16 @@ pub async fn execute(
         );
         error
     };
+    let act = async {
+        round.start_probes().await?;
+        match &plan {
+            Plan::Ordinary(arguments) => round.ordinary(arguments, &snapshot).await,
+            Plan::Faults(faults) => round.faults(faults).await,
+            Plan::Inapplicable(_) => Ok(Vec::new()),
+        }
+    };
     tokio::select! {
-        result = round.steps(&steps) => result,
+        result = act => result,
         error = observe => Err(error.into()),
     }
 }
@@ -136,9 +163,7 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    async fn steps(&self, steps: &[Step]) -> Result<Vec<String>> {
-        let (mut injected, mut skipped, limit) =
-            (Vec::new(), Vec::new(), self.run.timeout.as_secs_f64());
+    async fn start_probes(&self) -> Result<()> {
         for probe in self.wait_for_probes(PROBE_START).await {
             // Its network can be out of the client's reach.
             if !probe.starts_with("address ") {
@@ -149,7 +174,122 @@ impl Round<'_> {
             ));
             self.observer.now().probes.remove(&probe);
         }
-        for step in steps {
+        Ok(())
+    }
+
+    /// Runs `ordinary.sh`, and records everything that it disturbed.
+    async fn ordinary(&self, arguments: &[String], before: &Snapshot) -> Result<Vec<String>> {
+        self.observer
+            .now()
+            .note(Source::Step, format!("{}, without a fault", arguments[0]));
+        let mut words = vec!["-c", include_str!("ordinary.sh"), "ordinary"];
+        words.extend(arguments.iter().map(String::as_str));
+        let outcome = self
+            .run
+            .program(
+                Path::new("bash"),
+                &words,
+                self.directory,
+                self.run.phase_timeout,
+            )
+            .await;
+        // The round's own log replaces this one.
+        let log = self.directory.join("work.log");
+        fs::rename(self.directory.join(LOG), &log)?;
+        let output = fs::read_to_string(&log)?;
+        let last_line = output.trim().lines().next_back().unwrap_or_default();
+        match outcome {
+            Ok(Outcome::Passed) => {}
+            Ok(_) => return Ok(vec![last_line.into()]),
+            Err(_) => {
+                let text = format!("the work failed: {last_line}; see work.log");
+                self.observer.now().note(Source::Violation, text);
+            }
+        }
+        sleep(self.observer.duration(AFTERMATH)).await;
+        let limit = self.observer.duration(self.run.timeout.as_secs_f64());
+        let (_, after, _) =
+            failover::stable(&self.run.copy.context(), self.run.stage, limit).await?;
+        let restarted = ordinary::restarted(&output);
+        let violations = ordinary::violations(&self.observer.now(), before, &after, &restarted);
+        for text in violations {
+            self.observer.now().note(Source::Violation, text);
+        }
+        self.require_probes().await?;
+        Ok(Vec::new())
+    }
+
+    async fn faults(&self, faults: &Faults) -> Result<Vec<String>> {
+        let skipped = match faults.during_rollout {
+            true => self.interrupt_rollout(faults).await?,
+            false => self.inject_and_restore(faults).await?,
+        };
+        if faults.must_recover == Some(false) {
+            self.accept_if_advised().await?;
+        }
+        let limit = self.observer.duration(self.run.timeout.as_secs_f64());
+        failover::wait_until_stable(&self.run.copy.context(), self.run.stage, limit).await?;
+        self.require_probes().await?;
+        Ok(skipped)
+    }
+
+    /// The rollout may stop at the fault. Repeating its command must finish it.
+    async fn interrupt_rollout(&self, faults: &Faults) -> Result<Vec<String>> {
+        let directory = self.directory.join("rollout");
+        fs::create_dir_all(&directory)?;
+        self.observer
+            .now()
+            .note(Source::Step, format!("hive {} &", ROLLOUT.join(" ")));
+        let hive = self.run.copy.hive();
+        let rollout = self
+            .run
+            .program(&hive, &ROLLOUT, &directory, self.run.phase_timeout);
+        let (first, skipped) = tokio::join!(rollout, async {
+            sleep(self.observer.duration(ROLLOUT_DELAY)).await;
+            self.inject_and_restore(faults).await
+        });
+        let skipped = skipped?;
+        if first.is_err() {
+            self.hive(
+                &["fault", "restore"]
+                    .into_iter()
+                    .chain(self.run.hosts())
+                    .collect::<Vec<_>>(),
+            )
+            .await?;
+            self.hive(&ROLLOUT).await?;
+        }
+        Ok(skipped)
+    }
+
+    /// After both replicas have failed, a volume may wait for the operator. The command that the status prints must work.
+    async fn accept_if_advised(&self) -> Result<()> {
+        if self.wait_for_probes(DETECTION).await.is_empty() {
+            return Ok(());
+        }
+        for command in status::accept_commands(&status::problems(self.run.copy).await?) {
+            self.hive(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>())
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn require_probes(&self) -> Result<()> {
+        match self
+            .wait_for_probes(self.run.timeout.as_secs_f64())
+            .await
+            .as_slice()
+        {
+            [] => Ok(()),
+            down => Err(anyhow!("still down after the restore: {}", down.join(", ")).into()),
+        }
+    }
+
+    /// Returns why faults were skipped.
+    async fn inject_and_restore(&self, faults: &Faults) -> Result<Vec<String>> {
+        let (mut injected, mut skipped) = (Vec::new(), Vec::new());
+        let limit = self.run.timeout.as_secs_f64();
+        for step in &faults.steps {
             sleep(self.observer.duration(step.delay.into())).await;
             match self
                 .hive(&Vec::from_iter(step.arguments.iter().map(String::as_str)))
@@ -162,7 +302,8 @@ impl Round<'_> {
         let is_leaking = injected.iter().any(|step| step.kind == Kind::HogMemory);
         let hold = if is_leaking { MEMORY_HOLD } else { HOLD };
         sleep(self.observer.duration(hold)).await;
-        let must_recover = schedule::must_recover(&injected);
+        let must_recover =
+            (faults.must_recover).unwrap_or_else(|| schedule::must_recover(&injected));
         let down = self
             .wait_for_probes(if must_recover {
                 limit - hold
@@ -176,21 +317,16 @@ impl Round<'_> {
                 format!("no recovery within {limit} s: {}", down.join(", ")),
             );
         }
-        let hosts = steps.iter().map(|step| step.host.as_str());
-        self.hive(&Vec::from_iter(
-            ["fault", "restore", "--no-wait"].into_iter().chain(hosts),
-        ))
-        .await?;
-        failover::wait_until_stable(
-            &self.run.copy.context(),
-            self.run.stage,
-            self.observer.duration(limit),
-        )
-        .await?;
-        match self.wait_for_probes(limit).await.as_slice() {
-            [] => Ok(skipped),
-            down => Err(anyhow!("still down after the restore: {}", down.join(", ")).into()),
-        }
+        let mut hosts = self.run.hosts();
+        hosts.retain(|host| {
+            faults
+                .steps
+                .iter()
+                .any(|step| step.arguments.iter().any(|word| word == host))
+        });
+        self.hive(&[&["fault", "restore", "--no-wait"][..], &hosts].concat())
+            .await?;
+        Ok(skipped)
     }
 
     async fn hive(&self, arguments: &[&str]) -> Result<Outcome> {

@@ -1,6 +1,6 @@
 //! What `hive status` reports as wrong.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 use hive_inventory::node::NodeStatus;
@@ -46,6 +46,20 @@ pub fn of_host(status: &NodeStatus) -> impl Iterator<Item = String> {
         .filter(|text| !text.starts_with(NO_TIME_SERVER))
         .chain(degraded.map(|(name, _)| format!("volume {name} is degraded")))
         .map(|text| format!("{}: {text}", status.host))
+}
+
+/// The arguments of the `hive volumes accept` commands that `problems` advise, one for each volume.
+pub fn accept_commands(problems: &BTreeSet<String>) -> Vec<String> {
+    let quoted = problems
+        .iter()
+        .flat_map(|problem| problem.split('`').skip(1).step_by(2));
+    let commands = quoted
+        .filter_map(|text| text.strip_prefix("hive "))
+        .filter(|text| text.starts_with("volumes accept "));
+    let by_volume = BTreeMap::from_iter(
+        commands.map(|command| (command.split(' ').nth(2), command.to_owned())),
+    );
+    by_volume.into_values().collect()
 }
 
 pub async fn problems(copy: &TestCopy) -> Result<BTreeSet<String>> {

@@ -1,6 +1,6 @@
 //! What was observed in a round, and the rules that it must obey. Times are seconds on the hosts' clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ pub enum Message {
     Holds(String),
     /// An event from the journal.
     Logged(String),
+    /// The ID of the current boot.
+    Booted(String),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -61,6 +63,9 @@ pub struct Timeline {
     /// The last uninterrupted reports, by address and host.
     #[serde(skip)]
     holders: BTreeMap<(String, String), Span>,
+    /// The boot IDs of each host.
+    #[serde(skip)]
+    boots: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Timeline {
@@ -106,6 +111,9 @@ impl Timeline {
     pub fn receive(&mut self, host: &str, message: Message) {
         match message {
             Message::Logged(text) => self.note(Source::Action, format!("{host}: {text}")),
+            Message::Booted(id) => {
+                self.boots.entry(host.into()).or_default().insert(id);
+            }
             Message::Wrote(volume, value) => {
                 self.succeed(&format!("volume {volume}"));
                 if let Some(first) = self.writes.insert((volume.clone(), value), host.into()) {
@@ -136,6 +144,14 @@ impl Timeline {
                 }
             }
         }
+    }
+
+    /// The hosts that have rebooted.
+    pub fn rebooted(&self) -> impl Iterator<Item = &String> {
+        self.boots
+            .iter()
+            .filter(|(_, ids)| ids.len() > 1)
+            .map(|(host, _)| host)
     }
 
     /// The probes without a success after this time.

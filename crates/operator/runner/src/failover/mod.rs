@@ -4,7 +4,7 @@ mod cut;
 mod gap;
 mod outage;
 pub mod probe;
-mod snapshot;
+pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
 

@@ -28,6 +28,7 @@ pub struct Service {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Task {
+    pub id: String,
     pub host: Option<String>,
     pub state: TaskState,
     pub error: Option<String>,
@@ -64,6 +65,7 @@ impl Snapshot {
         let wanted = |task: &models::Task| {
             let status = task.status.clone()?;
             matches!(task.desired_state?, TaskState::READY | TaskState::RUNNING).then_some(Task {
+                id: task.id.clone()?,
                 host: hosts.get(&task.node_id).cloned(),
                 state: status.state?,
                 error: status.err,

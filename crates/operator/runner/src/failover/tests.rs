@@ -13,6 +13,7 @@ use super::{Cut, Gap, Outage, Recovery};
 /// Node `a` in the given state, and the service `db`.
 fn swarm(a: NodeState, replicas: Option<usize>, tasks: &[(&str, TaskState)]) -> Snapshot {
     let task = |&(host, state): &(&str, TaskState)| Task {
+        id: host.into(),
         host: (state != PENDING).then(|| host.into()),
         state,
         error: (state == PENDING).then(|| "no suitable node".into()),
