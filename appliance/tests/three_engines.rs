@@ -14,7 +14,6 @@ mod sample;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::time::Duration;
 
 use bollard::models::NodeSpecAvailabilityEnum;
 use bollard::query_parameters::{UpdateNodeOptions, UpdateSwarmOptions};
@@ -217,16 +216,17 @@ fn three_blank_machines_become_one_swarm_and_a_reflashed_founder_comes_back_into
     assert!(!e1.hived(&["rejoin"]).0);
     // Docker makes the manager the only one by starting it anew. Its port is not free then, which happened by itself
     // on a busy machine: Docker gives up, and says that it is in no swarm.
-    let snatched = e1.snatch(2377, Duration::from_secs(5));
+    let listener = e1.listener(2377).expect("the manager listens");
     let (done, said) = e1.hived(&["recover"]);
     assert!(done, "{said}");
-    assert!(snatched.join().unwrap(), "{}", e1.story());
+    wait("Docker finds its port in use", &[e1], || {
+        e1.story().contains("address already in use")
+    });
+    drop(listener);
     wait("the survivor is the site's swarm", &[e1], || {
         swarm(e1)
             .is_some_and(|swarm| swarm.role == SwarmRole::Manager && swarm.quorum == Some(true))
     });
-    let story = e1.story();
-    assert!(story.contains("address already in use"), "{story}");
     let recovered = swarm(e1).unwrap().known.unwrap();
     assert_eq!((recovered.cluster, recovered.epoch), (site_swarm, 1));
     for number in [1, 2] {

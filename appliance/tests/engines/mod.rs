@@ -6,11 +6,11 @@
 pub mod image;
 
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpListener};
-use std::os::fd::AsFd;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread::{JoinHandle, sleep, spawn};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bollard::models::Node;
@@ -19,7 +19,9 @@ use hive_appliance::paths::Paths;
 use hive_appliance::peers::certificate;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Seed;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use rustix::net::getsockname;
+use rustix::net::sockopt::socket_acceptconn;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 pub use hive_testkit::Switch;
 use hive_testkit::{Namespace, with_dockerd};
@@ -118,26 +120,45 @@ impl Machine {
         }
     }
 
-    /// Takes a TCP port from whoever listens there, in the moment in which it is free, and holds it for so long.
-    /// Whether it was ever free within a minute.
-    pub fn snatch(&self, port: u16, held: Duration) -> JoinHandle<bool> {
-        let inner = self.power.as_ref().unwrap().pid();
-        let space = File::open(format!("/proc/{inner}/ns/net")).unwrap();
-        spawn(move || {
-            move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
-            // The port is free for milliseconds, which a thread at normal priority misses on a busy machine.
-            let _ = rustix::process::setpriority_process(None, -20);
-            let start = Instant::now();
-            while start.elapsed() < Duration::from_secs(60) {
-                if let Ok(listener) = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)) {
-                    sleep(held);
-                    drop(listener);
-                    return true;
-                }
-                sleep(Duration::from_micros(200));
-            }
-            false
+    /// A duplicate of the socket on which the machine listens at a TCP port. It keeps the port in use after its owner has
+    /// closed it.
+    pub fn listener(&self, port: u16) -> Option<OwnedFd> {
+        let is_listener = |socket: &OwnedFd| {
+            let address = getsockname(socket)
+                .ok()
+                .and_then(|address| SocketAddr::try_from(address).ok());
+            address.is_some_and(|address| address.port() == port)
+                && socket_acceptconn(socket) == Ok(true)
+        };
+        self.processes().into_iter().find_map(|pid| {
+            let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
+            let entries = fs::read_dir(format!("/proc/{}/fd", pid.as_raw_pid()))
+                .ok()?
+                .flatten();
+            let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+            let mut duplicates =
+                numbers.flat_map(|number| pidfd_getfd(&process, number, PidfdGetfdFlags::empty()));
+            duplicates.find(is_listener)
         })
+    }
+
+    /// The machine's first process and all its descendants.
+    fn processes(&self) -> Vec<Pid> {
+        let mut pending = vec![self.power.as_ref().unwrap().pid().cast_signed()];
+        let mut all = Vec::new();
+        while let Some(pid) = pending.pop() {
+            all.extend(Pid::from_raw(pid));
+            for thread in fs::read_dir(format!("/proc/{pid}/task"))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                let children =
+                    fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+                pending.extend(children.split_whitespace().flat_map(str::parse::<i32>));
+            }
+        }
+        all
     }
 
     /// What a command within its namespaces prints.
@@ -152,19 +173,8 @@ impl Machine {
     /// Sends a signal to the machine's first process and all its descendants.
     #[allow(dead_code, reason = "not every test stalls a machine")]
     pub fn signal(&self, signal: rustix::process::Signal) {
-        let mut pending = vec![self.power.as_ref().unwrap().pid().cast_signed()];
-        while let Some(pid) = pending.pop() {
-            let _ =
-                rustix::process::kill_process(rustix::process::Pid::from_raw(pid).unwrap(), signal);
-            for thread in fs::read_dir(format!("/proc/{pid}/task"))
-                .into_iter()
-                .flatten()
-                .flatten()
-            {
-                let children =
-                    fs::read_to_string(thread.path().join("children")).unwrap_or_default();
-                pending.extend(children.split_whitespace().flat_map(str::parse::<i32>));
-            }
+        for pid in self.processes() {
+            let _ = rustix::process::kill_process(pid, signal);
         }
     }
 
