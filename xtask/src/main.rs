@@ -4,6 +4,7 @@ mod arrows;
 mod bench;
 mod book;
 mod build;
+mod changed;
 mod check;
 mod debian;
 mod demo;
@@ -32,6 +33,7 @@ cargo xtask build           target/release/hive, with the programs of the node i
 cargo xtask dist            build a Debian package, a tarball and a container image in target/dist
 cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
+cargo xtask e2e --changed [--list] [COMMIT]  run or list the suites that cover the changes since COMMIT or the upstream branch
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
 cargo xtask docs            write the command reference, and build the manual in target/book
 cargo xtask docs --no-build  only build the manual, without compiling the CLI
@@ -64,6 +66,12 @@ fn main() -> ExitCode {
         ["e2e"] => {
             print!("{}", suites::list());
             Ok(())
+        }
+        ["e2e", "--changed", "--list", base @ ..] if base.len() < 2 => {
+            changed::run(base.first().copied(), true)
+        }
+        ["e2e", "--changed", base @ ..] if base.len() < 2 => {
+            changed::run(base.first().copied(), false)
         }
         ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, ""),
         ["e2e", suite, filter] | [suite @ "soak", filter] => test::e2e(suite, filter),

@@ -1,5 +1,8 @@
-//! Which slow tests each named suite runs.
+//! The named suites: their tests, packages and duration, and the code that they cover.
 
+use std::path::Path;
+
+use crate::debian::{self, Need};
 use crate::step::Result;
 
 /// Tests of one program, ignored ones included.
@@ -68,121 +71,246 @@ pub const SCALE: &[Selection] = &[
     all("tests failover").only("scale::").cluster(),
 ];
 
-/// Name, description and contents of each suite.
+/// A named group of slow tests.
+#[derive(Debug, Clone, Copy)]
+pub struct Suite {
+    pub name: &'static str,
+    about: &'static str,
+    pub tests: &'static [Selection],
+    /// How long it takes on two cores without KVM, where that has been measured.
+    minutes: Option<u16>,
+    /// The packages that only this suite needs.
+    pub packages: &'static [Need],
+    /// The directories and files after whose change it should run.
+    paths: &'static [&'static str],
+}
+
+const fn suite(name: &'static str, about: &'static str, tests: &'static [Selection]) -> Suite {
+    Suite {
+        name,
+        about,
+        tests,
+        minutes: None,
+        packages: &[],
+        paths: &[],
+    }
+}
+
+impl Suite {
+    const fn minutes(self, minutes: u16) -> Self {
+        Self {
+            minutes: Some(minutes),
+            ..self
+        }
+    }
+
+    const fn needs(self, packages: &'static [Need]) -> Self {
+        Self { packages, ..self }
+    }
+
+    const fn covers(self, paths: &'static [&'static str]) -> Self {
+        Self { paths, ..self }
+    }
+
+    /// Whether a change of `file`, relative to the workspace, can affect it.
+    pub fn covers_file(&self, file: &str) -> bool {
+        !file.ends_with(".md")
+            && self
+                .paths
+                .iter()
+                .any(|path| Path::new(file).starts_with(path))
+    }
+
+    /// Its duration for a list.
+    pub fn duration(&self) -> String {
+        self.minutes
+            .map_or_else(|| "-".into(), |minutes| format!("{minutes} min"))
+    }
+}
+
+/// All suites.
 #[rustfmt::skip]
-const SUITES: &[(&str, &str, &[Selection])] = &[
-    ("ci", "reproducibility, one tamper test and the smoke test", &[
+pub const SUITES: &[Suite] = &[
+    suite("ci", "reproducibility, one tamper test and the smoke test", &[
         all("tests bake").only("another_user_elsewhere_without_network").beside_next(),
         all("tests boot").only("altered::in_the_root_file_system"),
         SMOKE,
-    ]),
-    ("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]),
-    ("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]),
-    ("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")]),
-    ("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()]),
-    ("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]),
-    ("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")]),
-    ("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]),
-    ("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
+    ]).minutes(9),
+    suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")])
+        .covers(&["builder", "images", "crates/shared/fat", "crates/shared/gpt", "tests/tests/bake"]),
+    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")])
+        .covers(&["firstboot", "images/node", "appliance/src/boot", "appliance/src/status",
+            "crates/operator/seeds/src/seeds", "tests/tests/boot", "qemu"]),
+    suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")])
+        .covers(&["firstboot/src/install", "builder/src/media",
+            "crates/operator/operations/src/provisioning/install_media.rs", "crates/host/disks", "tests/tests/install"]),
+    suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()])
+        .covers(&["crates/operator/operations/src/provisioning/install_media.rs", "tests/tests/kickstart"]),
+    suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).needs(debian::FOR_PREPARED)
+        .covers(&["crates/operator/providers/src/prepared", "crates/host/disks", "appliance/src/network/interfaces.rs",
+            "tests/tests/prepared"]),
+    suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")])
+        .covers(&["crates/operator/providers/src/qemu", "tests/tests/vagrant"]),
+    suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")])
+        .covers(&["crates/operator/roles", "crates/operator/templates", "crates/operator/operations/src/workloads/roles",
+            "crates/operator/operations/src/workloads/images", "cli/tests/roles"]),
+    suite("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
         all("cli roles").only("apply::"),
         all("tests upgrade").only("apply::"),
-    ]),
-    ("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
+    ])
+        .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",
+            "crates/operator/operations/src/workloads/deployment"]),
+    suite("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
-    ]),
-    ("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]),
-    ("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")]),
-    ("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")]),
-    ("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
+    ])
+        .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
+            "crates/operator/operations/src/access/credentials.rs"]),
+    suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")])
+        .covers(&["crates/host/layers", "appliance/src/boot/layers.rs", "crates/operator/operations/src/hosts/setup",
+            "tests/tests/addons"]),
+    suite("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")])
+        .covers(&["examples/gslb", "tests/tests/gslb"]),
+    suite("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")])
+        .covers(&["firstboot/src/hardware.rs", "firstboot/src/modules.rs", "firstboot/src/console.rs",
+            "builder/src/modules.rs", "tests/tests/hardware"]),
+    suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),
-    ]),
-    ("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
+    ])
+        .covers(&["builder/src/bundle", "crates/operator/registry", "tests/tests/airgap"]),
+    suite("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository"),
-    ]),
-    ("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]),
-    ("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
+    ]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
+            "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
+    suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")])
+        .covers(&["crates/operator/runner", "cli/src/commands/test", "tests/tests/runner"]),
+    suite("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
         all("appliance follow_engines").only("eviction::"),
         all("tests failover").only("postgresql::").cluster(),
-    ]),
-    ("sick", "one VM whose containers exhaust it, then three: daemons, links and disks fail under PostgreSQL", &[
+    ]).minutes(35)
+        .covers(&["appliance/src/eviction", "appliance/src/volumes/failover", "crates/operator/runner/src/failover",
+            "appliance/tests/eviction", "tests/tests/failover/postgresql.rs"]),
+    suite("sick", "one VM whose containers exhaust it, then three: daemons, links and disks fail under PostgreSQL", &[
         all("tests starvation"),
         all("tests failover").only("sick::").cluster(),
-    ]),
-    ("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
+    ])
+        .covers(&["appliance/src/guard", "appliance/src/volumes", "crates/host/volumes/src/health",
+            "tests/tests/failover/sick", "tests/tests/starvation.rs"]),
+    suite("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
         all("tests failover").only("chaos::a_database").cluster(),
-    ]),
-    ("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
+    ])
+        .covers(&["crates/operator/runner/src/chaos", "crates/operator/runner/src/fault", "tests/tests/failover/chaos.rs"]),
+    suite("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
         all("tests failover").only("chaos::ordinary").cluster(),
-    ]),
-    ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
-    ("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]),
-    ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
-    ("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
+    ])
+        .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
+            "crates/operator/runner/src/chaos"]),
+    suite("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()])
+        .covers(&["examples/https", "crates/operator/site/src/service/https", "tests/tests/failover/https.rs"]),
+    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]).minutes(66).needs(debian::FOR_REPOSITORY)
+        .covers(&["examples/https", "tests/tests/tutorial"]),
+    suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
+        .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/secure_boot",
+            "tests/tests/upgrade"]),
+    suite("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
         all("tests encryption").only("clock::"),
-    ]),
-    ("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
+    ]).needs(debian::FOR_ENCRYPTION)
+        .covers(&["firstboot/src/encryption", "crates/host/disks", "tests/tests/encryption"]),
+    suite("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
         all("tests encryption").only("network::").cluster(),
-    ]),
-    ("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
+    ])
+        .covers(&["appliance/src/network/wireguard.rs", "appliance/src/docker/network.rs", "tests/tests/encryption"]),
+    suite("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance three_engines").only("hands_over"),
         all("appliance three_engines").only("overlay_probe"),
         all("tests rollout").only("released_hosts").cluster(),
-    ]),
-    ("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
+    ])
+        .covers(&["crates/host/upgrade/src/rollout", "appliance/src/membership/handover.rs", "crates/shared/inventory",
+            "tests/tests/rollout"]),
+    suite("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
         all("appliance access").only("keys::"),
         all("tests rollout").only("keys::").cluster(),
-    ]),
-    ("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock and removals", &[
+    ])
+        .covers(&["crates/operator/seeds", "crates/operator/operations/src/access/keys", "appliance/src/peers",
+            "appliance/tests/access/keys.rs"]),
+    suite("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock and removals", &[
         all("appliance access").only("team::"),
         all("tests rollout").only("team::"),
-    ]),
-    ("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
+    ])
+        .covers(&["crates/host/access", "crates/operator/seeds", "crates/operator/ssh",
+            "crates/operator/operations/src/access", "cli/src/policy.rs", "appliance/tests/access/team"]),
+    suite("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
         all("appliance access").only("retire::"),
         all("appliance three_engines").only("recovery::"),
         all("tests rollout").only("recovery::").cluster(),
-    ]),
-    ("sets", "daemons in namespaces, then three VMs: services with several or shared volumes start and fail over", &[
+    ])
+        .covers(&["crates/operator/operations/src/hosts/retire.rs", "crates/host/membership", "crates/operator/storage",
+            "appliance/tests/recovery", "appliance/tests/access/retire.rs"]),
+    suite("sets", "daemons in namespaces, then three VMs: services with several or shared volumes start and fail over", &[
         all("appliance follow_engines").only("sets::"),
         all("tests rollout").only("sets::").cluster(),
-    ]),
-    ("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
+    ])
+        .covers(&["crates/host/volumes/src/sets", "crates/host/records", "crates/operator/operations/src/storage/mirrored",
+            "appliance/tests/eviction/sets.rs"]),
+    suite("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
         all("appliance access").only("jobs::"),
-    ]),
-    ("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
+    ])
+        .covers(&["crates/host/access/src/jobs", "crates/operator/operations/src/workloads/jobs",
+            "appliance/tests/access/jobs"]),
+    suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
         all("appliance access").only("domains::"),
-    ]),
-    ("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
+    ])
+        .covers(&["crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/deployment",
+            "appliance/tests/access/domains"]),
+    suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance access").only("usage::"),
-    ]),
-    ("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
+    ])
+        .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/hosts/site_status",
+            "appliance/tests/access/usage.rs"]),
+    suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance access").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
-    ]),
-    ("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance access").only("packages::")]),
-    ("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
+    ])
+        .covers(&["crates/operator/roles/src/image", "appliance/tests/access/buildkit.rs"]),
+    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance access").only("packages::")])
+        .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/access/packages.rs"]),
+    suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance access").only("health::"),
-    ]),
-    ("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
+    ])
+        .covers(&["appliance/src/network/health.rs", "appliance/tests/access/health.rs"]),
+    suite("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance three_engines").only("promotion::"),
-    ]),
-    ("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]),
-    ("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]),
-    ("cloud-api", "no VM: production settings, injected faults, Azurite, Azure's clients, Keystone, Glance", &[
+    ])
+        .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "appliance/tests/promotion"]),
+    suite("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]).minutes(16)
+        .covers(&["appliance/src", "images/node", "tests/tests/services"]),
+    suite("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]).needs(debian::FOR_CLOUD)
+        .covers(&["firstboot/src/cloud", "builder/src/vm_image", "tests/tests/cloud"]),
+    suite("cloud-api", "no VM: production settings, injected faults, Azurite, Azure's clients, Keystone, Glance", &[
         all("cli clouds"),
-    ]),
-    ("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]),
-    ("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]),
-    ("vip", "engines in namespaces, then three VMs: virtual IPs", &[
+    ]).needs(debian::FOR_CLOUD_API)
+        .covers(&["crates/operator/providers/src/aws", "crates/operator/providers/src/azure",
+            "crates/operator/providers/src/gcp", "crates/operator/providers/src/openstack",
+            "crates/operator/providers/src/cloud", "cli/tests/clouds"]),
+    suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()])
+        .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "tests/tests/swarm"]),
+    suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")])
+        .covers(&["crates/operator/deploy", "crates/operator/operations/src/workloads/desired",
+            "crates/operator/operations/src/workloads/stack", "tests/tests/services"]),
+    suite("vip", "engines in namespaces, then three VMs: virtual IPs", &[
         all("appliance follow_engines").only("leases::"),
         all("tests prober"),
         SERVICES.only("every_box_of_virtual_ips"),
-    ]),
-    ("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]),
-    ("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[
+    ])
+        .covers(&["appliance/src/virtual_ips", "crates/host/lease", "crates/host/links", "appliance/tests/leases"]),
+    suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]).minutes(86)
+        .covers(&["appliance/src/volumes", "crates/host/volumes", "crates/host/records",
+            "crates/operator/operations/src/storage", "crates/operator/storage"]),
+    suite("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[
         all("membership integration").only("simulation::").with(MANY_SEEDS),
         all("membership integration").only("model::").with(&[("HIVE_MODEL", "2,1,0,0,0")]),
         all("upgrade simulation").with(&[("HIVE_SEEDS", "5000")]),
@@ -196,32 +324,41 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
     ]),
 ];
 
-/// The contents of a suite.
-pub fn named(name: &str) -> Result<&'static [Selection]> {
-    let found = SUITES.iter().find(|suite| suite.0 == name);
-    found
-        .map(|suite| suite.2)
-        .ok_or_else(|| format!("there is no suite `{name}`\n\n{}", list()))
+/// The suite with this name.
+pub fn named(name: &str) -> Result<&'static Suite> {
+    let found = SUITES.iter().find(|suite| suite.name == name);
+    found.ok_or_else(|| format!("there is no suite `{name}`\n\n{}", list()))
 }
 
 /// One line per suite.
 pub fn list() -> String {
-    let lines = SUITES
-        .iter()
-        .map(|(name, about, _)| format!("{name:<12}{about}\n"));
-    lines.collect()
+    let line =
+        |suite: &Suite| format!("{:<12}{:<9}{}\n", suite.name, suite.duration(), suite.about);
+    SUITES.iter().map(line).collect()
 }
 
 /// Whether a suite runs tests of this program. `bench` stands for `cargo xtask bench`.
 pub fn includes(suite: &str, program: &str) -> bool {
     suite == "bench"
-        || named(suite).is_ok_and(|all| all.iter().any(|tests| tests.program == program))
+        || named(suite).is_ok_and(|suite| suite.tests.iter().any(|tests| tests.program == program))
 }
 
 /// Whether `cargo xtask test` leaves a whole program to the suites. Other programs mark their slow tests with
 /// `#[ignore = "suite NAME"]`, so every test is run by some command.
 pub fn is_suite_only(program: &str) -> bool {
-    let mut selections = SUITES.iter().flat_map(|suite| suite.2);
+    let mut selections = SUITES.iter().flat_map(|suite| suite.tests);
     program.starts_with("tests ")
         && selections.any(|tests| tests.program == program && tests.filter.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_covered_path_exists() {
+        let paths = SUITES.iter().flat_map(|suite| suite.paths);
+        let missing = paths.filter(|path| !crate::step::root().join(path).exists());
+        assert_eq!(Vec::from_iter(missing), [&""; 0]);
+    }
 }

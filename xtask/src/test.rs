@@ -1,5 +1,6 @@
 //! `cargo xtask test`, `e2e` and `soak`: build the test programs, run a selection, report.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,12 +21,14 @@ const AT_ONCE: usize = 4;
 /// Test programs that only compute. They run beside the first boot, which leaves a core idle.
 const CPU_BOUND: [&str; 2] = ["membership integration", "site integration"];
 
+const SMALLEST_CLI_TEST: &str = "cli network";
+
 /// The variable with an optional deadline (Unix time). Volume test cases that might not finish by then are skipped.
 pub const UNTIL: &str = "HIVE_UNTIL";
 
 /// Runs all tests that need no VM, one bake and one boot.
 pub fn run() -> Result {
-    with_programs(|parts, outcome, programs, node| {
+    with_programs(&[], |parts, outcome, programs, node| {
         let (cpu_bound, others) = unit(programs)
             .into_iter()
             .partition(|program| CPU_BOUND.contains(&program.name().as_str()));
@@ -43,7 +46,7 @@ pub fn run() -> Result {
 
 /// Runs the tests that need no VM.
 pub fn without_machines() -> Result {
-    with_programs(|parts, outcome, programs, node| {
+    with_programs(&[], |parts, outcome, programs, node| {
         parts.run("tests without VMs", || {
             programs::run(unit(programs), AT_ONCE, outcome)
         });
@@ -53,31 +56,18 @@ pub fn without_machines() -> Result {
 
 /// Runs the tests of a suite whose names contain `filter`.
 pub fn e2e(suite: &str, filter: &str) -> Result {
-    let selections = suites::named(suite)?;
-    if suite == "prepared" {
-        debian::install(&[debian::FOR_PREPARED])?;
-    }
-    if suite == "repository" || suite == "tutorial" {
-        debian::install(&[debian::FOR_REPOSITORY])?;
-    }
-    if suite == "cloud" {
-        debian::install(&[debian::FOR_CLOUD])?;
-    }
-    if suite == "encryption" {
-        debian::install(&[debian::FOR_ENCRYPTION])?;
-    }
-    if suite == "cloud-api" {
-        debian::install(&[debian::FOR_CLOUD_API])?;
-    }
-    if suite == "packages" {
+    let suite = suites::named(suite)?;
+    debian::install(&[suite.packages])?;
+    if suite.name == "packages" {
         dist::build()?;
     }
-    run_selections(selections, filter)
+    run_selections(suite.tests, filter)
 }
 
 /// Runs the selected tests whose names contain `filter`.
 pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
-    with_programs(|parts, outcome, programs, _| {
+    let needed = Vec::from_iter(selections.iter().map(|tests| tests.program));
+    with_programs(&needed, |parts, outcome, programs, _| {
         let is_empty = |tests| names(programs, tests, filter).is_ok_and(|names| names.is_empty());
         for group in selections.chunk_by(|tests, _| tests.overlaps_next) {
             thread::scope(|scope| {
@@ -96,14 +86,17 @@ pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
     })
 }
 
-/// Installs the prerequisites, builds the test programs, passes them to `run` and prints the summary.
-fn with_programs(run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &Path)) -> Result {
+/// Installs the prerequisites, builds the `needed` test programs, passes them to `run` and prints the summary.
+fn with_programs(
+    needed: &[&str],
+    run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &Path),
+) -> Result {
     install()?;
     let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
     let mut products = None;
     parts.run("build", || {
         let node = build::node_programs()?;
-        products = Some((built(&node)?, node));
+        products = Some((built(&node, needed)?, node));
         Ok(())
     });
     if let Some((programs, node)) = products {
@@ -123,13 +116,24 @@ fn install() -> Result {
     debian::subordinate_ids()
 }
 
-/// Builds all tests, and the CLI with the node binaries in `node`.
+/// Builds the `needed` test programs, or all if there are none, and the CLI with the node binaries in `node`.
 ///
 /// This is one cargo invocation: for a subset of the packages, shared crates would get other features and be rebuilt.
-fn built(node: &Path) -> Result<Vec<Program>> {
+fn built(node: &Path, needed: &[&str]) -> Result<Vec<Program>> {
     let json = "--message-format=json-render-diagnostics";
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run", json]);
+    build.args(targets(needed));
     programs::built(build.env(build::NODE_PROGRAMS, node))
+}
+
+/// cargo's options for these test programs. Selecting an integration test of the CLI also builds its binary.
+fn targets(needed: &[&str]) -> BTreeSet<String> {
+    let option = |program: &&str| match program.split_once(' ').unwrap_or_default().1 {
+        library if library.starts_with("hive_") => "--lib".to_owned(),
+        test => format!("--test={test}"),
+    };
+    let cli = needed.first().map(|_| &SMALLEST_CLI_TEST);
+    needed.iter().chain(cli).map(option).collect()
 }
 
 /// The programs that need no VM, in starting order.
@@ -226,7 +230,7 @@ pub fn benchmark(name: &str) -> Result {
 pub fn benchmark_of(program: &str, name: &str) -> Result {
     debian::install(&[debian::TO_RUN, debian::FOR_STORIES])?;
     debian::subordinate_ids()?;
-    let programs = built(&build::node_programs()?)?;
+    let programs = built(&build::node_programs()?, &[program])?;
     let mut command = find(&programs, program)?.command();
     command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
@@ -243,7 +247,7 @@ pub fn failover_benchmark() -> Result {
         overlaps_next: false,
         environment: &[("HIVE_BOXES", "O3,O4,hived,link,O5,O6,follower,leader")],
     };
-    with_programs(|parts, outcome, programs, _| {
+    with_programs(&[faults.program], |parts, outcome, programs, _| {
         parts.run("faults", || execute(programs, &faults, "")?.record(outcome));
     })?;
     if env::var_os("HIVE_BASELINE").is_some() {
