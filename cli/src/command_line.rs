@@ -6,13 +6,20 @@ use hive_operations::args::Global;
 
 use crate::commands;
 
-const AFTER_HELP: &str = "\
+const QUICK_START: &str = "\
 Quick start:
   hive init mysite && cd mysite
   hive apply              bake, boot and deploy the `private` stage in QEMU
   hive plan               after an edit, show what `hive apply` would change
   hive ssh -t p-hive0     log in
 
+Which command deploys?
+  hive apply              the whole site; use this one unless another fits
+  hive deploy web=1.2     only a new image tag, as in a pipeline
+  hive stack deploy FILE  a Compose file that is not part of the site
+  hive all                hive-builder's phases, for existing scripts";
+
+const AFTER_HELP: &str = "\
 A site is a project directory; a stage is one of its environments.
 Variables store defaults for options: `hive set stage staging`, `hive list`.
 Commands with a preview take --plan, and those that ask for confirmation take -y.
@@ -31,7 +38,7 @@ Exit codes:
 
 /// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]
-#[command(name = "hive", version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIVE_COMMIT"), ")"), after_help = AFTER_HELP, propagate_version = false)]
+#[command(name = "hive", version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIVE_COMMIT"), ")"), before_help = QUICK_START, after_help = AFTER_HELP, propagate_version = false)]
 pub struct Args {
     /// What all commands take.
     #[command(flatten)]

@@ -61,7 +61,7 @@ fn grouped(root: Command) -> Command {
     sections += &section(OTHER, rest.into_iter());
     let header = *root.get_styles().get_header();
     root.help_template(format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{sections}\
+        "{{about-with-newline}}\n{{before-help}}{{usage-heading}} {{usage}}\n\n{sections}\
          {header}Options:{header:#}\n{{options}}{{after-help}}"
     ))
 }

@@ -55,8 +55,11 @@ fn section(out: &mut String, command: &Command, level: usize) {
             );
         }
     }
-    if let Some(after) = command.get_after_help() {
-        let _ = writeln!(out, "\n```text\n{}\n```", after.to_string().trim_end());
+    for text in [command.get_before_help(), command.get_after_help()]
+        .into_iter()
+        .flatten()
+    {
+        let _ = writeln!(out, "\n```text\n{}\n```", text.to_string().trim_end());
     }
     for sub in command
         .get_subcommands()
