@@ -1,14 +1,14 @@
 //! One reconcile pass of a volume: lock, read the record, observe, execute one step, and repeat.
 
-use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
 use hive_inventory::volumes::FileSystemReport;
 use hive_volumes::Record;
 use hive_volumes::backoff::Backoff;
-use hive_volumes::health::recovery as health;
-use hive_volumes::repair::{self as decided, Action};
-use hive_volumes::upkeep::{self, Here, Next, Seen};
+use hive_volumes::decision::{Decision, Input, decide};
+use hive_volumes::repair::Action;
+use hive_volumes::storage::Group;
+use hive_volumes::upkeep::{Next, Seen};
 use tokio::time::Instant;
 
 use super::observe::{self, HereOwned};
@@ -36,7 +36,7 @@ pub(super) enum Outcome {
     },
 }
 
-/// The record may be as old as `oldest`, unless the lock was held since.
+/// Reconciles one volume until it has to wait. The record may be as old as `oldest`, unless the lock was held since.
 pub(super) async fn run(
     host: &Host,
     name: &str,
@@ -61,7 +61,8 @@ pub(super) async fn run(
         };
         let version = record.version;
         let finished = |retry| Outcome::Finished { version, retry };
-        let (seen, context) = match observe(host, &record, listing.map_err(Into::into)).await {
+        let observed = observe(host, &record, listing.map_err(Into::into)).await;
+        let (group, seen, context) = match observed {
             Ok(observed) => observed,
             Err(error) => {
                 let delay = match role::release_if_unused(host, &record).await {
@@ -81,28 +82,20 @@ pub(super) async fn run(
         {
             eprintln!("<5>hived: volume {name}: forgetting removed peers: {error}");
         }
-        let findings = recovery::findings(host, &record).await;
+        let findings = recovery::findings(host, &record, &group);
         locked(&host.findings).insert(name.to_owned(), findings);
-        let overriding = match recover(host, &held, &record, &here, &seen).await {
-            Continue(()) => continue,
-            Break(Some(error)) => Some(decided::Next::Instead(Next::Stuck(error))),
-            Break(None) => repair::next(host, &record, &here, &seen).await,
+        let input = Input {
+            record: &record,
+            group: &group,
+            seen: &seen,
+            here: &here,
+            facts: &recovery::facts(host, &record, &seen).await,
+            is_stalled: host.drbd.is_stalled(record.identity.id),
+            has_deletion_failed: false,
         };
-        let overriding = match overriding {
-            None => None,
-            Some(decided::Next::Instead(next)) => Some(next),
-            Some(decided::Next::Do(action)) => {
-                eprintln!("<6>hived: volume {name}: {action}");
-                held.says(action.to_string());
-                let Err(error) = repair::execute(host, &record, &action).await else {
-                    continue;
-                };
-                eprintln!("<5>hived: volume {name}: {action}: {error}");
-                let is_blocking = !matches!(action, Action::Delete(_));
-                is_blocking.then(|| Next::Stuck(format!("{action}: {error}")))
-            }
+        let Some(next) = recover_or_repair(host, &held, input).await else {
+            continue;
         };
-        let next = overriding.unwrap_or_else(|| upkeep::next(&record, &here, &seen));
         if !matches!(next, Next::Do(_)) {
             backoff.reset();
         }
@@ -132,41 +125,45 @@ pub(super) async fn run(
     Outcome::Postponed
 }
 
-async fn observe(host: &Host, record: &Record, listing: Result<()>) -> Result<(Seen, HereOwned)> {
+async fn observe(
+    host: &Host,
+    record: &Record,
+    listing: Result<()>,
+) -> Result<(Group, Seen, HereOwned)> {
     listing?;
+    let group = host.lvm.group(record).await.unwrap_or_default();
     let seen = observe::full(host, record).await?;
     let context = observe::context(host, record, &seen).await?;
-    Ok((seen, context))
+    Ok((group, seen, context))
 }
 
-/// Executes one action after a fault. Breaks if there is none, with the error that blocks reconciliation.
-async fn recover(
-    host: &Host,
-    held: &Held,
-    record: &Record,
-    here: &Here<'_>,
-    seen: &Seen,
-) -> ControlFlow<Option<String>> {
-    // Any step would hang too, and reconnecting would undo a takeover.
-    if let Some(error) = report::hung_disk(host, record) {
-        return Break(Some(error));
-    }
-    let (name, facts) = (
-        &record.identity.name,
-        recovery::facts(host, record, seen).await,
-    );
-    let action = match health::next(record, here.me, here.epoch, seen, &facts) {
-        None => return Break(None),
-        Some(health::Next::Blocked(error)) => return Break(Some(error)),
-        Some(health::Next::Do(action)) => action,
-    };
-    held.says(action.to_string());
-    match recovery::execute(host, record, here.file, action).await {
-        Ok(()) => {
-            eprintln!("<4>hived: volume {name}: {action}. EVENT=recovery VOLUME={name}");
-            Continue(())
+/// Decides, and executes the action if it is a recovery or a repair. Returns `None` after one that succeeded, and
+/// otherwise the result of reconciliation or the error that blocks it.
+async fn recover_or_repair(host: &Host, held: &Held, mut input: Input<'_>) -> Option<Next> {
+    let record = input.record;
+    let name = &record.identity.name;
+    loop {
+        match decide(&input) {
+            Decision::Reconcile(next) => return Some(next),
+            Decision::Recover(action) => {
+                held.says(action.to_string());
+                if let Err(error) = recovery::execute(host, record, input.here.file, action).await {
+                    return Some(Next::Stuck(format!("{action}: {error}")));
+                }
+                eprintln!("<4>hived: volume {name}: {action}. EVENT=recovery VOLUME={name}");
+                return None;
+            }
+            Decision::Repair(action) => {
+                eprintln!("<6>hived: volume {name}: {action}");
+                held.says(action.to_string());
+                let error = repair::execute(host, record, &action).await.err()?;
+                eprintln!("<5>hived: volume {name}: {action}: {error}");
+                if !matches!(action, Action::Delete(_)) {
+                    return Some(Next::Stuck(format!("{action}: {error}")));
+                }
+                input.has_deletion_failed = true;
+            }
         }
-        Err(error) => Break(Some(format!("{action}: {error}"))),
     }
 }
 

@@ -6,9 +6,9 @@ use hive_system::{drbd, lvm};
 use hive_volumes::health::Limit;
 use hive_volumes::health::findings::{DIVERGED_TAG, VolumeFindings};
 use hive_volumes::health::recovery::{Action, Facts};
-use hive_volumes::storage::{self, Kind, SnapshotName};
+use hive_volumes::storage::{self, Group, Kind, SnapshotName};
 use hive_volumes::upkeep::{BLANK, Seen};
-use hive_volumes::{Record, replicas};
+use hive_volumes::{Record, decision, replicas};
 use tokio::time::{Instant, sleep};
 
 use super::role;
@@ -27,7 +27,9 @@ pub(super) async fn facts(host: &Host, record: &Record, seen: &Seen) -> Facts {
     let has_source = async {
         let peer = replicas::peer(&record.state, host.me())?;
         let replica = host.access().inspect(peer).await?.replica(record, peer)?;
-        replica.is_promotable().then_some(())
+        let epoch = host.access().epoch().ok()?;
+        let replica = |name: &str| (name == peer).then_some(replica);
+        decision::usable_on(&record.state, epoch, replica)
     };
     let failures = host.disk_failures.times(&identity.birthmark);
     Facts {
@@ -153,9 +155,8 @@ async fn snapshot(host: &Host, record: &Record, kind: Kind, tags: &[&str]) -> Re
     Ok(snapshot)
 }
 
-pub(super) async fn findings(host: &Host, record: &Record) -> VolumeFindings {
+pub(super) fn findings(host: &Host, record: &Record, group: &Group) -> VolumeFindings {
     let (identity, now) = (&record.identity, calendar::now());
-    let group = host.lvm.group(record).await.unwrap_or_default();
     let mut snapshots = group.snapshots(identity);
     snapshots.retain(|snapshot| snapshot.storage.has_tag(DIVERGED_TAG));
     let failures = host.disk_failures.times(&identity.birthmark);

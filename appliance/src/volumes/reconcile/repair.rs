@@ -3,37 +3,16 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hive_system::{drbd, lvm};
+use hive_volumes::Record;
 use hive_volumes::health::findings::DIVERGED_TAG;
-use hive_volumes::repair::{self, Action};
+use hive_volumes::repair::Action;
 use hive_volumes::storage::{self, Kind, SnapshotName};
-use hive_volumes::upkeep::{BLANK, Here, Seen};
-use hive_volumes::{Module, Record};
+use hive_volumes::upkeep::{BLANK, Seen};
 
 use super::{observe, steps};
 use crate::calendar;
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
-
-/// What takes precedence over reconciliation. LVM's listing is the one that `seen` was made from, or newer.
-pub(super) async fn next(
-    host: &Host,
-    record: &Record,
-    here: &Here<'_>,
-    seen: &Seen,
-) -> Option<repair::Next> {
-    if record.identity.module != Module::Drbd84 {
-        return None;
-    }
-    // The rules that protect data need only `seen`.
-    let group = host.lvm.group(record).await.unwrap_or_default();
-    let mut seen = seen.clone();
-    let snapshots = group.snapshots(&record.identity);
-    if snapshots.iter().any(|s| s.name.kind() == Kind::Resync) && seen.resource.is_some() {
-        // A resync may have begun since DRBD was queried.
-        seen.resource = host.drbd.resource(record).await.ok()?;
-    }
-    repair::next(record, here.me, here.epoch, &seen, &group)
-}
 
 /// The caller holds the volume's lock.
 pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()> {

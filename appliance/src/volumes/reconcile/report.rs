@@ -156,14 +156,8 @@ pub fn notices(report: &VolumesReport) -> Vec<String> {
 
 /// The error of a replica whose disk hangs.
 pub(super) fn hung_disk(host: &Host, record: &Record) -> Option<String> {
-    host.drbd.is_stalled(record.identity.id).then(|| {
-        Cause::DiskHung.message(&format!(
-            "{} on {} has completed no request for over {} s; check `dmesg` and `dmsetup info` there",
-            record.identity.backing(),
-            host.me(),
-            stall::TIMEOUT.as_secs()
-        ))
-    })
+    let is_stalled = host.drbd.is_stalled(record.identity.id);
+    is_stalled.then(|| stall::message(record, host.me()))
 }
 
 /// Keeps DRBD's state in the reports current, also while passes wait for Raft, LVM or a lock.

@@ -1,12 +1,18 @@
-//! Mirrored volumes: what is wanted, what is there, and the next step between them.
+//! Decisions about mirrored volumes, without I/O.
 //!
-//! No file is opened and no program started here. [`record`] is what the swarm's Raft knows of a
-//! volume, [`lease`] how Raft keeps two copies from going their own ways. [`replicas`], [`relocation`]
-//! and [`repair`] change which hosts hold a volume, and [`sets`] keeps together those that services use together.
-//! [`health`] handles hosts that are sick but still running.
+//! | Module | Purpose |
+//! |---|---|
+//! | [`record`], [`seen`] | The volume as the swarm's Raft store wants it, and as DRBD reports it |
+//! | [`decision`] | A host's next action, which combines [`health`], [`repair`] and [`upkeep`] |
+//! | [`lease`] | How Raft keeps two DRBD 8.4 replicas from diverging |
+//! | [`replicas`], [`relocation`] | Changing which hosts hold a volume |
+//! | [`sets`] | Keeping together the volumes that services use together |
+//! | [`plan`] | The records that the inventory needs |
+//! | [`driver`] | The steps of mounting and unmounting |
 
 pub mod backoff;
 mod bytes;
+pub mod decision;
 pub mod driver;
 pub mod eviction;
 pub mod file_system;

@@ -1,7 +1,7 @@
 //! What a host does with former replicas and snapshots of a DRBD 8.4 volume, and how it accepts a replica.
 //!
-//! [`next`] is consulted before [`upkeep::next`](crate::upkeep::next), and has nothing to say about a volume that has
-//! its original replicas and no snapshots.
+//! [`next`] is a part of [`decide`](crate::decision::decide). It has no action for a volume that has its original
+//! replicas and no snapshots.
 
 use std::fmt;
 

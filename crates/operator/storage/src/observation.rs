@@ -9,7 +9,7 @@ use hive_volumes::relocation::Policy;
 use hive_volumes::seen::DiskState;
 use hive_volumes::sets::{Cluster, Node, Service, Set};
 use hive_volumes::storage::{Group, Snapshot};
-use hive_volumes::{Record, repair, replicas};
+use hive_volumes::{Record, decision, repair, replicas};
 
 use crate::Error;
 use crate::status::is_up;
@@ -142,12 +142,7 @@ impl Observation {
 
     /// A host that can mount the volume with every acknowledged write, preferably the one that does.
     pub fn usable_on<'a>(&self, record: &'a Record) -> Option<&'a str> {
-        let lease = &record.state.lease;
-        let current = lease.current.iter().filter(|_| lease.epoch == self.epoch);
-        let replicas = current.filter_map(|host| Some((host, self.replica(record, host)?)));
-        let usable = replicas.filter(|(_, replica)| replica.is_promotable());
-        let best = usable.max_by_key(|(_, replica)| replica.primary);
-        best.map(|(host, _)| host.as_str())
+        decision::usable_on(&record.state, self.epoch, |host| self.replica(record, host))
     }
 
     /// Whether both replicas are connected and will become usable without the operator, after a recovery or a resync.

@@ -2,11 +2,23 @@
 
 use std::time::{Duration, Instant};
 
+use hive_inventory::volumes::Cause;
+
+use crate::record::Record;
 use crate::seen::proc_drbd::Activity;
 
 /// Longer than the 28 s after which DRBD drops a hung peer, which also holds up local requests, and than the 30 s after
 /// which the kernel retries a SCSI or NVMe command.
 pub const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// The error of a replica whose disk hangs.
+pub fn message(record: &Record, host: &str) -> String {
+    Cause::DiskHung.message(&format!(
+        "{} on {host} has completed no request for over {} s; check `dmesg` and `dmsetup info` there",
+        record.identity.backing(),
+        TIMEOUT.as_secs()
+    ))
+}
 
 /// The observations of one replica's disk.
 #[derive(Debug, Clone, Copy, Default)]

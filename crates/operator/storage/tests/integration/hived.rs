@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use hive_inventory::volumes::Cause;
+use hive_volumes::decision::{Decision, Input, decide};
+use hive_volumes::health::recovery::Facts;
 use hive_volumes::inspection::{Inspection, Inspections, Replica, Request};
 use hive_volumes::peers::{self, LeaseQuery, Replication};
 use hive_volumes::relocation::{self, Outage};
@@ -127,19 +129,29 @@ impl World {
             self.power_on(host);
             return true;
         }
-        let mut first = repair::next(&record, NAMES[host], self.epoch, &seen, &self.group(host));
-        if self.fault == Some(Fault::NoSetAside) {
-            first.take_if(|next| *next == repair::Next::Do(Action::SetAside));
-        }
-        let next =
-            first.unwrap_or_else(|| repair::Next::Instead(upkeep::next(&record, &here, &seen)));
-        let result = match next {
-            repair::Next::Do(action) => self.act(host, &action).map(|()| true),
-            repair::Next::Instead(Next::Do(step)) => {
+        let decision = decide(&Input {
+            record: &record,
+            group: &self.group(host),
+            seen: &seen,
+            here: &here,
+            facts: &Facts::default(),
+            is_stalled: false,
+            has_deletion_failed: false,
+        });
+        let decision = match decision {
+            Decision::Repair(Action::SetAside) if self.fault == Some(Fault::NoSetAside) => {
+                Decision::Reconcile(upkeep::next(&record, &here, &seen))
+            }
+            decision => decision,
+        };
+        let result = match decision {
+            Decision::Recover(action) => panic!("{action:?} is not simulated"),
+            Decision::Repair(action) => self.act(host, &action).map(|()| true),
+            Decision::Reconcile(Next::Do(step)) => {
                 self.act(host, &Action::Step(step)).map(|()| true)
             }
-            repair::Next::Instead(Next::Stuck(why)) => Err(why),
-            repair::Next::Instead(_) => Ok(false),
+            Decision::Reconcile(Next::Stuck(why)) => Err(why),
+            Decision::Reconcile(Next::Wait(_) | Next::Settled) => Ok(false),
         };
         let damage = (self.is_damaged && seen.resource.is_some())
             .then(|| Cause::FileSystemDamaged.message("XFS"));
