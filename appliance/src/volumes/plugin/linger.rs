@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::Driver;
-use super::hands::Hands;
+use super::backend::Hands;
 use crate::volumes::locks::locked;
 
 /// The user that holds the volume meanwhile. It counts as an unfinished mount, so a restart of hived drops it.

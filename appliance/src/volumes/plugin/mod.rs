@@ -1,21 +1,21 @@
 //! Docker's volume driver `drbd`.
 //!
-//! [`protocol`] serves Docker, [`using`] mounts and unmounts, [`sweep`] releases volumes that Docker never unmounts,
-//! and [`hands`] is the interface to the host. A volume's lock is held only during a step, because reconciliation holds
+//! [`protocol`] serves Docker, [`mounting`] mounts and unmounts, [`sweep`] releases volumes that Docker never unmounts,
+//! and [`backend`] is the interface to the host. A volume's lock is held only during a step, because reconciliation holds
 //! it while it queries Docker, which in turn queries this driver.
 //!
 //! Containers can outlive dockerd, after a crash or with `live-restore`. They count as users until that
 //! [process](process) has exited *and* [no mount namespace](containers_have) has the volume.
 
-mod hands;
+mod backend;
 mod linger;
+mod mounting;
 mod process;
 mod protocol;
 mod restore;
 mod sweep;
 #[cfg(test)]
 mod tests;
-mod using;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ use std::time::Duration;
 use hive_volumes::driver::users::Users;
 
 pub use super::storage::containers::have as containers_have;
-pub use hands::Hands;
+pub use backend::Hands;
 pub use protocol::serve;
 
 /// The driver's timeouts and intervals.

@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::hands::Hands;
-use super::{Driver, TIMES, process, using};
+use super::backend::Hands;
+use super::{Driver, TIMES, mounting, process};
 use crate::unix_socket::{self, response};
 
 /// In bytes.
@@ -88,7 +88,7 @@ async fn handle<H: Hands>(
     let result = match path.as_str() {
         // No volume has such a name, and it would become part of a path.
         _ if named && VolumeName::new(&parameters.name).is_err() => {
-            Err(using::unknown(&parameters.name))
+            Err(mounting::unknown(&parameters.name))
         }
         "/Plugin.Activate" => Ok(json!({"Implements": ["VolumeDriver"]})),
         "/VolumeDriver.Capabilities" => Ok(json!({"Capabilities": {"Scope": "local"}})),
@@ -126,7 +126,7 @@ async fn create<H: Hands>(host: &Arc<H>, parameters: &Parameters) -> Result<Valu
         ));
     }
     let record = host.record(name).await?;
-    let record = record.ok_or_else(|| using::unknown(name))?;
+    let record = record.ok_or_else(|| mounting::unknown(name))?;
     if record.state.removal.is_some() {
         return Err(format!("volume {name} is being removed"));
     }
@@ -213,7 +213,7 @@ fn remove<H: Hands>(host: &Arc<H>, name: &str) -> Result<Value, String> {
 fn found<H: Hands>(driver: &Arc<Driver<H>>, name: &str) -> Result<Record, String> {
     let record = driver.named(name);
     let record = record.filter(|record| is_here(&driver.host, record));
-    record.ok_or_else(|| using::unknown(name))
+    record.ok_or_else(|| mounting::unknown(name))
 }
 
 /// A volume that is being removed, or has left this host, disappears once it has no users.

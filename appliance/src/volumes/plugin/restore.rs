@@ -12,7 +12,7 @@ use hive_repository::backup::RESTORE_HOLD;
 use tokio::task::spawn_blocking;
 
 use super::Driver;
-use super::hands::Hands;
+use super::backend::Hands;
 
 /// File access blocks while DRBD suspends I/O.
 async fn blocking<T: Send + 'static>(

@@ -9,7 +9,7 @@ use hive_volumes::driver::users::Users;
 use tokio::time::{Instant, sleep};
 
 use super::Driver;
-use super::hands::Hands;
+use super::backend::Hands;
 use super::process;
 
 /// Consecutive checks without a container after which a volume is unused. Docker mounts shortly before it starts a

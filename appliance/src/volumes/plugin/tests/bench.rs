@@ -11,7 +11,7 @@ use hive_volumes::driver::{Next, Step};
 
 use super::LONG;
 use crate::volumes::locks::{Held, Locks};
-use crate::volumes::plugin::hands::Hands;
+use crate::volumes::plugin::backend::Hands;
 
 /// A host that refuses steps in the wrong order.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::bench::State;
 use super::*;
-use crate::volumes::plugin::hands::Hands as _;
+use crate::volumes::plugin::backend::Hands as _;
 use crate::volumes::plugin::process::run_of;
 
 /// Long enough for several sweeps.

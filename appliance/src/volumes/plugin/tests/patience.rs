@@ -4,7 +4,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::sleep;
 
 use super::*;
-use crate::volumes::plugin::hands::Hands as _;
+use crate::volumes::plugin::backend::Hands as _;
 
 /// Runs out in a test.
 const SHORT: Duration = Duration::from_millis(100);

@@ -1,44 +1,40 @@
-//! Who may write to a volume of two copies: the protocol by which Raft stands in for DRBD's own quorum.
+//! The lease of a DRBD 8.4 volume, by which Raft stands in for the quorum that DRBD 8.4 lacks.
 //!
-//! DRBD 8.4 lets either of two hosts write as soon as the other is out of sight. So the swarm's Raft
-//! keeps two facts beside each volume: who holds it, and which copies are *current*, that is, have
-//! every write that was ever acknowledged. Five changes are possible, each a compare-and-swap at the
-//! version that was read, each with a new turn, so that none is without effect:
+//! DRBD 8.4 lets either host write once it has lost its peer. The record therefore names the lease's holder, and the
+//! *current* replicas: those that have every acknowledged write. Each change is a compare-and-swap that raises the
+//! revision, so that it takes effect even if it changes nothing else.
 //!
-//! | change | who | when | what it does |
+//! | Change | Made by | When | Effect |
 //! |---|---|---|---|
-//! | [`acquire`] | a host with a current copy | before each promotion | makes it the holder |
-//! | [`fence`] | DRBD's `fence-peer` handler, while all I/O is frozen | the peer is out of sight of a primary, or of one about to be | leaves its own copy as the only current one |
-//! | [`discount`] | a host with a current copy | the peer is connected, and its copy is not up to date | leaves its own copy as the only current one |
-//! | [`admit`] | a host with a current copy | both copies are connected and up to date | makes the peer's copy current again |
-//! | [`release`] | the holder | after it demoted | leaves the volume to whoever comes |
+//! | [`acquire`] | A host with a current replica | Before each promotion | It becomes the holder |
+//! | [`fence`] | DRBD's `fence-peer` handler, while I/O is suspended | A primary, or a host that is being promoted, has no connection | Only its replica is current |
+//! | [`discount`] | A host with a current replica | The peer is connected and not `UpToDate` | Only its replica is current |
+//! | [`admit`] | A host with a current replica | Both replicas are connected and `UpToDate` | The peer is current again |
+//! | [`release`] | The holder | After its demotion | There is no holder |
 //!
-//! Why acknowledged writes are never lost or contradicted:
+//! Why no acknowledged write is lost:
 //!
-//! 1. While connected, a write is acknowledged when both copies have it (protocol C), and DRBD takes
-//!    one primary only. When the peer is out of sight, DRBD freezes all I/O and asks for [`fence`].
-//! 2. Only a current copy is ever promoted, and a promotion without sight of the peer needs [`fence`],
-//!    after which the peer's copy is not current. Of two hosts that fence each other, Raft lets one win;
-//!    the other stays frozen, and acknowledges nothing any more.
-//! 3. A copy that missed a write is made current only by [`admit`]. The record is read *before* DRBD is
-//!    asked whether the copies are connected and up to date. A loss of sight in between leads to a
-//!    [`fence`] before the next write, and with that to another version: the admission is refused.
-//! 4. A change that was given up on and arrives late names an old version, and is refused.
+//! 1. While the hosts are connected, DRBD acknowledges a write once both have it (protocol C), and allows one primary.
+//!    When the connection is lost, it suspends I/O until the [`fence`] is written.
+//! 2. Only a current replica is promoted. Without a connection that needs a [`fence`], after which the peer is not
+//!    current. If both hosts fence, Raft accepts one; the other stays suspended and acknowledges nothing.
+//! 3. Only [`admit`] makes a replica current again. The record is read *before* DRBD is queried. If the connection is
+//!    lost in between, the [`fence`] that precedes the next write changes the version, and the admission fails.
+//! 4. An abandoned change that arrives late names an old version, and fails.
 //!
-//! A failed or hung disk, and a holder that is connected but sick, are turned into a lost connection by
-//! [`takeover`](crate::health::takeover), which adds two more changes. [`discount`] covers peers of release 0.2.0, which
-//! stay connected without a disk.
+//! [`takeover`](crate::health::takeover) turns a failed or hung disk, and a holder that is connected but sick, into a
+//! lost connection, and adds two more changes. [`discount`] covers peers of release 0.2.0, which stay connected without
+//! a disk.
 //!
-//! There is no clock in it. That the swarm calls the holder down only keeps hosts from taking volumes
-//! away from each other; if the swarm errs, the volume moves, and nothing is lost. What is *not*
-//! promised: a host that is cut off may still read what it has in its page cache.
+//! The protocol has no clock. A holder must be down in the swarm before another host takes its lease, but that only
+//! prevents contention: if the swarm errs, the volume moves and nothing is lost. A partitioned host may still read from
+//! its page cache.
 //!
-//! After a person made a new swarm of what was left (`hive recover`), Raft may have forgotten changes.
-//! A record of an earlier swarm is therefore not believed until both copies are connected and up to
-//! date, or the operator [accepts](crate::replicas::accept) one, and a copy is never thrown away because of it. DRBD's word is not enough there, for it calls a
-//! peer connected that has left, until it notices, and the fence that the peer wrote may be what was
-//! forgotten: the peer itself has to say that it is connected, after the record was read. Versions are
-//! not comparable between swarms, so hived drops what it was about when the epoch changes.
+//! After `hive recover`, Raft may have forgotten changes. A record of an earlier epoch is therefore not trusted until
+//! both replicas are connected and `UpToDate`, or the operator [accepts](crate::replicas::accept) one, and never causes
+//! a replica to be discarded. DRBD notices a lost peer late, and that peer's fence may be what was forgotten, so the
+//! peer itself must confirm the connection after the record was read. Versions cannot be compared between epochs, so
+//! `hived` abandons its pending changes when the epoch changes.
 
 use std::collections::BTreeSet;
 
@@ -47,49 +43,49 @@ use serde::{Deserialize, Serialize};
 use crate::record::State;
 use crate::seen::{DiskState, Peer};
 
-/// Who may write, and whose copies have everything.
+/// Which host may write, and which replicas have every acknowledged write.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lease {
-    /// The host that has the volume in use, or is about to.
+    /// The host that is primary, or is about to be promoted.
     pub holder: Option<String>,
-    /// Hosts whose copies have every acknowledged write.
+    /// The hosts whose replicas have every acknowledged write.
     pub current: BTreeSet<String>,
-    /// The swarm that this was written in: `hive recover` raises it.
+    /// The swarm's epoch when this was written. `hive recover` raises it.
     pub epoch: u64,
 }
 
-/// What a host sees when it asks for a volume. Taken after the record was read.
+/// A host's view of the volume, observed after the record was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View<'a> {
     /// Short name of this host.
     pub me: &'a str,
     /// The epoch of the swarm that this host is in.
     pub epoch: u64,
-    /// How DRBD sees the other copy.
+    /// DRBD's connection to the peer.
     pub link: Link,
-    /// Whether this host's copy is up to date.
+    /// Whether this host's replica is `UpToDate`.
     pub up_to_date: bool,
-    /// Whether the peer's hived answered, after the record was read, that its DRBD is connected to this
-    /// host, that its copy is up to date, and that it is not in use there. Asked for after `recover` only.
+    /// Whether the peer confirmed that it is a connected, `UpToDate` secondary. It is queried only after `hive
+    /// recover`.
     pub peer_agrees: bool,
-    /// Whether it answered that its DRBD is connected to this host and its copy up to date, in use or not. Asked for while
-    /// one copy is not current, and before this host promotes.
+    /// Whether the peer confirmed that it is connected and `UpToDate`, in either role. It is queried while one replica
+    /// is not current, and before a promotion.
     pub peer_is_met: bool,
-    /// Whether the swarm calls the holder's machine down.
+    /// Whether the holder's node is down in the swarm.
     pub holder_down: bool,
 }
 
-/// How DRBD sees the other copy.
+/// DRBD's connection to the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Link {
-    /// Not at all.
+    /// There is none.
     Cut,
     /// Connected.
     Connected {
-        /// It is in use over there.
+        /// The peer is primary.
         primary: bool,
-        /// It is complete.
+        /// The peer's disk is `UpToDate`.
         up_to_date: bool,
     },
 }
@@ -106,7 +102,7 @@ impl From<&Peer> for Link {
     }
 }
 
-/// Why a host does not get a volume.
+/// Why a host does not get the lease.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Its copy lacks acknowledged writes.
@@ -114,25 +110,26 @@ pub enum Refusal {
         "the replica on {me} lacks writes that {current} has; it can be used once {current} is \
          back and the resync has finished"
     )]
+    /// Its replica lacks acknowledged writes.
     Stale {
         /// This host.
         me: String,
-        /// Those that have everything.
+        /// The hosts with a current replica.
         current: String,
     },
-    /// It is in use elsewhere.
+    /// The peer is primary.
     #[error("it is in use on {holder}")]
     InUse {
-        /// Where.
+        /// The peer.
         holder: String,
     },
-    /// Somebody else holds it, and might still use it.
+    /// Another host holds the lease, and may still write.
     #[error("{holder} holds the lease until its containers stop or the swarm marks it down")]
     Held {
-        /// Who.
+        /// That host.
         holder: String,
     },
-    /// The copy is incomplete.
+    /// Its replica is not `UpToDate`.
     #[error("the replica on {me} is not up to date yet")]
     Incomplete {
         /// This host.
@@ -143,23 +140,24 @@ pub enum Refusal {
         "the swarm was recovered since the volume was last used, so the newer replica is \
          unknown; it can be used once both replicas are connected and up to date"
     )]
+    /// The record is from before `hive recover`.
     Forgotten,
-    /// Others took over while this host was cut off.
+    /// Another host took over while this one was partitioned.
     #[error("{holder} has taken over: unacknowledged writes are discarded")]
     Overtaken {
-        /// Who.
+        /// That host.
         holder: String,
     },
 }
 
-/// The state in which `view.me` holds the volume, to be written before it promotes. Written anew even
-/// by who holds it already: a release that is still on its way is void then.
+/// The state in which `view.me` holds the lease, to be written before it promotes. The holder writes it too, which
+/// invalidates a release that is still in flight.
 ///
-/// DRBD 8.4 connects to whoever knows the secret. Where that may be a host that was replaced, writes are not known to reach
-/// the other copy, which is not current then until it is [admitted](admit).
+/// DRBD 8.4 accepts any peer that knows the secret, including a host that was replaced. Unless the peer has confirmed
+/// the connection, its replica is therefore no longer current until it is [admitted](admit).
 ///
 /// # Errors
-/// Somebody else may have it in use, or this copy may lack writes.
+/// Another host may be primary, or this replica may lack writes.
 pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
     let lease = &state.lease;
     let both = matches!(
@@ -182,7 +180,7 @@ pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
         if !both || !view.peer_agrees {
             return Err(Refusal::Forgotten);
         }
-        // Both have the same, so both have everything there is.
+        // The replicas are identical, so both have every write that exists.
         return Ok(state.changed(|next| {
             next.lease.current = next.copies().map(str::to_owned).collect();
             next.lease.holder = Some(view.me.to_owned());
@@ -196,7 +194,7 @@ pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
         });
     }
     match &lease.holder {
-        // A connected secondary doesn't use it, whoever holds it; DRBD keeps it from promoting later.
+        // A holder that is a connected secondary does not write, and DRBD keeps it from promoting later.
         Some(holder) if holder != view.me && !view.holder_down && view.link == Link::Cut => {
             Err(Refusal::Held {
                 holder: holder.clone(),
@@ -204,7 +202,7 @@ pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
         }
         _ => Ok(state.changed(|next| {
             next.lease.holder = Some(view.me.to_owned());
-            // Without sight of the peer, DRBD asks for the fence.
+            // Without a connection, the promotion calls the fence handler.
             if view.link != Link::Cut && !(both && view.peer_is_met) {
                 next.lease.current = BTreeSet::from([view.me.to_owned()]);
             }
@@ -212,10 +210,10 @@ pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
     }
 }
 
-/// The state after which the copy of `me` is the only one with all writes: when Raft has it, I/O may go on.
+/// The state in which only the replica on `me` is current. I/O may resume once it is written.
 ///
 /// # Errors
-/// Others were faster, or Raft may have forgotten that they were.
+/// Another host has taken over, or Raft may have forgotten that one has.
 pub fn fence(state: &State, me: &str, epoch: u64) -> Result<State, Refusal> {
     let lease = &state.lease;
     if lease.epoch != epoch {
@@ -236,9 +234,8 @@ pub fn fence(state: &State, me: &str, epoch: u64) -> Result<State, Refusal> {
     }
 }
 
-/// The state in which the copy of `view.me` is the only one with all writes, since the peer is connected and its copy is not
-/// up to date: its disk failed, or it is being filled. Whoever has the volume in use, the peer's copy lacks what is
-/// written now, and DRBD does not ask for a [`fence`] while it sees the peer.
+/// The state in which only the replica on `view.me` is current, if the peer is connected but diskless or resyncing.
+/// Such a peer misses writes, and DRBD calls no [`fence`] handler while it is connected.
 pub fn discount(state: &State, view: &View<'_>) -> Option<State> {
     let lease = &state.lease;
     let lacks = matches!(
@@ -253,10 +250,10 @@ pub fn discount(state: &State, view: &View<'_>) -> Option<State> {
         .then(|| state.changed(|next| next.lease.current = BTreeSet::from([view.me.to_owned()])))
 }
 
-/// The state in which both copies are current, if that is true and not written yet. The peer says so itself, as for
-/// [`acquire`].
+/// The state in which both replicas are current, if they are and the record does not say so yet. The peer must confirm
+/// the connection, as for [`acquire`].
 ///
-/// `view` must be newer than `state`: see the head of this module.
+/// `view` must be newer than `state`.
 pub fn admit(state: &State, view: &View<'_>) -> Option<State> {
     let lease = &state.lease;
     let complete = view.up_to_date
@@ -274,18 +271,17 @@ pub fn admit(state: &State, view: &View<'_>) -> Option<State> {
         .then(|| state.changed(|next| next.lease.current = all))
 }
 
-/// The state in which nobody holds the volume, if `me` held it. To be written after it demoted.
+/// The state without a holder, if `me` is the holder. To be written after its demotion.
 pub fn release(state: &State, me: &str) -> Option<State> {
     let holds = state.lease.holder.as_deref() == Some(me);
     holds.then(|| state.changed(|next| next.lease.holder = None))
 }
 
-/// Whether the frozen I/O of `me` never goes on, because others took over while it was cut off. The
-/// machine has to start anew then, for processes that wait for such I/O can't be ended; nothing that
-/// was acknowledged is lost by it.
+/// Whether the suspended I/O of `me` can never resume, because another host took over. None of that I/O was
+/// acknowledged.
 ///
-/// `refused` says that DRBD of both hosts met and did not connect, because the other has the newer data
-/// or is in use, too. That tells who is overtaken if Raft forgot it.
+/// `refused` means that DRBD refused the connection because the peer has newer data or is primary too, which decides it
+/// if Raft has forgotten the takeover.
 pub fn overtaken(state: &State, me: &str, epoch: u64, refused: bool) -> bool {
     match fence(state, me, epoch) {
         Err(Refusal::Overtaken { .. } | Refusal::Stale { .. }) => true,
@@ -294,8 +290,7 @@ pub fn overtaken(state: &State, me: &str, epoch: u64, refused: bool) -> bool {
     }
 }
 
-/// Whether what only the copy of `me` has is void, so that it may be overwritten by the peer's copy
-/// even if DRBD finds that both went their own way.
+/// Whether the writes that only the replica on `me` has may be discarded, even after a split brain.
 pub fn void(state: &State, me: &str, epoch: u64) -> bool {
     let lease = &state.lease;
     lease.epoch == epoch && !lease.current.is_empty() && !lease.current.contains(me)

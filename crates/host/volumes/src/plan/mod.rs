@@ -1,6 +1,5 @@
-//! What `hive build-volumes` does: the volumes that the inventory wants against those that the swarm
-//! knows, as changes of records. Made from values only, so that it can be shown, and tested, without a
-//! host. If anything is refused, nothing is done.
+//! Plans `hive build-volumes`: the changes of records that give the swarm the inventory's volumes. If any volume is
+//! refused, nothing is changed.
 
 mod change;
 mod create;
@@ -32,18 +31,18 @@ pub struct Wanted {
     pub file_system: String,
     /// The device id.
     pub id: u16,
-    /// Short names of hosts without a copy.
+    /// The short names of the hosts that must not have a replica.
     pub diskless: BTreeSet<String>,
     /// The volume group, when it is not the site's.
     pub group: Option<String>,
 }
 
-/// The hives of a stage.
+/// The swarm nodes of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Site {
-    /// How copies are kept.
+    /// The DRBD version.
     pub module: Module,
-    /// What a side without a majority does.
+    /// What DRBD 9 does without quorum.
     pub on_no_quorum: OnNoQuorum,
     /// Name of the config with the peers' secret.
     pub secret: String,
@@ -51,7 +50,7 @@ pub struct Site {
     pub hosts: BTreeMap<String, Hive>,
 }
 
-/// A hive.
+/// A swarm node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Hive {
     /// Hives of one zone (a rack, a room) are likely to fail together.
@@ -71,7 +70,7 @@ pub struct Disk {
     pub bytes: Option<u64>,
 }
 
-/// What there is.
+/// The present state of the stage.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct There {
     /// The records of the swarm.
@@ -84,7 +83,7 @@ pub struct There {
     pub told: BTreeMap<String, Told>,
 }
 
-/// What the hosts of the inventory tell of a volume; those that say nothing are in no list.
+/// What the inventory's hosts report of a volume. A host without a report is in no list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Told {
     /// Hosts whose copy is up to date.
@@ -99,7 +98,7 @@ pub struct Told {
     pub old: BTreeSet<String>,
 }
 
-/// What is asked for.
+/// The options of the command.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Request {
     /// Only these volumes; `None`: all.

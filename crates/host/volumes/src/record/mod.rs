@@ -1,8 +1,7 @@
-//! What the swarm's Raft knows of a volume: what never changes, and what does.
+//! A volume's record in the swarm's Raft store.
 //!
-//! Docker's configs are the only documents in Raft that are free to use. The data of a config can't
-//! be changed, its labels can, with a version that makes each change a compare-and-swap. So the
-//! [`Identity`] is the data and the [`State`] a label; [`document`] has the format.
+//! It is a Docker config, whose data is immutable and whose labels are updated by compare-and-swap. The [`Identity`] is
+//! therefore the data, and the [`State`] a label. [`document`] has the format.
 
 pub mod document;
 
@@ -14,17 +13,17 @@ use crate::file_system::FileSystem;
 use crate::lease::Lease;
 use crate::name::VolumeName;
 
-/// How copies are kept.
+/// The DRBD version that replicates a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Module {
-    /// DRBD 9: all hives see each other, and a majority of them decides.
+    /// DRBD 9: all nodes are connected, and DRBD has its own quorum.
     Drbd9,
-    /// DRBD 8.4 of Debian's kernel: two copies on two hives, and Raft decides.
+    /// DRBD 8.4 of Debian's kernel: two replicas, and a [lease](crate::lease) in Raft.
     Drbd84,
 }
 
-/// What never changes in the life of a volume.
+/// The immutable part of a record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
@@ -32,8 +31,8 @@ pub struct Identity {
     pub version: u32,
     /// Name of the docker volume, the resource and the logical volume.
     pub name: VolumeName,
-    /// Told apart from an earlier volume of the same name by this, 16 hex digits made at random.
-    /// Logical volumes carry it as a tag.
+    /// The instance ID: 16 random hex digits that distinguish it from an earlier volume of the same name. Its logical
+    /// volumes have it as a tag.
     pub birthmark: String,
     /// Minor number of `/dev/drbdN`, 1 to 255; the TCP port is 7000 above it.
     pub id: u8,
@@ -43,36 +42,36 @@ pub struct Identity {
     pub group: String,
     /// The thin pool in it.
     pub pool: String,
-    /// How copies are kept.
+    /// The DRBD version.
     pub module: Module,
-    /// For how many peers the meta data has room.
+    /// The number of peers that DRBD's metadata has bitmaps for.
     pub peers: u8,
-    /// Name of the config that holds the secret by which hosts know each other.
+    /// The name of the config with DRBD's shared secret.
     pub secret: String,
 }
 
-/// What changes.
+/// The mutable part of a record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct State {
-    /// One more with each change, so that no two states are alike and no change is without effect.
+    /// The revision. Each change raises it, so that every compare-and-swap takes effect.
     pub turn: u64,
-    /// Bytes of the device; never less than before.
+    /// The device's size in bytes. It never decreases.
     pub size: u64,
     /// What a device without quorum does with reads and writes.
     pub on_no_quorum: OnNoQuorum,
-    /// Every host that ever had a part, by its short name.
+    /// The present and former members, by short name.
     pub hosts: BTreeMap<String, Part>,
-    /// Whether it has content already.
+    /// The progress of initialization.
     pub birth: Birth,
     /// Who may write, with [`Module::Drbd84`] only.
     pub lease: Lease,
-    /// It is being removed; hosts that have nothing of it any more.
+    /// Set while the volume is being removed: the hosts that have finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<BTreeSet<String>>,
 }
 
-/// What happens to reads and writes on the side that lost the majority (drbd.conf(5), DRBD 9).
+/// What DRBD 9 does with I/O on a host without quorum (drbd.conf(5)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnNoQuorum {
@@ -83,23 +82,22 @@ pub enum OnNoQuorum {
     SuspendIo,
 }
 
-/// A host's part in a volume.
+/// A host's membership in a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Part {
-    /// DRBD's number of the host, 0 to 15. Meta data on all hosts refer to it, so it is never given
-    /// to another host while the volume lives.
+    /// DRBD's node ID, 0 to 15. The metadata on all hosts refers to it, so it is never given to another host.
     pub node_id: u8,
-    /// What it keeps.
+    /// Whether it has a replica.
     pub kind: PartKind,
-    /// Another number each time that it takes part again: the others had forgotten what its copy lacked, so it has to be
-    /// made anew. 0: it never left.
+    /// Changes whenever the host's replica must be recreated, because the peers no longer track what it lacks. It is 0
+    /// for an original member.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub back: u64,
 }
 
 impl Part {
-    /// Of a host that never left.
+    /// The membership of an original member.
     pub fn new(node_id: u8, kind: PartKind) -> Self {
         Self {
             node_id,
@@ -108,7 +106,7 @@ impl Part {
         }
     }
 
-    /// LVM's tag on a copy that was made since the host came back.
+    /// The LVM tag of a replica that was created since [`Self::back`] last changed.
     pub fn tag(self) -> Option<String> {
         (self.back > 0).then(|| format!("hive.back.{}", self.back))
     }
@@ -119,30 +117,29 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// What a host keeps of a volume.
+/// The kind of a membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PartKind {
-    /// A copy.
+    /// The host has a replica.
     Copy,
-    /// No copy; it can use the volume over the network, and counts for the majority.
+    /// The host uses the volume over the network, and counts for quorum.
     Diskless,
-    /// It was removed from the site; its number is not given to others.
+    /// The host was removed. Its node ID stays reserved.
     Gone,
 }
 
-/// How far a volume was born. A step is never taken back, so a volume is formatted once in its life,
-/// whoever is replaced.
+/// The progress of initialization. It never goes back, so a volume is formatted only once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub enum Birth {
-    /// No copy has a generation yet.
+    /// No replica has a data generation yet.
     Unborn,
-    /// This host gives all copies their first generation.
+    /// This host is creating the first data generation.
     Minting(String),
-    /// The copies are the same, and empty.
+    /// The replicas are identical and empty.
     Minted,
-    /// This host makes the file system.
+    /// This host is creating the file system.
     Formatting(String),
     /// It can be used, and is never formatted again.
     Formatted,
@@ -151,9 +148,9 @@ pub enum Birth {
 /// A volume, with the version at which it was read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// What never changes.
+    /// The immutable part.
     pub identity: Identity,
-    /// What does.
+    /// The mutable part.
     pub state: State,
     /// Docker's id of the config.
     pub config: String,
@@ -162,7 +159,7 @@ pub struct Record {
 }
 
 impl State {
-    /// Hosts with a part, without those that are gone.
+    /// The members, without former ones.
     pub fn present(&self) -> impl Iterator<Item = (&str, Part)> {
         let hosts = self.hosts.iter();
         hosts
@@ -170,14 +167,14 @@ impl State {
             .map(|(host, part)| (host.as_str(), *part))
     }
 
-    /// Hosts that keep a copy.
+    /// The hosts with a replica.
     pub fn copies(&self) -> impl Iterator<Item = &str> {
         self.present()
             .filter(|(_, part)| part.kind == PartKind::Copy)
             .map(|(host, _)| host)
     }
 
-    /// The part of a host, if it has one.
+    /// The membership of a host, if it is a member.
     pub fn part(&self, host: &str) -> Option<Part> {
         self.hosts
             .get(host)
@@ -190,7 +187,7 @@ impl State {
         matches!(self.birth, Birth::Minted | Birth::Formatting(_)) && self.removal.is_none()
     }
 
-    /// The lowest number that no host ever had.
+    /// The lowest node ID that was never used.
     pub fn free_node_id(&self) -> Option<u8> {
         let taken: BTreeSet<u8> = self.hosts.values().map(|part| part.node_id).collect();
         (0..=HIGHEST_NODE_ID).find(|id| !taken.contains(id))
@@ -229,7 +226,7 @@ impl Identity {
         crate::room::below(size, self.peers)
     }
 
-    /// Bytes that DRBD keeps notes in, behind a device of `size` bytes, at the most.
+    /// The most bytes that DRBD's metadata takes behind a device of `size` bytes.
     pub fn notes(&self, size: u64) -> u64 {
         self.backing_size(size) - size
     }

@@ -1,4 +1,4 @@
-//! What a host sees of a volume: DRBD's own words, made into types.
+//! DRBD's state of a resource, parsed into types.
 
 pub mod half_agreed;
 pub mod history;
@@ -14,26 +14,26 @@ use serde::{Deserialize, Serialize};
 /// A resource that is up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
-    /// Whether it is in use on this host.
+    /// Whether this host is primary.
     pub primary: bool,
-    /// This host's copy.
+    /// The state of this host's disk.
     pub disk: DiskState,
-    /// All I/O waits.
+    /// Whether I/O is suspended.
     pub suspended: bool,
-    /// Whether this host is with the majority; always, with DRBD 8.4.
+    /// Whether this host has quorum; always true with DRBD 8.4.
     pub quorum: bool,
     /// The other hosts, by short name.
     pub peers: BTreeMap<String, Peer>,
 }
 
 impl Resource {
-    /// The other host that uses it, if there is one.
+    /// The peer that is primary.
     pub fn user(&self) -> Option<&str> {
         let mut users = self.peers.iter().filter(|(_, peer)| peer.primary);
         users.next().map(|(host, _)| host.as_str())
     }
 
-    /// Hosts with which this copy is finding out what differs; none for one that is to be filled anyway.
+    /// The peers with which this replica is exchanging bitmaps; none if it is inconsistent anyway.
     pub fn agreeing_with(&self) -> impl Iterator<Item = &str> {
         use DiskState::{Consistent, Outdated, UpToDate};
         let counts = [Outdated, Consistent, UpToDate].contains(&self.disk);
@@ -45,74 +45,74 @@ impl Resource {
     }
 }
 
-/// Another host, as DRBD sees it.
+/// A peer, as DRBD reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// How the two speak.
+    /// The connection and replication state.
     pub connection: Connection,
-    /// Whether it is in use there.
+    /// Whether the peer is primary.
     pub primary: bool,
-    /// The copy there.
+    /// The state of the peer's disk.
     pub disk: DiskState,
-    /// Bytes that differ, as far as is known.
+    /// The bytes that are known to be out of sync.
     pub out_of_sync: u64,
-    /// KiB of data, both ways, since the two connected; with 8.4, which counts on over connections, always 0.
+    /// The KiB sent and received over this connection. It is 0 with DRBD 8.4, whose counters span connections.
     pub carried: u64,
 }
 
-/// How two hosts speak.
+/// The connection and replication state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Connection {
-    /// Not, until somebody says so: they did not agree whose data is newer, or on the secret.
+    /// Disconnected until a command connects, as after a split brain or a mismatched secret.
     StandAlone,
-    /// Not yet, or not any more; they keep trying.
+    /// Disconnected, and trying to connect.
     Trying,
-    /// They are finding out what differs; bitmaps are on their way.
+    /// Exchanging bitmaps before a resync.
     Agreeing,
-    /// Nothing else goes on.
+    /// Connected, without a resync or verify.
     Connected,
-    /// This copy fills the other.
+    /// Resyncing to the peer.
     SyncSource,
-    /// The other fills this copy.
+    /// Resyncing from the peer.
     SyncTarget,
-    /// The copies are being compared.
+    /// Running an online verify.
     Verifying,
 }
 
 impl Connection {
-    /// Whether they speak.
+    /// Whether the hosts are connected.
     pub fn is_up(self) -> bool {
         !matches!(self, Self::StandAlone | Self::Trying)
     }
 }
 
-/// What a copy is worth (drbdsetup(8), "disk states").
+/// The state of a disk (drbdsetup(8), "disk states").
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum DiskState {
-    /// None.
+    /// No disk is attached.
     Diskless,
     /// It is being attached.
     Attaching,
-    /// It is being let go.
+    /// It is being detached.
     Detaching,
     /// It failed.
     Failed,
-    /// It is being compared with the others.
+    /// Its data generation is being compared with the peers'.
     Negotiating,
-    /// It is no whole copy: new, or being filled.
+    /// It holds no usable data: it is new, or resyncing.
     Inconsistent,
-    /// Whole, and old.
+    /// It is consistent, but may lack writes.
     Outdated,
-    /// Nothing is known of it.
+    /// The peer is not connected.
     Unknown,
-    /// Whole; whether it is old is not known.
+    /// It is consistent, and DRBD does not know whether it is outdated.
     Consistent,
-    /// Whole and new.
+    /// It is consistent and has all writes.
     UpToDate,
 }
 
 impl DiskState {
-    /// By DRBD's word.
+    /// Parses DRBD's name of a state.
     pub fn named(word: &str) -> Option<Self> {
         Some(match word {
             "Diskless" => Self::Diskless,
@@ -130,26 +130,26 @@ impl DiskState {
     }
 }
 
-/// DRBD said something that this release does not know.
+/// DRBD's status cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum SeenError {
-    /// A word.
+    /// An unknown state.
     #[error("DRBD says {word:?} of {of}, which this version of hive does not know")]
     Word {
-        /// What was being told.
+        /// What it is the state of.
         of: &'static str,
-        /// The word.
+        /// Its name.
         word: String,
     },
-    /// A whole answer.
+    /// Invalid JSON.
     #[error("cannot parse the output of `drbdsetup status --json`")]
     Json(#[from] serde_json::Error),
-    /// A line.
+    /// An invalid line of `/proc/drbd`.
     #[error("cannot parse a line of /proc/drbd: {0:?}")]
     Line(String),
 }
 
-/// By DRBD's words for connection states of both generations and for replication states of DRBD 9.
+/// Parses a connection state of DRBD 8.4 or 9, or a replication state of DRBD 9.
 fn connection(word: &str) -> Result<Connection, SeenError> {
     Ok(match word {
         "StandAlone" | "Disconnecting" => Connection::StandAlone,

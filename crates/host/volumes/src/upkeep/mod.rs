@@ -1,19 +1,19 @@
-//! The next step on the way from what a host has of a volume to what the swarm's record wants.
+//! Reconciliation: the next step from a host's state of a volume towards the swarm's record.
 //!
-//! Whoever drives this reads the record, *then* looks at the host, calls [`next`] and does what it says,
-//! again and again. Every step can be cut off anywhere and is found half done by the next look. The
-//! order is the point: all copies are connected before one host mints their first generation; a host
-//! formats only while it is primary, at a version of the record that it read after it was promoted; a
-//! logical volume gets meta data only while it carries the mark of a blank one, so a copy whose meta
-//! data can't be read is never taken for new; what has data is removed only when the record says that
-//! the volume is being removed.
+//! The caller reads the record, *then* observes the host, executes one step, and repeats. A step may be interrupted
+//! anywhere; the next observation shows what is left of it. The order of the steps gives these guarantees:
+//!
+//! - All replicas are connected before one host creates their first data generation.
+//! - A host formats only as primary, using a record that it read after its promotion.
+//! - Metadata is created only on a logical volume tagged [`BLANK`], so unreadable metadata never passes for new.
+//! - Data is removed only if the record says that the volume is being removed.
 
-mod birth;
-mod copies;
-mod left_out;
+mod initialization;
+mod non_member;
 mod removal;
+mod replica;
 
-pub use copies::{is_attached, is_made, released, spares};
+pub use replica::{is_attached, is_made, released, spares};
 
 use std::fmt;
 
@@ -21,12 +21,12 @@ use crate::lease::{self, Link, View};
 use crate::record::{Birth, PartKind, Record, State};
 use crate::seen::Resource;
 
-/// What a host has of a volume, looked up after the record was read.
+/// A host's state of a volume, observed after the record was read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seen {
     /// The logical volume of that name in the record's group.
     pub backing: Option<Backing>,
-    /// LVM knows no such group: its disk is gone, or still to come.
+    /// The volume group does not exist: its disk is missing or not ready yet.
     pub no_group: bool,
     /// The text of the resource file.
     pub file: Option<String>,
@@ -38,22 +38,17 @@ pub struct Seen {
     pub mount: Option<Mount>,
     /// Containers that use it, or are about to.
     pub users: usize,
-    /// Docker's volume of that name.
+    /// The Docker volume of that name.
     pub docker: DockerVolume,
-    /// A peer towards which this host has had marks for long (see [`LeftOver`](crate::seen::left_over::LeftOver)) that
-    /// an online verify did not find: they are of a resync, or the peer itself has none. If the peer uses the volume, it
-    /// has said that it can do without this host for a moment. If another host does, it, the peer and this host count
-    /// nothing else between them, so that the marks are of blocks that are the same. If this host does, only it counts
-    /// them, and it can do without the peer for a moment.
+    /// A peer with [leftover](crate::seen::left_over::LeftOver) out-of-sync blocks that [may be
+    /// cleared](crate::peers::may_clear_out_of_sync).
     pub left_over: Option<String>,
-    /// A peer that does not use the volume and is to fill this copy, for which nothing has come for long (see
-    /// [`Standstill`](crate::seen::standstill::Standstill)).
+    /// A secondary from which this replica's resync is [stalled](crate::seen::standstill::Standstill).
     pub stands_still: Option<String>,
-    /// This copy is being filled, and nothing has come yet.
+    /// This replica is resyncing, and has received no data yet.
     pub nothing_came: bool,
-    /// A peer with which this copy does not come to agree on what differs, for one of the two waits and the other does not
-    /// (see [`HalfAgreed`](crate::seen::half_agreed::HalfAgreed)). The peer's copy is whole, and whoever uses the volume
-    /// has said that it can do without this host for a moment.
+    /// A peer with which the bitmap exchange is [stalled](crate::peers::stalled_bitmap_exchange), so that this replica
+    /// must be recreated.
     pub half_agreed: Option<String>,
 }
 
@@ -64,43 +59,43 @@ pub struct Backing {
     pub bytes: u64,
     /// LVM's tags on it.
     pub tags: Vec<String>,
-    /// Whether there is a device of it.
+    /// Whether it has a device.
     pub active: bool,
 }
 
-/// The tag of a logical volume that has had no meta data yet, or whose copy is made anew. It comes with the volume, in
-/// one step of LVM, or before the copy is let go of, and goes when the meta data are written.
+/// The tag of a logical volume that needs new metadata. It is set when the volume is created, in the same LVM command,
+/// or before a replica is discarded, and is removed once the metadata is written.
 pub const BLANK: &str = "hive.blank";
 
 /// A mounted file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mount {
-    /// Bytes of the device when the file system was last made as large as it.
+    /// The device's size in bytes when the file system was last grown.
     pub grown_to: u64,
 }
 
-/// What docker has under the volume's name on this host.
+/// What Docker has under the volume's name on this host.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum DockerVolume {
     /// Nothing.
     #[default]
     Absent,
-    /// Ours.
+    /// A volume of hive's driver.
     Ours,
-    /// One of another driver.
+    /// A volume of this other driver.
     Foreign(String),
 }
 
-/// What is the same for all volumes of a host.
+/// The context of a decision: this host, the swarm and the peer.
 #[derive(Debug, Clone, Copy)]
 pub struct Here<'a> {
     /// Short name of this host.
     pub me: &'a str,
     /// The epoch of the swarm.
     pub epoch: u64,
-    /// The resource file as it should be.
+    /// The wanted resource file.
     pub file: &'a str,
-    /// A host with a part, of which this host's seed has no address.
+    /// A member for which this host's seed has no address.
     pub stranger: Option<&'a str>,
     /// As in [`View::peer_agrees`].
     pub peer_agrees: bool,
@@ -125,50 +120,48 @@ pub enum Step {
         /// Its bytes from then on.
         bytes: u64,
     },
-    /// `drbdadm create-md --force`, then take [`BLANK`] away.
+    /// `drbdadm create-md --force`, then remove [`BLANK`].
     CreateMetaData,
-    /// Write the resource file, mode 0600, by a rename. If the resource is up, `drbdadm adjust` belongs to it, and the file
-    /// has another text until that is done: DRBD 8.4 does not tell by which addresses it goes, and neither tells all options.
+    /// Replace the resource file, with mode 0600. If the resource is up, this includes `drbdadm adjust`, and the file
+    /// differs from the wanted one until that has succeeded, since DRBD does not report all options in effect.
     WriteFile,
-    /// `drbdadm adjust`: up, attached, connected, as the file says.
+    /// `drbdadm adjust`, which attaches and connects as the file says.
     Adjust,
-    /// `drbdadm adjust`, for a connection of DRBD 9 that was given up.
+    /// `drbdadm adjust`, for a `StandAlone` connection of DRBD 9.
     ConnectAgain,
-    /// `drbdadm connect --discard-my-data`: what only this copy has is void.
+    /// `drbdadm connect --discard-my-data`.
     ConnectAndDiscard,
-    /// `drbdadm disconnect NAME:PEER`, then `drbdadm connect`. Of copies that are both whole and of one generation DRBD
-    /// forgets what is marked; a copy that is being filled is filled on.
+    /// `drbdadm disconnect NAME:PEER`, then `drbdadm connect`. DRBD drops the out-of-sync bits between `UpToDate`
+    /// replicas of one generation, and continues a resync.
     ConnectAnew {
         /// The peer.
         peer: String,
-        /// What is mended by it.
+        /// The problem that this fixes.
         against: Against,
     },
-    /// `drbdsetup invalidate --reset-bitmap=no`: this copy gets the marked blocks of a peer's.
+    /// `drbdsetup invalidate --reset-bitmap=no`: resync the out-of-sync blocks from a peer.
     FillMarked {
         /// The peer.
         peer: String,
     },
-    /// `drbdsetup invalidate-remote --reset-bitmap=no`: a peer's copy gets the marked blocks of this one's.
+    /// `drbdsetup invalidate-remote --reset-bitmap=no`: resync the out-of-sync blocks to a peer.
     GiveMarked {
         /// The peer.
         peer: String,
     },
-    /// [`BLANK`] on the logical volume, then `drbdadm down`: this copy gets new meta data, and all of another's blocks.
+    /// Tag the logical volume [`BLANK`], then `drbdadm down`. The replica gets new metadata and a full resync.
     MakeAnew,
     /// `drbdadm new-current-uuid --clear-bitmap NAME/0`.
     Mint,
-    /// `drbdadm primary`. With DRBD 8.4 first write [`lease::acquire`] at a version read just now, each
-    /// time: a release that is still on its way is void then.
+    /// `drbdadm primary`. With DRBD 8.4, first write [`lease::acquire`] at a version read just now.
     Promote,
-    /// Three steps in one, since a file system that is half made looks like a whole one: write
-    /// [`Birth::Formatting`](crate::record::Birth::Formatting) at a version read just now, `mkfs`, write
-    /// [`Birth::Formatted`](crate::record::Birth::Formatted). Only while primary.
+    /// Write [`Birth::Formatting`] at a version read just now, run `mkfs`, and write [`Birth::Formatted`]. It is one
+    /// step, since a partial file system looks like a complete one. The host must be primary.
     Format,
     /// `drbdadm secondary`.
     Demote,
-    /// `drbdadm -- --assume-clean resize`: what is new of a thin volume is zero everywhere, and what DRBD's meta data
-    /// were is made so. Only while this host or another one is primary.
+    /// `drbdadm -- --assume-clean resize`. The new part of a thin volume is zero on all hosts, and the former metadata
+    /// area is zeroed. One host must be primary.
     Resize,
     /// `xfs_growfs` or `resize2fs`.
     GrowFileSystem,
@@ -184,29 +177,29 @@ pub enum Step {
     RemoveFile,
     /// Write this state, at the version of the record that was read.
     Write(Box<State>),
-    /// Delete the config: no host has anything of the volume.
+    /// Delete the record, once all hosts have removed the volume.
     Forget,
 }
 
-/// What a new connection mends.
+/// The problem that reconnecting fixes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Against {
-    /// Marks that a resync left over, of blocks that are the same.
+    /// Out-of-sync bits that a resync left on identical blocks.
     Marks,
-    /// A resync that stands still.
+    /// A stalled resync.
     Standstill,
 }
 
-/// What is to be done.
+/// The result of [`next`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// This, and then look again.
+    /// This step, then observe again.
     Do(Step),
-    /// Nothing here; others have to do something first. Why, in words.
+    /// Another host must act first, for this reason.
     Wait(String),
-    /// A person has to decide or to mend something. Why and how, in words.
+    /// The operator must act. The message has the cause and the next step.
     Stuck(String),
-    /// Nothing: all is as it should be.
+    /// The volume is reconciled.
     Settled,
 }
 
@@ -216,49 +209,49 @@ pub fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
         return removal::next(record, here, seen);
     }
     let Some(part) = record.state.part(here.me) else {
-        return left_out::next(record, here, seen);
+        return non_member::next(record, here, seen);
     };
     let steps = [
-        copies::release,
-        copies::backing,
-        copies::up,
-        copies::half_agreed,
-        copies::connections,
-        copies::standstill,
-        copies::lease,
-        birth::next,
-        // What is behind the file system is written to when the device grows, so it fills its device first.
-        copies::file_system_size,
-        copies::device_size,
-        copies::idle,
-        copies::left_over,
+        replica::release,
+        replica::backing,
+        replica::up,
+        replica::half_agreed,
+        replica::connections,
+        replica::standstill,
+        replica::lease,
+        initialization::next,
+        // Growing the device zeroes the area behind the file system, so that must fill its device first.
+        replica::file_system_size,
+        replica::device_size,
+        replica::idle,
+        replica::left_over,
         docker,
     ];
     let chosen = match part.kind {
         PartKind::Copy => &steps[..],
-        // No copy, so nothing to make or to fill.
+        // A diskless member has no logical volume.
         PartKind::Diskless | PartKind::Gone => &[
-            copies::up,
-            copies::connections,
-            birth::wait,
-            copies::file_system_size,
-            copies::idle,
+            replica::up,
+            replica::connections,
+            initialization::wait,
+            replica::file_system_size,
+            replica::idle,
             docker,
         ][..],
     };
-    let stranger = stranger(record, here);
-    // A volume that is not born yet waits for all its hosts.
+    let unknown_member = unknown_member(record, here);
+    // Initialization needs all members.
     if record.state.birth != Birth::Formatted
-        && let Some(stuck) = stranger
+        && let Some(stuck) = unknown_member
     {
         return stuck;
     }
     let mut steps = chosen.iter();
     let next = steps.find_map(|step| step(record, here, seen));
-    next.or(stranger).unwrap_or(Next::Settled)
+    next.or(unknown_member).unwrap_or(Next::Settled)
 }
 
-fn stranger(record: &Record, here: &Here<'_>) -> Option<Next> {
+fn unknown_member(record: &Record, here: &Here<'_>) -> Option<Next> {
     let (host, name) = (here.stranger?, &record.identity.name);
     Some(Next::Stuck(format!(
         "{host} is a member of volume {name}, but the seed of {} has no address for it; if \
@@ -268,7 +261,7 @@ fn stranger(record: &Record, here: &Here<'_>) -> Option<Next> {
     )))
 }
 
-/// Of a host whose [disk](Seen::no_group) is not there.
+/// The message of a host whose [volume group is missing](Seen::no_group).
 fn no_group(record: &Record, here: &Here<'_>) -> String {
     format!(
         "volume group {} is missing on {}: its disk is absent or not ready yet",
@@ -289,14 +282,14 @@ fn docker(record: &Record, _: &Here<'_>, seen: &Seen) -> Option<Next> {
     }
 }
 
-/// How the lease's protocol sees a host with a copy; `None` while the resource is down.
+/// The lease protocol's view of a host with a replica; `None` while the resource is down.
 pub fn view<'a>(record: &Record, here: &Here<'a>, seen: &Seen) -> Option<View<'a>> {
     let resource = seen.resource.as_ref()?;
     let peer = record.state.copies().find(|host| *host != here.me);
     let peer = peer.and_then(|peer| resource.peers.get(peer));
     let link = peer.map_or(Link::Cut, Link::from);
-    // A copy that came up without sight of its peer calls itself consistent, since DRBD can't know whether
-    // it is old. Raft knows, and the fence that goes with a promotion makes it up to date.
+    // A replica that came up without its peer is only `Consistent`, since DRBD cannot know whether it is outdated.
+    // Raft knows, and the fence of the promotion makes it `UpToDate`.
     let by_raft = resource.disk == crate::seen::DiskState::Consistent
         && link == Link::Cut
         && record.state.lease.current.contains(here.me);
@@ -311,7 +304,7 @@ pub fn view<'a>(record: &Record, here: &Here<'a>, seen: &Seen) -> Option<View<'a
     })
 }
 
-/// Whether the machine has to start anew, because others took over while it was cut off.
+/// Whether this host is a suspended primary from which another host has taken over.
 pub fn must_restart(record: &Record, here: &Here<'_>, seen: &Seen) -> bool {
     use crate::record::Module;
     use crate::seen::Connection;
@@ -327,7 +320,7 @@ pub fn must_restart(record: &Record, here: &Here<'_>, seen: &Seen) -> bool {
 }
 
 impl fmt::Display for Step {
-    /// What a person sees while it is done.
+    /// The progress message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = match self {
             Self::CreateBacking { .. } => "creating the logical volume",

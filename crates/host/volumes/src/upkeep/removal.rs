@@ -1,16 +1,16 @@
-//! Taking a volume away: what uses it first, what it is made of last, and the record when no host has
-//! anything of it any more. A host that was off meanwhile finds the record, and does the same.
+//! Removal of a volume: its users first, then its storage, and the record once every host is done. A host that was off
+//! finds the record when it returns, and does the same.
 
-use super::{Backing, DockerVolume, Here, Next, Seen, Step, left_out, no_group};
+use super::{Backing, DockerVolume, Here, Next, Seen, Step, no_group, non_member};
 use crate::record::Record;
 
 /// The next step of removal.
 pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     let identity = &record.identity;
     if record.state.part(here.me).is_none() {
-        return match left_out::next(record, here, seen) {
+        return match non_member::next(record, here, seen) {
             Next::Settled | Next::Stuck(_) => forget(record).unwrap_or(Next::Settled),
-            lets_go => lets_go,
+            step => step,
         };
     }
     if seen.mount.is_some() || seen.users > 0 {
@@ -36,7 +36,7 @@ pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     if seen.backing.as_ref().is_some_and(ours) {
         return Next::Do(Step::RemoveBacking);
     }
-    // A copy that nobody knows of any more would be in the way of the next volume of that name.
+    // A replica without a record would conflict with the next volume of that name.
     if seen.no_group {
         return Next::Wait(format!(
             "{}; if it is permanently lost, remove the volume again with `--lost {}`",

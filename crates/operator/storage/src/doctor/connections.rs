@@ -1,10 +1,10 @@
-//! Hosts that do not see each other, or of which one only thinks so.
+//! `StandAlone` and one-sided connections, and split brains.
 
 use super::Case;
 use super::findings::{Finding, Situation, Step};
 use crate::status::is_up;
 
-/// A side that gave up. DRBD does when both have writes that the other lacks, or somebody told it to.
+/// `StandAlone` connections, which follow a split brain or `drbdadm disconnect`.
 pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (host, resource) in case.resources() {
@@ -41,7 +41,7 @@ pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Both gave up.
+/// Both ends are `StandAlone`.
 fn split_brain(case: &Case<'_>, host: &str, peer: &str) -> Finding {
     let what = format!(
         "{host} and {peer} gave up connecting: each has writes that the other lacks (split brain)"
@@ -73,8 +73,8 @@ fn discard(case: &Case<'_>, keeps: &str, loses: &str) -> Vec<Step> {
     ]
 }
 
-/// How `drbdadm` on a host calls its connection to a peer. In a mesh the resource's name is all connections of it:
-/// connecting them fails for those that stand, and disconnecting them would take the host's quorum.
+/// The name of a host's connection to a peer for `drbdadm`. With several peers the resource's name means all of them:
+/// connecting would fail for those that are up, and disconnecting would cost the host its quorum.
 pub(super) fn link(case: &Case<'_>, host: &str, peer: &str) -> String {
     match case.resource(host) {
         Some(resource) if resource.peers.len() > 1 => format!("{}:{peer}", case.name),
@@ -82,7 +82,7 @@ pub(super) fn link(case: &Case<'_>, host: &str, peer: &str) -> String {
     }
 }
 
-/// Whose writes count: by the swarm's record, or else where it is in use.
+/// The host whose writes are kept: by the swarm's record, or else the primary, or else the one with quorum.
 fn keeper<'h>(case: &Case<'_>, host: &'h str, peer: &'h str) -> Option<&'h str> {
     let one_of = |is: &dyn Fn(&str) -> bool| match (is(host), is(peer)) {
         (true, false) => Some(host),
@@ -98,7 +98,7 @@ fn keeper<'h>(case: &Case<'_>, host: &'h str, peer: &'h str) -> Option<&'h str> 
         .or_else(|| one_of(&with_majority))
 }
 
-/// One side thinks it is connected, the other does not.
+/// Connections that only one end reports.
 pub(super) fn half_connected(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (host, resource) in case.resources() {

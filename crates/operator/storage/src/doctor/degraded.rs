@@ -13,12 +13,12 @@ use crate::status::{replicas, seen_disk};
 pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
     let mut hosts = match case.record {
         Some(_) => case.copies(),
-        None => replicas(&case.told).into_iter().collect(),
+        None => replicas(&case.reports).into_iter().collect(),
     };
     let total = hosts.len();
     let current = hosts
         .iter()
-        .filter(|host| seen_disk(host, &case.told) == Some("UpToDate"))
+        .filter(|host| seen_disk(host, &case.reports) == Some("UpToDate"))
         .count();
     let pair = case
         .record
@@ -26,7 +26,9 @@ pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
     // A replica that came up alone is only `Consistent`.
     let is_usable = pair.is_some_and(|record| case.observation.usable_on(record).is_some());
     let current = current.max(is_usable.into());
-    hosts.retain(|host| !case.told.contains_key(host) && seen_disk(host, &case.told).is_none());
+    hosts.retain(|host| {
+        !case.reports.contains_key(host) && seen_disk(host, &case.reports).is_none()
+    });
     if hosts.is_empty() || current == 0 {
         return None;
     }

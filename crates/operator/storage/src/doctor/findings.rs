@@ -1,4 +1,4 @@
-//! What is found, and steps as commands.
+//! Findings, and their steps as commands.
 
 use serde::Serialize;
 
@@ -13,23 +13,23 @@ pub enum Situation {
     Unusable,
     /// Replicas on the disks have no record in the swarm.
     Unknown,
-    /// No copy is good enough to be used.
+    /// No replica is up to date.
     AllOutdated,
-    /// Two hosts gave up connecting, because their data went different ways.
+    /// The replicas have diverged, and DRBD refuses to connect them.
     SplitBrain,
     /// A pool takes no more writes, or soon will not.
     PoolFull,
-    /// A file system needs to be mended.
+    /// A file system needs repair.
     FileSystemDamaged,
-    /// A copy is not there where one should be.
+    /// A replica has failed, or is not up.
     FailedCopy,
     /// The host of a replica is unreachable.
     Degraded,
-    /// A host gave up connecting, its peer did not.
+    /// One end of a connection is `StandAlone`.
     StandAlone,
-    /// One side thinks it is connected, the other does not.
+    /// Only one end reports the connection.
     HalfConnected,
-    /// Blocks are marked as different, and nothing is being filled.
+    /// Blocks are out of sync, and no resync is running.
     Marked,
     /// A service has no second usable host.
     NoFailover,
@@ -37,7 +37,7 @@ pub enum Situation {
     VolumeNearlyFull,
     /// A former replica takes space until the operator deletes it.
     FormerReplica,
-    /// What hived says in words.
+    /// Any other error that `hived` reports.
     Other,
 }
 
@@ -46,7 +46,7 @@ pub enum Situation {
 pub struct Step {
     /// Short name of the host; without one it is a command on this computer.
     pub host: Option<String>,
-    /// Its words.
+    /// The program and its arguments.
     pub words: Vec<String>,
 }
 
@@ -86,7 +86,7 @@ impl Step {
         }
     }
 
-    /// As a person would type it.
+    /// The command line for the operator.
     pub fn command(&self) -> String {
         let words = self.words.join(" ");
         match &self.host {
@@ -141,7 +141,7 @@ pub fn part(volume: &str, host: &str) -> String {
     format!("{volume} on {host}")
 }
 
-/// All of it for a person.
+/// Formats findings for the terminal.
 pub fn text(findings: &[Finding]) -> String {
     let mut text = String::new();
     for finding in findings {

@@ -1,26 +1,25 @@
-//! What is wrong with mirrored volumes, of what the hosts report, and the exact next step. Pure.
+//! Diagnoses mirrored volumes from an [`Observation`], and gives the commands that repair them.
 //!
-//! | file | what it recognises |
+//! | Module | Finds |
 //! |---|---|
-//! | `connections.rs` | hosts that do not see each other, or of which one only thinks so |
-//! | `copies.rs` | copies that are all old, that failed, that are not up |
-//! | `unusable.rs` | volumes that no host can mount, and replicas without a record |
-//! | `degraded.rs` | replicas whose host is unreachable, and former replicas |
-//! | `failover.rs` | services without a second usable host |
-//! | `marks.rs` | blocks that are marked as different though all copies are up to date |
-//! | `room.rs` | full pools and volumes |
-//! | `words.rs` | what hived says in words: damaged file systems, and all else |
-//! | `findings.rs` | what is found, and steps as commands |
+//! | `unusable` | Volumes that no host can mount, and replicas without a record |
+//! | `replicas` | Replicas that are all outdated, have failed, or are not up |
+//! | `connections` | `StandAlone` and one-sided connections, and split brains |
+//! | `degraded` | Replicas whose host is unreachable, and former replicas |
+//! | `failover` | Services without a second usable host |
+//! | `out_of_sync` | Out-of-sync blocks between up-to-date replicas |
+//! | `space` | Full pools and volumes |
+//! | `messages` | Damaged file systems, and the other errors that `hived` reports |
 
 mod connections;
-mod copies;
 mod degraded;
 mod failover;
 pub mod findings;
-mod marks;
-mod room;
+mod messages;
+mod out_of_sync;
+mod replicas;
+mod space;
 mod unusable;
-mod words;
 
 use std::collections::BTreeMap;
 
@@ -30,30 +29,33 @@ use hive_volumes::Record;
 use crate::Observation;
 use findings::{Finding, Situation};
 
-/// A volume, as all hosts tell of it.
+/// One volume, with the report of each host.
 struct Case<'a> {
     name: &'a str,
-    told: BTreeMap<&'a str, &'a VolumeReport>,
+    reports: BTreeMap<&'a str, &'a VolumeReport>,
     record: Option<&'a Record>,
     observation: &'a Observation,
 }
 
 impl<'a> Case<'a> {
     fn resources(&self) -> impl Iterator<Item = (&'a str, &'a ResourceReport)> {
-        let told = self.told.iter();
-        told.filter_map(|(host, volume)| Some((*host, volume.resource.as_ref()?)))
+        let reports = self.reports.iter();
+        reports.filter_map(|(host, volume)| Some((*host, volume.resource.as_ref()?)))
     }
 
     fn resource(&self, host: &str) -> Option<&'a ResourceReport> {
-        self.told.get(host)?.resource.as_ref()
+        self.reports.get(host)?.resource.as_ref()
     }
 
-    /// Hosts that are to keep a copy.
+    /// The hosts that should have a replica.
     fn copies(&self) -> Vec<&'a str> {
         match self.record {
             Some(record) => record.state.copies().collect(),
             None => {
-                let copies = self.told.iter().filter(|(_, volume)| volume.part == "copy");
+                let copies = self
+                    .reports
+                    .iter()
+                    .filter(|(_, volume)| volume.part == "copy");
                 copies.map(|(host, _)| *host).collect()
             }
         }
@@ -69,7 +71,7 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
     let (reports, records) = (&observation.reports, observation.records.as_ref());
     let case = |name| Case {
         name,
-        told: BTreeMap::new(),
+        reports: BTreeMap::new(),
         record: records.and_then(|records| records.volumes.get(name)),
         observation,
     };
@@ -80,7 +82,7 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
     for (host, report) in reports {
         for (name, volume) in report.iter().flat_map(|report| &report.volumes) {
             let case = cases.entry(name).or_insert_with(|| case(name));
-            case.told.insert(host, volume);
+            case.reports.insert(host, volume);
         }
     }
     let mut findings = unusable::unknown(observation);
@@ -92,23 +94,23 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
             connections.retain(|finding| finding.situation != Situation::SplitBrain);
             findings.push(finding);
         } else {
-            findings.extend(copies::all_outdated(case));
+            findings.extend(replicas::all_outdated(case));
             findings.extend(degraded::unreachable(case));
             findings.extend(degraded::former_replicas(case));
         }
-        findings.extend(copies::failed(case));
+        findings.extend(replicas::failed(case));
         findings.extend(connections);
         findings.extend(connections::half_connected(case));
-        findings.extend(marks::marked(case));
-        findings.extend(room::volume(case));
-        findings.extend(words::file_system(case));
+        findings.extend(out_of_sync::marked(case));
+        findings.extend(space::volume(case));
+        findings.extend(messages::file_system(case));
         let explained: Vec<String> = findings.iter().flat_map(Finding::parts).collect();
-        findings.extend(words::others(case, &explained));
+        findings.extend(messages::others(case, &explained));
     }
     for (host, report) in reports {
         let Ok(report) = report else { continue };
-        findings.extend(room::pool(host, report, observation));
-        findings.extend(words::faults(host, report));
+        findings.extend(space::pool(host, report, observation));
+        findings.extend(messages::faults(host, report));
     }
     findings.extend(failover::findings(observation));
     findings.sort_by_key(|finding| finding.situation);

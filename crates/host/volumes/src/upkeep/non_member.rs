@@ -1,15 +1,14 @@
-//! What is left on a host that has no part in a volume, or none any more: it lets go of the volume, and keeps its copy for
-//! a person to remove.
+//! A host that is not, or no longer, a member takes the resource down, and keeps its replica for the operator.
 
 use super::{Backing, DockerVolume, Here, Next, Seen, Step};
 use crate::lease;
 use crate::record::{Module, Record};
 
-/// The next step of a host without a part.
+/// The next step of a host that is not a member.
 pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
-    // While the configuration is there, the host has something of the volume.
+    // The resource file is removed last.
     if seen.file.is_some() {
-        return let_go(record, here, seen);
+        return leave(record, here, seen);
     }
     let identity = &record.identity;
     let ours = |backing: &Backing| backing.tags.contains(&identity.tag());
@@ -26,7 +25,7 @@ pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     }
 }
 
-fn let_go(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
+fn leave(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
     let name = &record.identity.name;
     if seen.mount.is_some() || seen.users > 0 {
         return Next::Wait(format!(
@@ -43,8 +42,7 @@ fn let_go(record: &Record, here: &Here<'_>, seen: &Seen) -> Next {
         {
             return Next::Do(Step::Write(Box::new(free)));
         }
-        // Others count this host until they have taken over the new configuration: going earlier could cost them the
-        // majority.
+        // The others count this host for quorum until they have applied the new configuration.
         let mut peers = resource.peers.iter();
         let counts = peers.find(|(_, peer)| peer.connection.is_up());
         if let (Module::Drbd9, Some((host, _))) = (record.identity.module, counts) {

@@ -9,7 +9,7 @@ use hive_volumes::driver::{Next, Step};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Driver;
-use super::hands::Hands;
+use super::backend::Hands;
 
 /// Between attempts that wait for another host.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -8,7 +8,7 @@ use super::findings::{Finding, Situation, Step};
 use crate::status::{NEARLY_FULL, percent, share};
 use crate::{Observation, snapshots};
 
-/// A pool that is nearly full, of data or of its own notes. When it is full, every volume in it fails.
+/// A thin pool whose data or metadata is nearly full.
 pub(super) fn pool(
     host: &str,
     report: &VolumesReport,
@@ -16,8 +16,8 @@ pub(super) fn pool(
 ) -> Option<Finding> {
     let reports = &observation.reports;
     let pool = report.pool.as_ref()?;
-    let (data, notes) = (u64::from(pool.used), u64::from(pool.notes_used));
-    if data < NEARLY_FULL && notes < NEARLY_FULL {
+    let (data, metadata) = (u64::from(pool.used), u64::from(pool.notes_used));
+    if data < NEARLY_FULL && metadata < NEARLY_FULL {
         return None;
     }
     let path = format!("{}/{}", pool.group, pool.pool);
@@ -25,7 +25,7 @@ pub(super) fn pool(
         "thin pool {path} is nearly full (data {}, metadata {}); writes to all its volumes fail \
          when either reaches 100%",
         percent(data),
-        percent(notes)
+        percent(metadata)
     );
     let mut steps = vec![Step::on(host, &["lvs", "-a", &pool.group])];
     if data >= NEARLY_FULL {
@@ -56,7 +56,7 @@ pub(super) fn pool(
             }
         }
     }
-    if notes >= NEARLY_FULL {
+    if metadata >= NEARLY_FULL {
         // The other half is for LVM's spare, which grows with the metadata.
         steps.push(Step::on(
             host,
@@ -94,7 +94,7 @@ pub(super) fn pool(
 
 /// A volume that is nearly full.
 pub(super) fn volume(case: &Case<'_>) -> Option<Finding> {
-    let mut mounted = case.told.iter();
+    let mut mounted = case.reports.iter();
     let (host, fs) = mounted.find_map(|(host, volume)| Some((*host, volume.mounted.as_ref()?)))?;
     let part = share(fs.used, fs.bytes);
     if part < NEARLY_FULL {

@@ -1,12 +1,12 @@
-//! A host's copy, its connections, its size, and who may use it.
+//! The steps for a host's replica: its logical volume, connections, size and lease.
 
 use super::{Against, BLANK, Backing, Here, Next, Seen, Step, no_group, view};
 use crate::lease;
 use crate::record::{Birth, Module, Part, PartKind, Record, State};
 use crate::seen::{Connection, DiskState, Resource};
 
-/// The state in which `me` does not hold a pair that is not up there. Who has no resource uses nothing, and nobody waits
-/// until it has brought up a copy that may never come up again.
+/// The state in which `me` has released the lease of a DRBD 8.4 volume that is down there. Other hosts must not wait
+/// for a replica that may never come up again.
 pub fn released(record: &Record, me: &str, seen: &Seen) -> Option<State> {
     let unused = seen.resource.is_none() && seen.mount.is_none();
     let fit = unused && record.identity.module == Module::Drbd84;
@@ -18,16 +18,16 @@ pub(super) fn release(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<N
     Some(Next::Do(Step::Write(Box::new(free))))
 }
 
-/// The swarm's record calls the copy of this host current, which had a disk that is gone: the new one has nothing until it
-/// is filled. If no other is current, it would be filled with old data, and nobody would know.
-fn gone(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
+/// Handles a current replica whose logical volume is missing. It must stop being current before it is recreated. If it
+/// is the only current one, a resync would silently bring back old data.
+fn missing_replica(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let (state, name) = (&record.state, &record.identity.name);
     let current = &state.lease.current;
-    // Before the volume was formatted there was nothing to lose.
+    // An unformatted volume has no data to lose.
     if state.birth != Birth::Formatted || !current.contains(here.me) {
         return None;
     }
-    // A disk that is only late has everything.
+    // The disk may only be late.
     if seen.no_group {
         return Some(Next::Wait(no_group(record, here)));
     }
@@ -47,7 +47,7 @@ fn gone(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     )))
 }
 
-/// The logical volume: ours, large enough, with meta data.
+/// The logical volume must belong to this volume, be large enough, and have metadata.
 pub(super) fn backing(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let identity = &record.identity;
     let bytes = identity.backing_size(record.state.size);
@@ -63,7 +63,7 @@ pub(super) fn backing(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<N
             )));
         }
         let create = Next::Do(Step::CreateBacking { bytes });
-        return Some(gone(record, here, seen).unwrap_or(create));
+        return Some(missing_replica(record, here, seen).unwrap_or(create));
     };
     if !backing.tags.contains(&identity.tag()) {
         let whose = match backing.tags.iter().any(|t| t.starts_with("hive.volume.")) {
@@ -83,24 +83,24 @@ pub(super) fn backing(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<N
     if backing.bytes < bytes {
         return Some(Next::Do(Step::ExtendBacking { bytes }));
     }
-    // The file is first: DRBD's programs find the logical volume by it.
+    // `drbdadm` finds the logical volume through the file.
     if let Some(next) = file(record, here, seen) {
         return Some(next);
     }
     if !is_blank(backing) {
-        let old = !is_of_part(record, here.me, backing);
+        let old = !is_of_membership(record, here.me, backing);
         return old.then_some(Next::Do(Step::MakeAnew));
     }
     match &seen.resource {
         None => Some(Next::Do(Step::CreateMetaData)),
-        // Made anew when it is not used any more.
+        // It is recreated after its demotion.
         Some(resource) if resource.primary => None,
         Some(_) => Some(Next::Do(Step::Down)),
     }
 }
 
-/// The configuration. Who uses the volume and was taken out goes on writing until its containers have ended, and this copy
-/// is to have all of it: until then the connection stays.
+/// The resource file. A primary that was removed from the volume writes until its containers stop, and stays connected
+/// until then so that this replica gets those writes.
 fn file(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     if seen.file.as_deref() == Some(here.file) {
         return None;
@@ -108,7 +108,7 @@ fn file(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let leaving = seen
         .resource
         .as_ref()
-        .and_then(|resource| leaving_user(record, resource));
+        .and_then(|resource| removed_primary(record, resource));
     Some(match leaving {
         Some(host) => Next::Wait(format!(
             "{host} was removed from volume {} but still uses it; it is released when its containers stop",
@@ -118,8 +118,8 @@ fn file(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     })
 }
 
-/// DRBD 8.4 does not tell who its peer is; the lease does.
-fn leaving_user<'a>(record: &'a Record, resource: &'a Resource) -> Option<&'a str> {
+/// A primary that is no longer a member. DRBD 8.4 does not name its peer, but the lease does.
+fn removed_primary<'a>(record: &'a Record, resource: &'a Resource) -> Option<&'a str> {
     let leaves = |host: &str| record.state.part(host).is_none();
     let mut users = resource.peers.iter().filter(|(_, peer)| peer.primary);
     match record.identity.module {
@@ -133,23 +133,22 @@ fn leaving_user<'a>(record: &'a Record, resource: &'a Resource) -> Option<&'a st
     }
 }
 
-/// Whether a resource that is up has this host's copy, if the host has one. Whoever brings a resource up may be
-/// stopped half-way: it is there then, without a disk.
+/// Whether the resource has its disk, or needs none. An interrupted `drbdadm up` leaves it diskless.
 pub fn is_attached(record: &Record, me: &str, resource: &Resource) -> bool {
     let copy = record.state.part(me).map(|part| part.kind) == Some(PartKind::Copy);
     !copy || resource.disk != DiskState::Diskless
 }
 
-/// Whether the logical volume of `me` is this volume's and has meta data to come up by. One that is to be made anew has old
-/// ones, which must not come into use again.
+/// Whether the logical volume of `me` belongs to this volume and has valid metadata. The old metadata of a replica that
+/// is to be recreated must not be used again.
 pub fn is_made(record: &Record, me: &str, backing: &Backing) -> bool {
     backing.tags.contains(&record.identity.tag())
-        && is_of_part(record, me, backing)
+        && is_of_membership(record, me, backing)
         && !is_blank(backing)
 }
 
-/// Whether a copy was made since the host took part last.
-fn is_of_part(record: &Record, me: &str, backing: &Backing) -> bool {
+/// Whether the replica was created since the host last became a member.
+fn is_of_membership(record: &Record, me: &str, backing: &Backing) -> bool {
     let tag = record.state.part(me).and_then(Part::tag);
     tag.is_none_or(|tag| backing.tags.contains(&tag))
 }
@@ -158,7 +157,7 @@ fn is_blank(backing: &Backing) -> bool {
     backing.tags.iter().any(|tag| tag == BLANK)
 }
 
-/// The resource: as in its file, and attached.
+/// The resource must be attached, and have the peers that its file lists.
 pub(super) fn up(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     if let Some(next) = file(record, here, seen) {
         return Some(next);
@@ -169,13 +168,12 @@ pub(super) fn up(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> 
     let others = record.state.present().filter(|(host, _)| *host != here.me);
     let missing = others.filter(|(host, _)| !resource.peers.contains_key(*host));
     let detached = !is_attached(record, here.me, resource);
-    let strangers = resource.peers.len() >= record.state.present().count();
-    (missing.count() > 0 || detached || strangers).then_some(Next::Do(Step::Adjust))
+    let has_extra_peers = resource.peers.len() >= record.state.present().count();
+    (missing.count() > 0 || detached || has_extra_peers).then_some(Next::Do(Step::Adjust))
 }
 
-/// A copy that does not come to agree with a peer on what differs. With a new connection DRBD would forget what is marked,
-/// and what is written meanwhile reaches the other as marks only: so the copy that is not in use is filled anew, and what
-/// it was worth is not relied upon. While that is not certain, nothing else is done to its connections.
+/// DRBD 9: a stalled bitmap exchange. Reconnecting would drop the out-of-sync bits, and new writes reach the peer only
+/// as such bits, so the secondary is recreated instead. While an exchange is running, the connections are left alone.
 pub(super) fn half_agreed(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
     let fit = record.identity.module == Module::Drbd9
@@ -195,11 +193,11 @@ pub(super) fn half_agreed(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
     )))
 }
 
-/// A connection that was given up: both sides found that their data went different ways, or DRBD 9 stumbled over
-/// itself, as it was seen to when a resync began on a slow host. DRBD refuses again
-/// where data went different ways; with 8.4 Raft has to be asked first. What is marked between copies of one generation
-/// DRBD 9 forgets: after that stumble it is what another host has filled meanwhile, and a copy that only half agrees with
-/// another has been seen to before.
+/// A `StandAlone` connection. It follows a split brain or, with DRBD 9, a resync that failed to start on a slow host.
+///
+/// DRBD refuses a split brain again, so DRBD 9 simply reconnects. That drops the out-of-sync bits between replicas of
+/// one generation, which is safe here: a third host has resynced those blocks, and [`half_agreed`] comes first. With
+/// DRBD 8.4 the lease decides which side discards its changes.
 pub(super) fn connections(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
     let alone = resource
@@ -213,8 +211,8 @@ pub(super) fn connections(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
     if lease::void(state, here.me, here.epoch) && !resource.primary {
         return Some(Next::Do(Step::ConnectAndDiscard));
     }
-    // The side whose copy is void connects; this one has to be ready for it. A volume that is not born has no writes: whoever
-    // brought it up was stopped before it connected.
+    // The current side must be listening when the other one connects. An uninitialized volume has no writes, and is
+    // `StandAlone` only after an interrupted `drbdadm up`.
     let ready = state.lease.epoch == here.epoch && state.lease.current.contains(here.me);
     if ready || state.birth == Birth::Unborn {
         return Some(Next::Do(Step::Adjust));
@@ -225,10 +223,8 @@ pub(super) fn connections(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
     )))
 }
 
-/// A resync that stands still, of this copy, which nobody here uses. The peer does not use the volume either, so no majority
-/// is touched. With two copies the other one is used as a rule, and there is no third to go on with. Under who uses the
-/// volume nothing is done: what DRBD makes of a new connection with a copy that lacks blocks and is written to is not
-/// known. The others are whole, so a person can have the volume used there.
+/// DRBD 9: a stalled resync from a secondary. If this host is a secondary too, reconnecting affects no primary's
+/// quorum. A primary is only reported, since the effect of reconnecting an inconsistent primary is unknown.
 pub(super) fn standstill(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let (resource, peer) = (seen.resource.as_ref()?, seen.stands_still.as_ref()?);
     if record.identity.module != Module::Drbd9 {
@@ -248,40 +244,39 @@ pub(super) fn standstill(record: &Record, here: &Here<'_>, seen: &Seen) -> Optio
     })
 }
 
-/// The device: as large as the record says.
+/// The device must have the record's size.
 pub(super) fn device_size(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
     if record.state.birth != Birth::Formatted || seen.device? >= record.state.size {
         return None;
     }
-    // One does it: the one that uses it, so that the file system can follow at once.
+    // The primary resizes, so that it can grow the file system at once.
     let elsewhere = record
         .state
         .copies()
         .find(|host| resource.peers.get(*host).is_some_and(|peer| peer.primary));
     let actor = match resource.primary {
         true => Some(here.me),
-        false => elsewhere.or(first_copy(record)),
+        false => elsewhere.or(first_replica(record)),
     };
-    Some(if !all_whole(record, here, resource) {
+    Some(if !are_all_in_sync(record, here, resource) {
         Next::Wait("growing waits until all hosts are connected and up to date".into())
     } else if actor != Some(here.me) {
         Next::Wait(format!("{} is resizing it", actor.unwrap_or("nobody")))
     } else if !resource.primary && !resource.peers.values().any(|peer| peer.primary) {
-        // What is new is written to, and nobody else does it: a host without a copy would, as it uses the volume.
+        // Zeroing the former metadata area needs a primary, which may also be a diskless host.
         Next::Do(Step::Promote)
     } else {
         Next::Do(Step::Resize)
     })
 }
 
-/// Whether all hosts are connected, nothing is being filled, and all copies are up to date.
-fn all_whole(record: &Record, here: &Here<'_>, resource: &Resource) -> bool {
-    whole_without(&[here.me], record, resource)
+/// Whether all members are connected, and all replicas are `UpToDate` with no resync running.
+fn are_all_in_sync(record: &Record, here: &Here<'_>, resource: &Resource) -> bool {
+    are_in_sync_except(&[here.me], record, resource)
 }
 
-/// Whether the copy of `me` keeps its majority and a second copy that is whole, with nothing marked as different, while
-/// the one of `other` is gone for a moment.
+/// Whether `me` keeps quorum and a second `UpToDate` replica without out-of-sync blocks while `other` is disconnected.
 pub fn spares(record: &Record, me: &str, other: &str, resource: &Resource) -> bool {
     let second = record
         .state
@@ -290,12 +285,12 @@ pub fn spares(record: &Record, me: &str, other: &str, resource: &Resource) -> bo
     let mut others = resource.peers.iter().filter(|(host, _)| *host != other);
     second
         && resource.quorum
-        && whole_without(&[me, other], record, resource)
+        && are_in_sync_except(&[me, other], record, resource)
         && others.all(|(_, peer)| peer.out_of_sync == 0)
 }
 
-/// The same of this copy and all hosts but these.
-fn whole_without(hosts: &[&str], record: &Record, resource: &Resource) -> bool {
+/// Whether this replica is `UpToDate`, and all members except `hosts` are connected and in sync.
+fn are_in_sync_except(hosts: &[&str], record: &Record, resource: &Resource) -> bool {
     let others = record.state.present();
     let mut others = others.filter(|(host, _)| !hosts.contains(host));
     let whole = |(host, part): (&str, Part)| {
@@ -307,15 +302,14 @@ fn whole_without(hosts: &[&str], record: &Record, resource: &Resource) -> bool {
     resource.disk == DiskState::UpToDate && others.all(whole)
 }
 
-/// Marks that a resync left over, while the volume is in use. If the peer uses it, this copy gets the marked blocks of the
-/// peer's; if this host does, the peer's copy gets those of this one's. If it is a third one, from which neither of the
-/// two differs, nothing is to be filled, and DRBD forgets the marks with a new connection; filling would leave new ones
-/// towards the third while it is written to. While nobody uses the volume, this waits.
+/// DRBD 9: clears the out-of-sync bits that a resync left over, by a resync from the primary. Two secondaries are both
+/// identical to the primary and reconnect instead, since a resync between them would leave new bits. Without a primary
+/// this waits.
 pub(super) fn left_over(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let (resource, peer) = (seen.resource.as_ref()?, seen.left_over.as_ref()?);
     let fit = record.identity.module == Module::Drbd9
         && record.state.birth == Birth::Formatted
-        && all_whole(record, here, resource);
+        && are_all_in_sync(record, here, resource);
     let user = match resource.primary {
         true => here.me,
         false => resource.user()?,
@@ -334,21 +328,21 @@ pub(super) fn left_over(record: &Record, here: &Here<'_>, seen: &Seen) -> Option
     fit.then_some(Next::Do(step))
 }
 
-/// The file system: as large as its device.
+/// The file system must fill its device.
 pub(super) fn file_system_size(_: &Record, _: &Here<'_>, seen: &Seen) -> Option<Next> {
     let grows = seen.mount?.grown_to < seen.device?;
     grows.then_some(Next::Do(Step::GrowFileSystem))
 }
 
-/// Nobody uses it here, so it is free for others.
+/// An unused primary is demoted.
 pub(super) fn idle(record: &Record, _: &Here<'_>, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
-    let born = record.state.birth == Birth::Formatted;
+    let is_formatted = record.state.birth == Birth::Formatted;
     let unused = seen.mount.is_none() && seen.users == 0 && resource.primary;
-    (born && unused && !resource.suspended).then_some(Next::Do(Step::Demote))
+    (is_formatted && unused && !resource.suspended).then_some(Next::Do(Step::Demote))
 }
 
-/// What Raft has to know of a pair.
+/// DRBD 8.4: keeps the lease in line with DRBD's state.
 pub(super) fn lease(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     if record.identity.module != Module::Drbd84 {
         return None;
@@ -363,8 +357,8 @@ pub(super) fn lease(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Nex
     {
         return Some(write(next));
     }
-    // Who goes down in order marks its own copy as old, and DRBD asks nobody for a fence. Raft has to know, too: whoever
-    // looks there for a copy with everything would find that one.
+    // A secondary that goes down in order outdates itself, so DRBD calls no fence handler. The record must still stop
+    // calling it current.
     let alone = resource.primary && !resource.suspended && view.link == lease::Link::Cut;
     let others = state.lease.current.iter().any(|host| host != here.me);
     if alone
@@ -374,7 +368,7 @@ pub(super) fn lease(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Nex
     {
         return Some(write(next));
     }
-    // One that went on through `hive recover`, or while another host held it for a moment.
+    // A primary may have continued through `hive recover`, or while another host briefly held the lease.
     // An idle volume is confirmed too, so that it can later do without one of its hosts.
     let unconfirmed =
         state.lease.epoch != here.epoch && (resource.primary || state.birth == Birth::Formatted);
@@ -388,8 +382,8 @@ pub(super) fn lease(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Nex
     judged.map(write)
 }
 
-/// The host with the lowest node id that keeps a copy: it acts where one has to.
-pub(super) fn first_copy(record: &Record) -> Option<&str> {
+/// The replica's host with the lowest node ID. It takes the steps that only one host may take.
+pub(super) fn first_replica(record: &Record) -> Option<&str> {
     let copies = record.state.present();
     copies
         .filter(|(_, part)| part.kind == PartKind::Copy)

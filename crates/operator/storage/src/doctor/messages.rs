@@ -1,4 +1,4 @@
-//! What hived says in words: damaged file systems, and all else that needs a person.
+//! Damaged file systems, and the other errors that `hived` reports.
 
 use hive_inventory::volumes::{Cause, VolumesReport};
 
@@ -8,18 +8,18 @@ use super::findings::{Finding, Situation, Step, part};
 /// Unambiguous phrases of the kernel and e2fsck(8), for messages without a [`Cause`].
 const DAMAGE: [&str; 2] = ["structure needs cleaning", "unexpected inconsistency"];
 
-/// A file system that can't be mounted before it is mended.
+/// A file system that must be repaired before it can be mounted.
 pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
-    let mut told = case.told.iter();
-    let (host, volume, said) = told.find_map(|(host, volume)| {
-        let said = [&volume.trouble, &volume.waiting_for];
-        let said = said.into_iter().flatten();
+    let mut reports = case.reports.iter();
+    let (host, volume, message) = reports.find_map(|(host, volume)| {
+        let message = [&volume.trouble, &volume.waiting_for];
+        let message = message.into_iter().flatten();
         let damaged = |text: &&String| {
             let text = text.to_lowercase();
             Cause::of(&text) == Some(Cause::FileSystemDamaged)
                 || DAMAGE.iter().any(|word| text.contains(word))
         };
-        Some((*host, *volume, said.into_iter().find(damaged)?))
+        Some((*host, *volume, message.into_iter().find(damaged)?))
     })?;
     let device = format!("/dev/drbd{}", volume.minor);
     let repair: &[&str] = match volume.file_system.as_str() {
@@ -28,7 +28,7 @@ pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
     };
     // One command, since hived demotes a primary whose device is not open. The host's shell reads the `&&`.
     let promote = ["drbdadm", "primary", case.name, "'&&'", "sudo"];
-    let what = format!("its file system needs repair; {host} reports: {said}");
+    let what = format!("its file system needs repair; {host} reports: {message}");
     Some(
         Finding::of(Situation::FileSystemDamaged, case.name, &[host], what)
             .steps(vec![
@@ -42,10 +42,10 @@ pub(super) fn file_system(case: &Case<'_>) -> Option<Finding> {
     )
 }
 
-/// What is in trouble, and no other finding explains.
+/// The errors that no other finding explains.
 pub(super) fn others(case: &Case<'_>, explained: &[String]) -> Vec<Finding> {
-    let told = case.told.iter();
-    let open = told.filter(|(host, _)| !explained.contains(&part(case.name, host)));
+    let reports = case.reports.iter();
+    let open = reports.filter(|(host, _)| !explained.contains(&part(case.name, host)));
     open.filter_map(|(host, volume)| {
         let trouble = volume.trouble.as_ref()?;
         let what = format!("{host} says: {trouble}");
@@ -54,7 +54,7 @@ pub(super) fn others(case: &Case<'_>, explained: &[String]) -> Vec<Finding> {
     .collect()
 }
 
-/// What is wrong with all volumes of a host.
+/// The errors that affect all volumes of a host.
 pub(super) fn faults(host: &str, report: &VolumesReport) -> Vec<Finding> {
     let finding = |fault: &String| {
         let mut finding = Finding::of(Situation::Other, "", &[host], fault.clone());

@@ -1,26 +1,27 @@
-//! From blank copies to a file system, once in the life of a volume.
+//! Initialization: from blank replicas to a file system, once per volume.
 
 use std::collections::BTreeSet;
 
-use super::copies::first_copy;
+use super::replica::first_replica;
 use super::{Here, Next, Seen, Step, view};
 use crate::lease;
 use crate::record::{Birth, Module, Record};
 use crate::seen::{Connection, DiskState, Resource};
 
-/// A host without a copy has no part in it.
+/// A diskless member waits for the hosts with replicas.
 pub(super) fn wait(record: &Record, _: &Here<'_>, _: &Seen) -> Option<Next> {
-    let born = record.state.birth == Birth::Formatted;
-    (!born).then(|| Next::Wait("the hosts with replicas are creating the file system".into()))
+    let is_formatted = record.state.birth == Birth::Formatted;
+    (!is_formatted)
+        .then(|| Next::Wait("the hosts with replicas are creating the file system".into()))
 }
 
-/// The next step of birth.
+/// The next step of initialization.
 pub(super) fn next(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
     Some(match &record.state.birth {
-        Birth::Unborn => unborn(record, here, resource),
-        Birth::Minting(host) => minting(record, here, resource, host),
-        Birth::Minted | Birth::Formatting(_) => minted(record, here, seen, resource),
+        Birth::Unborn => uninitialized(record, here, resource),
+        Birth::Minting(host) => create_generation(record, here, resource, host),
+        Birth::Minted | Birth::Formatting(_) => create_file_system(record, here, seen, resource),
         Birth::Formatted => return None,
     })
 }
@@ -31,8 +32,8 @@ fn write(record: &Record, birth: Birth) -> Next {
     )))
 }
 
-/// The copies of other hosts that are not connected and in this state.
-fn others_not(
+/// The other replicas that are disconnected, or whose disk state is not `disk`.
+fn peers_not_in_state(
     record: &Record,
     here: &Here<'_>,
     resource: &Resource,
@@ -46,8 +47,8 @@ fn others_not(
     unlike.map(str::to_owned).collect()
 }
 
-/// Connect first, then mint: two copies that are given generations apart never fit together again.
-fn unborn(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
+/// All replicas connect first, since DRBD refuses to connect replicas with unrelated data generations.
+fn uninitialized(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
     if resource.disk != DiskState::Inconsistent {
         return Next::Stuck(format!(
             "the replica of volume {} on {} has a data generation unknown to the swarm's record \
@@ -62,14 +63,14 @@ fn unborn(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
             record.identity.name
         ));
     }
-    let missing = others_not(record, here, resource, DiskState::Inconsistent);
+    let missing = peers_not_in_state(record, here, resource, DiskState::Inconsistent);
     if !missing.is_empty() {
         return Next::Wait(format!(
             "initialization is waiting for the replica on {}",
             missing.join(" and ")
         ));
     }
-    match first_copy(record) {
+    match first_replica(record) {
         Some(first) if first == here.me => write(record, Birth::Minting(first.to_owned())),
         first => Next::Wait(format!(
             "{} is initializing the volume",
@@ -78,11 +79,11 @@ fn unborn(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
     }
 }
 
-fn minting(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) -> Next {
+fn create_generation(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) -> Next {
     if resource.disk == DiskState::UpToDate {
-        // It reached this host, whoever minted it.
+        // The first generation has reached this host.
         let mut current = BTreeSet::from([here.me.to_owned()]);
-        let lacking = others_not(record, here, resource, DiskState::UpToDate);
+        let lacking = peers_not_in_state(record, here, resource, DiskState::UpToDate);
         let others = record.state.copies().filter(|host| *host != here.me);
         current.extend(
             others
@@ -100,9 +101,9 @@ fn minting(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) ->
         });
         return Next::Do(Step::Write(Box::new(state)));
     }
-    let missing = others_not(record, here, resource, DiskState::Inconsistent);
+    let missing = peers_not_in_state(record, here, resource, DiskState::Inconsistent);
     let mine = host == here.me;
-    let orphaned = record.state.part(host).is_none() && first_copy(record) == Some(here.me);
+    let orphaned = record.state.part(host).is_none() && first_replica(record) == Some(here.me);
     match (mine || orphaned, missing.is_empty()) {
         (false, _) => Next::Wait(format!("{host} is initializing the volume")),
         (true, false) => Next::Wait(format!(
@@ -114,8 +115,8 @@ fn minting(record: &Record, here: &Here<'_>, resource: &Resource, host: &str) ->
     }
 }
 
-/// Promote, and only then look whether it is still unformatted.
-fn minted(record: &Record, here: &Here<'_>, seen: &Seen, resource: &Resource) -> Next {
+/// One host promotes, and only then checks that the volume is still unformatted.
+fn create_file_system(record: &Record, here: &Here<'_>, seen: &Seen, resource: &Resource) -> Next {
     if resource.disk != DiskState::UpToDate {
         return Next::Wait("this replica is resyncing".into());
     }

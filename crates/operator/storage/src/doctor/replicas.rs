@@ -1,4 +1,4 @@
-//! Copies that are all old, that failed, or that are not up.
+//! Replicas that are all outdated, have failed, or are not up.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use hive_volumes::{Module, relocation};
 use super::Case;
 use super::findings::{Finding, Situation, Step};
 
-/// Every copy calls itself old, so none can be used. It happens when hosts went down one after the other
-/// and the last one does not come back, or does not know that it was the last.
+/// No replica is up to date. That happens when hosts go down one after the other, and the last one does not return or
+/// does not know that it was the last.
 pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     let copies = case.copies();
     let old = |host: &&str| {
@@ -22,15 +22,15 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     if has_lease || case.is_used() || copies.is_empty() || !copies.iter().any(old) {
         return None;
     }
-    let (told, silent): (Vec<&str>, Vec<&str>) = copies
+    let (reporting, unreachable): (Vec<&str>, Vec<&str>) = copies
         .iter()
         .copied()
-        .partition(|host| case.told.contains_key(host));
-    if !told.iter().all(old) {
+        .partition(|host| case.reports.contains_key(host));
+    if !reporting.iter().all(old) {
         return None;
     }
-    let what = format!("no replica is up to date: {}", told.join(" and "));
-    let finding = Finding::of(Situation::AllOutdated, case.name, &told, what);
+    let what = format!("no replica is up to date: {}", reporting.join(" and "));
+    let finding = Finding::of(Situation::AllOutdated, case.name, &reporting, what);
     let Some(record) = case.record else {
         return Some(finding.advice(
             "its record in the swarm cannot be read, and an unreachable host may have newer \
@@ -39,19 +39,22 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     };
     let current = &record.state.lease.current;
     let is_current = |host: &str| current.contains(host);
-    // The record may be some seconds behind. Who calls its own copy old went before the other, which may have written on.
+    // The record may lag. An `Outdated` replica went down before its peer, which may have continued to write.
     let behind = |host: &str| {
         let resource = case.resource(host);
-        resource.is_some_and(|r| r.disk == "Outdated") && silent.iter().any(|host| is_current(host))
+        resource.is_some_and(|r| r.disk == "Outdated")
+            && unreachable.iter().any(|host| is_current(host))
     };
-    let by_record = told.iter().find(|host| is_current(host) && !behind(host));
+    let by_record = reporting
+        .iter()
+        .find(|host| is_current(host) && !behind(host));
     // The record names hosts that have every acknowledged write; one of them must be heard first.
     let awaited = !current.is_empty() && by_record.is_none();
-    let first = *by_record.or(told.first())?;
-    if awaited || (!silent.is_empty() && by_record.is_none()) {
+    let first = *by_record.or(reporting.first())?;
+    if awaited || (!unreachable.is_empty() && by_record.is_none()) {
         let current = current.iter().map(String::as_str);
-        let missing = current.chain(silent.iter().copied());
-        let missing = missing.filter(|host| !told.contains(host));
+        let missing = current.chain(unreachable.iter().copied());
+        let missing = missing.filter(|host| !reporting.contains(host));
         let missing: BTreeSet<&str> = missing.collect();
         let missing: Vec<&str> = missing.into_iter().collect();
         return Some(finding.advice(format!(
@@ -65,7 +68,7 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
         first,
         &["drbdadm", "primary", "--force", case.name],
     )];
-    for other in told.iter().filter(|other| **other != first) {
+    for other in reporting.iter().filter(|other| **other != first) {
         steps.push(Step::on(other, &["drbdadm", "disconnect", case.name]));
         steps.push(Step::on(other, &["drbdadm", "connect", case.name]));
     }
@@ -79,11 +82,11 @@ pub(super) fn all_outdated(case: &Case<'_>) -> Option<Finding> {
     )))
 }
 
-/// A copy that its disk failed under, or that is not attached.
+/// Replicas whose disk has failed or is not attached.
 pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for host in case.copies() {
-        let Some(volume) = case.told.get(host).filter(|volume| !volume.removing) else {
+        let Some(volume) = case.reports.get(host).filter(|volume| !volume.removing) else {
             continue;
         };
         let what = match &volume.resource {
@@ -93,7 +96,7 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
                     resource.disk
                 )
             }
-            // While it is being made it is not up either; then hived says what it is at.
+            // A replica that is being created is not up either, but has no error.
             None if volume.trouble.is_some() => format!("it is not up on {host}"),
             _ => continue,
         };
@@ -126,7 +129,7 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::super::examine;
-    use super::super::marks::tests::records;
+    use super::super::out_of_sync::tests::records;
     use super::*;
     use crate::Reports;
     use crate::status::tests::pair;
