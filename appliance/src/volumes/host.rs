@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::MirroredDisk;
 use hive_inventory::volumes::VolumesReport;
+use hive_volumes::Record;
 use hive_volumes::health::findings::Findings;
 use hive_volumes::inspection::{Inspection, Replica};
 use tokio::sync::{Notify, watch};
@@ -21,7 +22,7 @@ use super::executor::Executor;
 use super::label_requests::Labeler;
 use super::locks::{Held, Locks, locked};
 use super::records::{Access, Store, short};
-use super::storage::{DiskFailures, FileSystems, Lvm, UserLists};
+use super::storage::{Checksums, DiskFailures, FileSystems, Lvm, UserLists};
 use crate::calendar;
 use crate::member::View;
 use crate::member::site::Hive;
@@ -45,6 +46,7 @@ pub struct Host {
     pub(super) evicted: Mutex<BTreeSet<String>>,
     pub(super) labeler: Labeler,
     pub(super) disk_failures: DiskFailures,
+    pub(super) checksums: Checksums,
     /// Wakes the watcher of DRBD's state.
     pub(super) disk_failed: Notify,
     /// The first and the last mount attempt that found a peer down in the swarm.
@@ -89,6 +91,7 @@ impl Host {
             evicted: Mutex::default(),
             labeler: Labeler::default(),
             disk_failures,
+            checksums: Checksums::default(),
             disk_failed: Notify::new(),
             absences: Mutex::default(),
             remounts: Mutex::default(),
@@ -147,6 +150,14 @@ impl Host {
         stop_marker(&self.paths).exists()
     }
 
+    /// Removes the flag of a failed disk. The replica may change from then on, so its checksum is discarded too.
+    pub(super) fn clear_disk_failure(&self, record: &Record) -> Result<()> {
+        let instance = &record.identity.birthmark;
+        let cleared = self.disk_failures.clear(instance);
+        self.checksums.discard(instance);
+        Ok(cleared?)
+    }
+
     /// Observes LVM, then DRBD.
     pub(super) async fn inspect(&self) -> Result<Inspection> {
         let mut inspection = Inspection {
@@ -158,7 +169,11 @@ impl Host {
             if record.state.part(self.me()).is_some()
                 && let Ok(Some(resource)) = self.drbd.resource(record).await
             {
-                let replica = Replica::from(&resource);
+                // The handler sets the flag before DRBD lets the disk be attached again.
+                let mut replica = Replica::from(&resource);
+                if self.disk_failures.is_flagged(&record.identity.birthmark) {
+                    replica = replica.after_disk_failure();
+                }
                 inspection.replicas.insert(name.clone(), replica);
             }
         }

@@ -84,13 +84,21 @@ pub(super) async fn run(
         }
         let findings = recovery::findings(host, &record, &group);
         locked(&host.findings).insert(name.to_owned(), findings);
+        let facts = recovery::facts(host, &record, &seen).await;
+        let is_identical_to_peer =
+            recovery::is_identical_to_peer(host, &record, here.epoch, &seen, &facts).await;
+        if !facts.has_failed {
+            // The operator may have removed the flag by hand.
+            host.checksums.discard(&record.identity.birthmark);
+        }
         let input = Input {
             record: &record,
             group: &group,
             seen: &seen,
             here: &here,
-            facts: &recovery::facts(host, &record, &seen).await,
+            facts: &facts,
             is_stalled: host.drbd.is_stalled(record.identity.id),
+            is_identical_to_peer,
             has_deletion_failed: false,
         };
         let Some(next) = recover_or_repair(host, &held, input).await else {

@@ -5,21 +5,24 @@ use std::time::Duration;
 use hive_system::{drbd, lvm};
 use hive_volumes::health::Limit;
 use hive_volumes::health::findings::{DIVERGED_TAG, VolumeFindings};
-use hive_volumes::health::recovery::{Action, Facts};
+use hive_volumes::health::recovery::{self, Action, Facts};
 use hive_volumes::storage::{self, Group, Kind, SnapshotName};
 use hive_volumes::upkeep::{BLANK, Seen};
 use hive_volumes::{Record, decision, replicas};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::role;
+use super::{observe, role};
 use crate::calendar;
 use crate::volumes::error::Result;
 use crate::volumes::host::Host;
 use crate::volumes::locks::locked;
+use crate::volumes::storage::{Checksum, mounts};
 
 /// For killed processes to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 const EXIT_POLL: Duration = Duration::from_millis(250);
+/// For the volume's lock. The peer's request times out after 10 s.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn facts(host: &Host, record: &Record, seen: &Seen) -> Facts {
     let (identity, now) = (&record.identity, calendar::now());
@@ -38,6 +41,61 @@ pub(super) async fn facts(host: &Host, record: &Record, seen: &Seen) -> Facts {
         has_failed,
         keeps_failing: Limit::DISK_FAILURES.is_reached(&failures, now),
         has_source: has_failed && has_source.await.is_some(),
+    }
+}
+
+/// Whether this host waits for a comparison of the replicas, and that has found them identical.
+pub(super) async fn is_identical_to_peer(
+    host: &Host,
+    record: &Record,
+    epoch: u64,
+    seen: &Seen,
+    facts: &Facts,
+) -> bool {
+    let is_needed = recovery::needs_comparison(record, host.me(), epoch, seen, facts);
+    let Some(peer) = replicas::peer(&record.state, host.me()).filter(|_| is_needed) else {
+        return false;
+    };
+    match host.access().checksum(peer, record).await {
+        // Reading this replica would be pointless.
+        Checksum::Unavailable => false,
+        theirs => {
+            let own = checksum(host, record, seen);
+            matches!(own, Checksum::Ready(_)) && own == theirs
+        }
+    }
+}
+
+/// The checksum of this host's replica, for its peer `caller`.
+pub async fn checksum_for(host: &Host, caller: &str, cached: &Record) -> Result<Checksum> {
+    let name = cached.identity.name.as_str();
+    // The lock keeps the flag from being removed between its check and the start of the computation.
+    let Ok(_held) = timeout(LOCK_TIMEOUT, host.lock(name)).await else {
+        return Ok(Checksum::Pending);
+    };
+    let record = host.store.refresh(cached).await?;
+    let seen = Seen {
+        backing: host.lvm.backing(&record).await?.volume,
+        device: mounts::device_size(record.identity.id),
+        ..observe::quick(host, &record).await?
+    };
+    Ok(
+        match replicas::peer(&record.state, host.me()) == Some(caller) {
+            true => checksum(host, &record, &seen),
+            false => Checksum::Unavailable,
+        },
+    )
+}
+
+/// It covers the DRBD device, and so excludes the metadata. The caller holds the volume's lock.
+fn checksum(host: &Host, record: &Record, seen: &Seen) -> Checksum {
+    let identity = &record.identity;
+    let has_failed = host.disk_failures.is_flagged(&identity.birthmark);
+    match seen.device {
+        Some(bytes) if recovery::is_comparable(record, host.me(), seen, has_failed) => {
+            (host.checksums).get(&identity.birthmark, identity.backing().into(), bytes)
+        }
+        _ => Checksum::Unavailable,
     }
 }
 
@@ -87,7 +145,7 @@ pub(super) async fn execute(
             }
             host.lvm.change(name, lvm::tag(group, name, BLANK)).await?;
         }
-        Action::ClearFailure => host.disk_failures.clear(&identity.birthmark)?,
+        Action::ClearFailure => host.clear_disk_failure(record)?,
     }
     Ok(())
 }

@@ -38,6 +38,10 @@ pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()
             let former = SnapshotName::generated(Kind::Former, now);
             change(lvm::rename(group, name, &former.logical_volume(name))).await?;
         }
+        Action::Keep(snapshot) => {
+            let (from, to) = (snapshot.logical_volume(name), snapshot.to_former());
+            change(lvm::rename(group, &from, &to.logical_volume(name))).await?;
+        }
         Action::Tag(tag) => change(lvm::tag(group, name, tag)).await?,
         Action::Delete(snapshot) => {
             change(lvm::remove(group, &snapshot.logical_volume(name))).await?;

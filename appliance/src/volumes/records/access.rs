@@ -26,6 +26,7 @@ use crate::paths::Paths;
 use crate::peers::{Questioner, VOLUMES_PATH};
 use crate::swarm::{Engine, Written};
 use crate::volumes::locks::locked;
+use crate::volumes::storage::Checksum;
 
 /// For one request to a peer, including the TLS handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -203,6 +204,15 @@ impl Access {
         match self.query(host, Request::Inspect).await? {
             Response::Inspected(inspection) => Some(inspection),
             _ => None,
+        }
+    }
+
+    /// The checksum of the replica on `host`. The first request starts computing it.
+    pub(in crate::volumes) async fn checksum(&self, host: &str, record: &Record) -> Checksum {
+        let request = Request::Checksum(Volume::of(record));
+        match self.query(host, request).await {
+            Some(Response::Checksum(checksum)) => checksum,
+            _ => Checksum::Unavailable,
         }
     }
 

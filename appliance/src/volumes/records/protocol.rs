@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::encoding::{EncodedRecord, EncodedRecords};
 use super::error::{Error, Result};
+use crate::volumes::storage::Checksum;
 
 const VERSION: u32 = 1;
 
@@ -39,6 +40,8 @@ pub enum Request {
     Replication(Volume),
     /// Release 0.1.0 does not support this.
     Inspect,
+    /// The checksum of a flagged replica. Releases up to 0.3.0 do not support this.
+    Checksum(Volume),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +84,7 @@ pub enum Response {
     #[serde(rename = "sees")]
     Replication(Replication),
     Inspected(Inspection),
+    Checksum(Checksum),
     /// An error message, which follows the responding host's name.
     Refused(String),
 }

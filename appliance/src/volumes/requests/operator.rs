@@ -107,7 +107,7 @@ async fn accept(
                 return Err(RequestError::Concurrent);
             }
             record.state = *state;
-            host.disk_failures.clear(&record.identity.birthmark)?;
+            host.clear_disk_failure(&record)?;
         } else {
             let result = reconcile::repair::execute(host, &record, &action).await;
             let action = action.to_string();

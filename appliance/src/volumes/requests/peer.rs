@@ -11,9 +11,11 @@ use crate::swarm::Written;
 use crate::volumes::error::Result;
 use crate::volumes::host::Host;
 use crate::volumes::reconcile::observe::is_forgotten;
+use crate::volumes::reconcile::recovery;
 use crate::volumes::records::encoding::EncodedRecords;
 use crate::volumes::records::protocol::{Request, Response, Volume};
 use crate::volumes::records::short;
+use crate::volumes::storage::Checksum;
 
 /// The handler of the route.
 pub fn answers(host: Arc<Host>) -> Answers {
@@ -47,6 +49,10 @@ async fn respond(host: &Host, caller: &str, epoch: u64, request: Request) -> Res
             Response::Removed
         }
         Request::Inspect => Response::Inspected(host.inspect().await?),
+        Request::Checksum(volume) => Response::Checksum(match local(host, &volume, epoch).await {
+            Some((record, _)) => recovery::checksum_for(host, caller, &record).await?,
+            None => Checksum::Unavailable,
+        }),
         Request::Confirm(volume) => Response::Confirmed(match local(host, &volume, epoch).await {
             Some((record, resource)) => {
                 peers::confirms(&record, host.me(), caller, &resource)

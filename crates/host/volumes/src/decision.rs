@@ -25,6 +25,8 @@ pub struct Input<'a> {
     pub facts: &'a Facts,
     /// Whether the disk [hangs](stall).
     pub is_stalled: bool,
+    /// Whether both replicas are [comparable](recovery::is_comparable), and have the same checksum.
+    pub is_identical_to_peer: bool,
     /// Whether deleting a snapshot has just failed, which must not block the other steps.
     pub has_deletion_failed: bool,
 }
@@ -55,6 +57,11 @@ pub fn decide(input: &Input<'_>) -> Decision {
     let stuck = |message| Decision::Reconcile(Next::Stuck(message));
     if input.is_stalled {
         return stuck(stall::message(record, here.me));
+    }
+    if input.is_identical_to_peer
+        && recovery::needs_comparison(record, here.me, here.epoch, seen, input.facts)
+    {
+        return Decision::Recover(recovery::Action::ClearFailure);
     }
     match recovery::next(record, here.me, here.epoch, seen, input.facts) {
         Some(recovery::Next::Do(action)) => return Decision::Recover(action),

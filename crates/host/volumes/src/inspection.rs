@@ -43,7 +43,7 @@ pub enum Request {
 /// A DRBD resource that is up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// The state of its disk.
+    /// The state of its disk, [after any failure](Self::after_disk_failure).
     pub disk: DiskState,
     /// Whether it is in use.
     pub primary: bool,
@@ -62,6 +62,18 @@ impl From<&Resource> for Replica {
 }
 
 impl Replica {
+    /// How a replica with the flag of a failed disk is reported: as `Outdated` at best.
+    ///
+    /// DRBD cannot write its metadata to a failed disk, so the replica attaches again as if it had every write. Hosts
+    /// and CLIs of all releases take `Outdated` to mean that it is no source, but can be accepted.
+    pub fn after_disk_failure(self) -> Self {
+        let disk = match self.is_promotable() {
+            true => DiskState::Outdated,
+            false => self.disk,
+        };
+        Self { disk, ..self }
+    }
+
     /// Whether it holds a whole file system, of any age.
     pub fn is_consistent(&self) -> bool {
         self.is_promotable() || self.disk == DiskState::Outdated

@@ -22,6 +22,8 @@ pub enum Action {
     Step(Step),
     /// Renames the logical volume, whose resource is down, to a [`Kind::Former`] snapshot.
     SetAside,
+    /// Renames a [`Kind::Resync`] snapshot to a [`Kind::Former`] one, which is not deleted automatically.
+    Keep(SnapshotName),
     /// Adds a tag to the logical volume.
     Tag(String),
     /// Deletes a snapshot.
@@ -37,6 +39,7 @@ impl fmt::Display for Action {
         match self {
             Self::Step(step) => step.fmt(f),
             Self::SetAside => f.write_str("setting the former replica aside"),
+            Self::Keep(name) => write!(f, "keeping snapshot {name} as a former replica"),
             Self::Tag(_) => f.write_str("tagging the logical volume"),
             Self::Delete(name) => write!(f, "deleting snapshot {name}"),
             Self::Clone(name) => write!(f, "restoring snapshot {name}"),
@@ -74,10 +77,22 @@ pub fn next(record: &Record, me: &str, epoch: u64, seen: &Seen, group: &Group) -
         let why = "the swarm returned an outdated record".to_owned();
         return Some(Next::Instead(upkeep::Next::Wait(why)));
     }
-    former_replica(record, me, seen)
+    superseded_snapshot(record, me, seen, group)
+        .or_else(|| former_replica(record, me, seen))
         .or_else(|| no_space(record, me, seen, group))
         .or_else(|| untagged(record, me, seen))
         .or_else(|| resync_snapshot(record, seen, group))
+}
+
+/// If other data was accepted before a resync ended, its snapshot is all that is left of the former replica.
+fn superseded_snapshot(record: &Record, me: &str, seen: &Seen, group: &Group) -> Option<Next> {
+    let tag = record.state.part(me)?.tag()?;
+    if seen.backing.as_ref()?.tags.contains(&tag) {
+        return None;
+    }
+    let mut snapshots = group.snapshots(&record.identity).into_iter();
+    let snapshot = snapshots.find(|snapshot| snapshot.name.kind() == Kind::Resync)?;
+    Some(Next::Do(Action::Keep(snapshot.name)))
 }
 
 /// A replica that the record no longer means may have writes that exist nowhere else, so it is never overwritten.

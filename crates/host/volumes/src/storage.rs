@@ -122,6 +122,12 @@ impl SnapshotName {
         }
     }
 
+    /// The name of a [`Kind::Resync`] snapshot once it is kept as a former replica.
+    pub fn to_former(&self) -> Self {
+        // A diverged replica is kept in the same second in which its resync starts, so the time alone may be taken.
+        Self(format!("former-{}", self.0))
+    }
+
     /// The name of its logical volume.
     pub fn logical_volume(&self, volume: &str) -> String {
         format!("{volume}{SEPARATOR}{}", self.0)

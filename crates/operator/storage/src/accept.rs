@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use hive_volumes::inspection::Request;
+use hive_volumes::inspection::{Replica, Request};
+use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{Kind, SnapshotName};
 use hive_volumes::{Record, replicas};
 
@@ -87,12 +88,14 @@ fn ranked(observation: &Observation, record: &Record) -> Vec<Candidate> {
             continue;
         };
         let is_current = lease.current.contains(host);
+        let has_failed = observation.has_failed(record, host);
         let history = match (
             replica.primary,
             is_current,
             lease.epoch == observation.epoch,
         ) {
             (true, ..) => "it is in use there",
+            _ if has_failed => "its disk failed, so it may lack writes",
             (_, true, true) => "the record calls it current",
             (_, true, false) => "it was current when the recovered manager last heard of it",
             (_, false, _) => "the record says that it lacks writes",
@@ -100,7 +103,9 @@ fn ranked(observation: &Observation, record: &Record) -> Vec<Candidate> {
         let description = format!("the replica on {host} ({:?}; {history})", replica.disk);
         let generation = observation.group(record, host);
         let generation = generation.map_or(0, |group| group.generation(&record.identity));
-        let flags = [replica.primary, replica.is_promotable(), is_current];
+        // A current replica whose disk failed lacks only the writes of a moment, and a stale one any number.
+        let is_recent = replica.is_promotable() || has_failed;
+        let flags = [replica.primary, is_recent, is_current];
         found.push(((true, generation, flags), host, None, description));
     }
     for host in observation.inspections.keys() {
@@ -218,7 +223,9 @@ fn accept(
 ) -> Result<Plan, Error> {
     let (volume, host) = (&record.identity.name, chosen.host.as_str());
     let others: Vec<&str> = record.state.copies().filter(|h| *h != host).collect();
-    let is_used = |host: &&&str| observation.replica(record, host).is_some_and(|r| r.primary);
+    // A primary that has lost both its disk and its peer is suspended, and its services cannot be stopped.
+    let is_serving = |r: Replica| r.primary && (r.connected || r.disk != DiskState::Diskless);
+    let is_used = |host: &&&str| observation.replica(record, host).is_some_and(is_serving);
     if let Some(user) = others.iter().find(is_used) {
         let cause =
             format!("it is in use on {user}; accept that replica, or stop its services first");
@@ -231,7 +238,10 @@ fn accept(
     let alternatives = all.iter().filter(|candidate| *candidate != chosen);
     summary.extend(alternatives.map(|other| format!("  not used: {}", other.description)));
     let lease = &record.state.lease;
-    let is_behind = chosen.snapshot.is_some() || !lease.current.contains(host);
+    // If both disks failed, the record does not know which replica is newer.
+    let has_reliable_peer = !others.iter().any(|h| observation.has_failed(record, h));
+    let is_behind =
+        chosen.snapshot.is_some() || (!lease.current.contains(host) && has_reliable_peer);
     let loss = match is_behind {
         true => "will be missing",
         false => "may exist, and would be missing",

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_inventory::volumes::{VolumeReport, VolumesReport};
+use hive_inventory::volumes::{Cause, VolumeReport, VolumesReport};
 use hive_records::Records;
 use hive_volumes::inspection::{Inspections, Replica};
 use hive_volumes::relocation::Policy;
@@ -115,6 +115,21 @@ impl Observation {
 
     /// The replica on a host, by its own account or else by that of a connected peer.
     pub fn replica(&self, record: &Record, host: &str) -> Option<Replica> {
+        let replica = self.reported_replica(record, host)?;
+        // Release 0.3.0 shows the flag only in its report, which may be older than a promotion.
+        Some(match self.has_failed(record, host) && !replica.primary {
+            true => replica.after_disk_failure(),
+            false => replica,
+        })
+    }
+
+    /// Whether a host reports that its replica is flagged, because its disk failed.
+    pub(crate) fn has_failed(&self, record: &Record, host: &str) -> bool {
+        let trouble = self.report(record, host).and_then(|r| r.trouble.as_ref());
+        trouble.and_then(|message| Cause::of(message)) == Some(Cause::DiskFailed)
+    }
+
+    fn reported_replica(&self, record: &Record, host: &str) -> Option<Replica> {
         record.state.part(host)?;
         if let Some(inspection) = self.inspections.get(host) {
             return inspection.replica(record, host);

@@ -119,23 +119,28 @@ pub enum Cause {
     FileSystemDamaged,
     /// The replica's disk completes no requests.
     DiskHung,
+    /// The replica's disk has failed, so it may lack acknowledged writes. The detail starts with the host's name.
+    DiskFailed,
 }
 
 impl Cause {
     const DAMAGED: &str = "file system damaged: ";
     const HUNG: &str = "disk hung: ";
+    /// Release 0.3.0 starts its message the same way.
+    const FAILED: &str = "the disk on ";
 
     /// A message of this class.
     pub fn message(self, detail: &str) -> String {
         match self {
             Self::FileSystemDamaged => format!("{}{detail}", Self::DAMAGED),
             Self::DiskHung => format!("{}{detail}", Self::HUNG),
+            Self::DiskFailed => format!("{}{detail}", Self::FAILED),
         }
     }
 
     /// The class of a message.
     pub fn of(message: &str) -> Option<Self> {
-        let causes = [Self::FileSystemDamaged, Self::DiskHung];
+        let causes = [Self::FileSystemDamaged, Self::DiskHung, Self::DiskFailed];
         (causes.into_iter()).find(|cause| message.starts_with(&cause.message("")))
     }
 }

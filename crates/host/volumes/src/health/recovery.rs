@@ -1,10 +1,22 @@
-//! How a host cleans up after a dead file system or a failed disk. [`next`] takes precedence over reconciliation.
+//! How a host cleans up after a dead file system or a failed disk.
+//!
+//! A replica whose disk failed is [flagged](super::takeover::Local::has_failed). The flag ends in one of three ways:
+//!
+//! | Condition | Result |
+//! |---|---|
+//! | The peer is current, and not flagged | This replica is recreated from it |
+//! | Both are flagged, and their data is identical | The current one continues, and the other is recreated from it |
+//! | The operator accepts a replica | The other one is kept as a former replica |
+//!
+//! Every acknowledged write is on at least one of the two disks, so identical replicas both have all of them. If they
+//! differ, each may have writes that the other lacks, and both are kept as they are.
 
 use std::fmt;
 
 use hive_inventory::volumes::Cause;
 
 use super::Limit;
+use crate::inspection::Replica;
 use crate::lease;
 use crate::record::Record;
 use crate::seen::DiskState;
@@ -21,7 +33,7 @@ pub struct Facts {
     pub has_failed: bool,
     /// [`Limit::DISK_FAILURES`] is used up.
     pub keeps_failing: bool,
-    /// The peer reports a replica that could be promoted. It is queried only if `has_failed`.
+    /// The volume is [usable](crate::decision::usable_on) on the peer. That is queried only if `has_failed`.
     pub has_source: bool,
 }
 
@@ -36,8 +48,8 @@ pub enum Action {
     Demote,
     /// Attach the disk without connecting, so that the operator can accept the replica.
     Attach,
-    /// Take a snapshot, then discard the replica so that it is resynced in full. A disk that drops out may also lose
-    /// its write cache, which DRBD's bitmap does not track.
+    /// Take a snapshot if the pool has space, then discard the replica so that it is resynced in full. A disk that
+    /// drops out may also lose its write cache, which DRBD's bitmap does not track.
     Recreate,
     /// Remove the flag of the failed disk.
     ClearFailure,
@@ -63,6 +75,61 @@ pub enum Next {
     Do(Action),
     /// Nothing can be done now, for this reason.
     Blocked(String),
+}
+
+/// Why a flagged replica stays as it is.
+#[derive(Debug, thiserror::Error)]
+enum Blocker<'a> {
+    #[error("its containers are being stopped")]
+    InUse,
+    #[error(
+        "after {} failures within a day the replica is no longer resynced. Check `dmesg` and replace the disk, or \
+         reboot {me} to try it again",
+        Limit::DISK_FAILURES.count
+    )]
+    KeepsFailing { me: &'a str },
+    #[error(
+        "its replica is inconsistent, and waits for the one on {peer}; see `hive doctor volumes`"
+    )]
+    Inconsistent { peer: &'a str },
+    #[error(
+        "its replica may lack acknowledged writes, and waits for the one on {peer}. To continue without those \
+         writes, run `hive volumes accept {volume} --on {me}`"
+    )]
+    Stale {
+        volume: &'a str,
+        me: &'a str,
+        peer: &'a str,
+    },
+    #[error(
+        "its replica may lack the last acknowledged writes. The volume continues by itself only if the disk on \
+         {peer} failed too and both replicas prove identical. To continue with this one, run `hive volumes accept \
+         {volume} --on {me}`"
+    )]
+    LastCurrent {
+        volume: &'a str,
+        me: &'a str,
+        peer: &'a str,
+    },
+}
+
+/// Whether the data of the replica on `me` can be compared with its peer's. It cannot change while it is flagged.
+pub fn is_comparable(record: &Record, me: &str, seen: &Seen, has_failed: bool) -> bool {
+    let replica = seen.resource.as_ref().map(Replica::from);
+    has_failed
+        && record.state.part(me).is_some()
+        && (seen.backing.as_ref()).is_some_and(|backing| is_made(record, me, backing))
+        && replica.is_some_and(|r| r.is_consistent() && !r.primary && !r.connected)
+}
+
+/// Whether `me` has the last current replica and is flagged, so that it may continue if the peer's data is identical.
+pub fn needs_comparison(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts) -> bool {
+    is_last_current(record, me, epoch) && is_comparable(record, me, seen, facts.has_failed)
+}
+
+fn is_last_current(record: &Record, me: &str, epoch: u64) -> bool {
+    let lease = &record.state.lease;
+    lease.epoch == epoch && lease.current.iter().eq([me])
 }
 
 /// The next action of host `me`, or `None` if reconciliation may continue.
@@ -101,7 +168,7 @@ fn failed_disk(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts
     if !facts.has_failed {
         return None;
     }
-    let (state, name) = (&record.state, &record.identity.name);
+    let (state, volume) = (&record.state, record.identity.name.as_str());
     let resource = seen.resource.as_ref();
     let is_discarded = match &seen.backing {
         None => !seen.no_group,
@@ -116,27 +183,29 @@ fn failed_disk(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts
     if state.part(me).is_none() || !is_made(record, me, backing) || !backing.active {
         return None;
     }
-    let blocked = |cause: String| Some(Next::Blocked(format!("the disk on {me} failed; {cause}")));
+    let blocked = |blocker: Blocker<'_>| {
+        let message = Cause::DiskFailed.message(&format!("{me} failed; {blocker}"));
+        Some(Next::Blocked(message))
+    };
     if resource.is_some_and(|resource| resource.primary) {
-        return blocked("its containers are being stopped".into());
+        return blocked(Blocker::InUse);
     }
     if lease::void(state, me, epoch) && facts.has_source {
-        if !facts.keeps_failing {
-            return Some(Next::Do(Action::Recreate));
-        }
-        return blocked(format!(
-            "after {} failures within a day the replica is no longer resynced. Check `dmesg` and replace the disk, \
-             or reboot {me} to try it again",
-            Limit::DISK_FAILURES.count
-        ));
+        return match facts.keeps_failing {
+            true => blocked(Blocker::KeepsFailing { me }),
+            false => Some(Next::Do(Action::Recreate)),
+        };
     }
-    if resource.is_none_or(|resource| resource.disk == DiskState::Diskless) {
+    let Some(resource) = resource.filter(|resource| resource.disk != DiskState::Diskless) else {
         return Some(Next::Do(Action::Attach));
-    }
-    blocked(format!(
-        "its replica may lack acknowledged writes, and waits for the one on {peer}. To continue without those \
-         writes, run `hive volumes accept {name} --on {me}`"
-    ))
+    };
+    blocked(if !Replica::from(resource).is_consistent() {
+        Blocker::Inconsistent { peer }
+    } else if is_last_current(record, me, epoch) {
+        Blocker::LastCurrent { volume, me, peer }
+    } else {
+        Blocker::Stale { volume, me, peer }
+    })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //! | The fence handler dies | The primary | Writes the fence and resumes I/O |
 //!
 //! DRBD acknowledges the writes that one disk fails until the handler has disconnected. The flag covers those: a flagged
-//! replica is never promoted or connected, whatever the record says, and is recreated from its peer.
+//! replica is never promoted or connected, whatever the record says, until [recovery](super::recovery) removes the flag.
 
 use std::time::Duration;
 

@@ -9,7 +9,8 @@ pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (host, resource) in case.resources() {
         for (peer, seen) in &resource.peers {
-            if seen.connection != "StandAlone" {
+            if seen.connection != "StandAlone" || case.is_held_back(host) || case.is_held_back(peer)
+            {
                 continue;
             }
             let other = case.resource(peer).and_then(|r| r.peers.get(host));
@@ -18,27 +19,32 @@ pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
                 // Once for the two.
                 true if host < peer.as_str() => findings.push(split_brain(case, host, peer)),
                 true => {}
-                false => findings.push(
-                    Finding::of(
-                        Situation::StandAlone,
-                        case.name,
-                        &[host],
-                        format!("{host} gave up connecting to {peer}"),
-                    )
-                    .steps(vec![Step::on(
-                        host,
-                        &["drbdadm", "connect", &link(case, host, peer)],
-                    )])
-                    .safe()
-                    .advice(
-                        "DRBD compares the replicas' generations when connecting, and \
-                     refuses again if they have diverged",
-                    ),
-                ),
+                false => {
+                    let what = format!("{host} gave up connecting to {peer}");
+                    let finding = Finding::of(Situation::StandAlone, case.name, &[host], what);
+                    let finding = finding.advice(
+                        "DRBD compares the replicas' generations when connecting, and refuses again if they have \
+                         diverged",
+                    );
+                    let connect = Step::on(host, &["drbdadm", "connect", &link(case, host, peer)]);
+                    findings.push(reconnecting(case, finding, vec![connect]));
+                }
             }
         }
     }
     findings
+}
+
+/// Adds steps that connect two replicas. They are safe only with DRBD 9; see [`Case::is_pair`].
+fn reconnecting(case: &Case<'_>, finding: Finding, steps: Vec<Step>) -> Finding {
+    let finding = finding.steps(steps);
+    match case.is_pair() {
+        true => finding.advice(
+            "hived reconnects by itself when that is safe. Connect by hand only if this lasts for minutes, and \
+             `hive status` shows no failed disk on either host",
+        ),
+        false => finding.safe(),
+    }
 }
 
 /// Both ends are `StandAlone`.
@@ -106,26 +112,18 @@ pub(super) fn half_connected(case: &Case<'_>) -> Vec<Finding> {
             let other = case.resource(peer).map(|r| r.peers.get(host));
             // StandAlone on the other side is a finding of its own.
             let lost = matches!(other, Some(Some(other)) if other.connection == "Trying");
-            if !lost {
+            if !lost || case.is_held_back(host) || case.is_held_back(peer) {
                 continue;
             }
             let what = format!(
                 "{host} reports a connection to {peer} ({}), but {peer} does not see {host}",
                 seen.connection
             );
-            findings.push(
-                Finding::of(
-                    Situation::HalfConnected,
-                    case.name,
-                    &[host, peer.as_str()],
-                    what,
-                )
-                .steps(vec![
-                    Step::on(host, &["drbdadm", "disconnect", &link(case, host, peer)]),
-                    Step::on(host, &["drbdadm", "connect", &link(case, host, peer)]),
-                ])
-                .safe(),
-            );
+            let hosts = [host, peer.as_str()];
+            let finding = Finding::of(Situation::HalfConnected, case.name, &hosts, what);
+            let step = |verb| Step::on(host, &["drbdadm", verb, &link(case, host, peer)]);
+            let steps = vec![step("disconnect"), step("connect")];
+            findings.push(reconnecting(case, finding, steps));
         }
     }
     findings

@@ -23,8 +23,8 @@ mod unusable;
 
 use std::collections::BTreeMap;
 
-use hive_inventory::volumes::{ResourceReport, VolumeReport};
-use hive_volumes::Record;
+use hive_inventory::volumes::{Cause, ResourceReport, VolumeReport};
+use hive_volumes::{Module, Record};
 
 use crate::Observation;
 use findings::{Finding, Situation};
@@ -59,6 +59,27 @@ impl<'a> Case<'a> {
                 copies.map(|(host, _)| *host).collect()
             }
         }
+    }
+
+    /// Whether the volume uses DRBD 8.4. Its replicas may be flagged at any moment, and only `hived` checks that flag
+    /// before it connects, so no step that connects them is safe.
+    fn is_pair(&self) -> bool {
+        match self.record {
+            Some(record) => record.identity.module == Module::Drbd84,
+            None => !self.observation.is_drbd9,
+        }
+    }
+
+    /// The class of the error that a host reports.
+    fn cause(&self, host: &str) -> Option<Cause> {
+        Cause::of(self.reports.get(host)?.trouble.as_ref()?)
+    }
+
+    /// Whether `hived` keeps a replica disconnected because its disk hangs, has failed or is missing.
+    fn is_held_back(&self, host: &str) -> bool {
+        let is_diskless = |r: &ResourceReport| matches!(r.disk.as_str(), "Failed" | "Diskless");
+        matches!(self.cause(host), Some(Cause::DiskFailed | Cause::DiskHung))
+            || (self.is_pair() && self.resource(host).is_some_and(is_diskless))
     }
 
     fn is_used(&self) -> bool {
@@ -117,12 +138,13 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
     findings
 }
 
-/// The findings for hosts that report no disks.
+/// The findings for hosts that report no disks. Without a record, the stage uses DRBD 9.
 #[cfg(test)]
 fn examine(reports: &crate::Reports, records: Option<&hive_records::Records>) -> Vec<Finding> {
     diagnose(&Observation {
         reports: reports.clone(),
         records: records.cloned(),
+        is_drbd9: true,
         managers: reports.keys().take(1).cloned().collect(),
         ..Observation::default()
     })

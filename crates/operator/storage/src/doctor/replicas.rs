@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hive_inventory::volumes::Cause;
 use hive_volumes::{Module, relocation};
 
 use super::Case;
@@ -96,6 +97,9 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
                     resource.disk
                 )
             }
+            Some(_) if case.cause(host) == Some(Cause::DiskFailed) => {
+                format!("the replica on {host} stays disconnected, because its disk failed")
+            }
             // A replica that is being created is not up either, but has no error.
             None if volume.trouble.is_some() => format!("it is not up on {host}"),
             _ => continue,
@@ -111,17 +115,18 @@ pub(super) fn failed(case: &Case<'_>) -> Vec<Finding> {
             let (name, to) = (case.name, planned.to);
             format!(". Or move the replica to {to} with `hive volumes move {name} --from {host}`")
         });
-        findings.push(
-            Finding::of(Situation::FailedCopy, case.name, &[host], what)
-                .steps(vec![Step::on(host, &["drbdadm", "adjust", case.name])])
-                .safe()
-                .advice(format!(
-                    "{}`hive ssh -t {host} -- sudo dmesg` shows disk errors; replace a failed \
-                     disk with an empty one while the host is off, and it resyncs from its peers{}",
-                    said.unwrap_or_default(),
-                    alternative.unwrap_or_default()
-                )),
-        );
+        let finding = Finding::of(Situation::FailedCopy, case.name, &[host], what).advice(format!(
+            "{}`hive ssh -t {host} -- sudo dmesg` shows disk errors; replace a failed disk with an empty one while \
+             the host is off, and it resyncs from its peers{}",
+            said.unwrap_or_default(),
+            alternative.unwrap_or_default()
+        ));
+        let adjust = Step::on(host, &["drbdadm", "adjust", case.name]);
+        findings.push(match case.is_pair() {
+            // `hived` attaches the disk as soon as it works. `drbdadm adjust` would connect it too.
+            true => finding,
+            false => finding.steps(vec![adjust]).safe(),
+        });
     }
     findings
 }

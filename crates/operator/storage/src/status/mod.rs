@@ -136,12 +136,13 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
         join(&mut volume, host, report);
     }
     let disk = |host: &String| seen_disk(host, &told);
-    let is_hung = |host: &String| {
-        volume.trouble.get(host).and_then(|text| Cause::of(text)) == Some(Cause::DiskHung)
+    let is_sick = |host: &String| {
+        let cause = volume.trouble.get(host).and_then(|text| Cause::of(text));
+        matches!(cause, Some(Cause::DiskHung | Cause::DiskFailed))
     };
     volume.up_to_date = copies
         .iter()
-        .filter(|host| disk(host) == Some("UpToDate") && !is_hung(host))
+        .filter(|host| disk(host) == Some("UpToDate") && !is_sick(host))
         .count();
     Some(volume)
 }

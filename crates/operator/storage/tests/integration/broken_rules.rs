@@ -1,5 +1,6 @@
 //! Each rule is needed: its scenario is sound, and violates an invariant once the rule is broken.
 
+use crate::disk_failures::{fail_both_disks, fail_both_disks_under_0_3};
 use crate::failure_table::{
     leave_b_behind, lose_a_during_the_resync, revive_a_failed_disk_without_its_peer,
 };
@@ -82,7 +83,36 @@ fn a_resync_without_a_snapshot_leaves_nothing_to_accept() {
 }
 
 #[test]
-fn a_failed_disk_that_goes_unrecorded_loses_writes() {
+fn a_failed_disk_that_is_not_flagged_loses_writes() {
     let scenario = revive_a_failed_disk_without_its_peer;
-    is_detected(Fault::NoDiskEvent, "b serves without write", scenario);
+    is_detected(Fault::NoFlag, "b serves without write", scenario);
+}
+
+#[test]
+fn a_flag_that_only_its_host_knows_is_a_dead_end() {
+    is_detected(Fault::HiddenFlag, "the service stays down", |world| {
+        fail_both_disks(world, &[A, B]);
+        let command = world.advice_of_status().pop().unwrap();
+        world.succeeds(&command);
+        if world.serve().is_none() {
+            world.violate("the service stays down".into());
+        }
+    });
+}
+
+#[test]
+fn continuing_without_comparing_the_flagged_replicas_loses_writes() {
+    is_detected(Fault::NoComparison, "serves without write", |world| {
+        fail_both_disks(world, &[A, B]);
+    });
+}
+
+#[test]
+fn deleting_the_snapshot_of_a_superseded_replica_destroys_writes() {
+    let fault = Fault::SupersededSnapshotDeleted;
+    is_detected(fault, "destroyed the last copy", |world| {
+        fail_both_disks_under_0_3(world);
+        world.hosts.iter_mut().for_each(|host| host.is_old = false);
+        world.follow_doctor();
+    });
 }

@@ -28,6 +28,8 @@ pub struct Drbd {
     pub is_suspended: bool,
     /// It has neither met nor fenced its peer since it attached.
     pub is_only_consistent: bool,
+    /// It has fenced its peer, or lost one that was resyncing.
+    pub is_peer_outdated: bool,
     pub discards: bool,
 }
 
@@ -96,43 +98,56 @@ impl World {
     }
 
     pub fn disconnect(&mut self, host: usize) {
-        for side in self.peer(host).into_iter().flat_map(|peer| [host, peer]) {
+        let Some(peer) = self.peer(host) else { return };
+        for (side, other) in [(host, peer), (peer, host)] {
+            let is_peer_outdated = self.disk(other) == DiskState::Inconsistent;
+            let is_usable = self.disk(side) == DiskState::UpToDate;
             let drbd = self.drbd(side);
-            drbd.link = Link::Trying;
-            drbd.is_suspended = drbd.is_primary;
+            (drbd.link, drbd.is_peer_outdated) = (Link::Trying, is_peer_outdated);
+            drbd.is_suspended = drbd.is_primary && !(is_peer_outdated && is_usable);
         }
+    }
+
+    /// `drbdadm disconnect --force`.
+    pub fn stand_alone(&mut self, host: usize) {
+        self.disconnect(host);
+        self.drbd(host).link = Link::StandAlone;
+    }
+
+    /// `drbdadm attach`. A new resource has no connection.
+    pub fn attach(&mut self, host: usize) -> Result<(), String> {
+        if self.hosts[host].is_disk_failed || self.hosts[host].replica().is_none() {
+            return Err("cannot open the backing device".into());
+        }
+        let drbd = self.hosts[host].drbd.get_or_insert_with(|| Drbd {
+            link: Link::StandAlone,
+            ..Drbd::default()
+        });
+        if !std::mem::replace(&mut drbd.is_attached, true) {
+            drbd.is_only_consistent = !drbd.is_peer_outdated;
+            drbd.is_suspended &= !drbd.is_peer_outdated;
+            // A reattached disk is compared as in a new connection.
+            self.disconnect(host);
+        }
+        Ok(())
     }
 
     /// `drbdadm adjust`.
     pub fn adjust(&mut self, host: usize) -> Result<(), String> {
         let config = self.hosts[host].file.clone().ok_or("no such resource")?;
-        if self.hosts[host].is_disk_failed || self.hosts[host].replica().is_none() {
-            return Err("cannot open the backing device".into());
+        self.attach(host)?;
+        if self.hosts[host].is_flagged {
+            self.violate(format!("{} connects a flagged replica", NAMES[host]));
         }
-        let drbd = self.hosts[host].drbd.get_or_insert_default();
-        if !drbd.is_attached || drbd.config != config {
-            drbd.is_only_consistent |= !drbd.is_attached;
-            // A reattached disk is compared as in a new connection.
+        if self.drbd(host).config != config {
             self.disconnect(host);
         }
         let drbd = self.drbd(host);
-        (drbd.config, drbd.is_attached) = (config, true);
+        drbd.config = config;
         if drbd.link == Link::StandAlone {
             (drbd.link, drbd.discards) = (Link::Trying, false);
         }
         Ok(())
-    }
-
-    pub fn fail_disk(&mut self, host: usize) {
-        self.note(host, "has a disk failure");
-        self.hosts[host].is_disk_failed = true;
-        self.drbd(host).is_attached = false;
-        if let Some(peer) = self
-            .peer(host)
-            .filter(|_| self.fault != Some(Fault::NoDiskEvent))
-        {
-            self.reconcile_fully(peer);
-        }
     }
 
     pub fn connect_all(&mut self) {
@@ -171,6 +186,7 @@ impl World {
             drbd.discards = false;
             drbd.link = source.map_or(Link::StandAlone, |_| Link::Connected(other));
             drbd.is_suspended &= source.is_err();
+            drbd.is_peer_outdated &= source.is_err();
         }
         self.note(a, format!("dials {}: source {source:?}", NAMES[b]));
         let Ok(source) = source else { return };
@@ -274,6 +290,7 @@ impl World {
         let uuid = self.tick();
         let drbd = self.drbd(host);
         (drbd.is_suspended, drbd.is_only_consistent) = (false, false);
+        drbd.is_peer_outdated = true;
         self.hosts[host].replica_mut().uuids.push(uuid);
     }
 
@@ -290,19 +307,28 @@ impl World {
         {
             return false;
         }
+        let write = self.acknowledge(&disks);
+        if let [alone] = disks[..] {
+            self.hosts[alone].replica_mut().uuids.push(write);
+        }
+        if !self.hosts[disks[0]].replica_mut().is_superseded {
+            self.check_complete(disks[0]);
+        }
+        true
+    }
+
+    /// Acknowledges a write that only these disks have.
+    pub fn acknowledge(&mut self, disks: &[usize]) -> u64 {
         let write = self.tick();
-        self.note(host, format!("writes {write} to {disks:?}"));
-        for side in &disks {
-            let replica = self.hosts[*side].replica_mut();
-            replica.writes.insert(write);
-            replica.uuids.extend((disks.len() == 1).then_some(write));
+        self.note(disks[0], format!("writes {write} to {disks:?}"));
+        for side in disks {
+            self.hosts[*side].replica_mut().writes.insert(write);
         }
         self.kept.insert(write);
         if !self.hosts[disks[0]].replica_mut().is_superseded {
-            self.check_complete(disks[0]);
             self.required.insert(write);
         }
-        true
+        write
     }
 
     pub fn check_complete(&mut self, host: usize) {

@@ -48,7 +48,6 @@ pub fn lose_a_during_the_resync(world: &mut World) {
 
 pub fn revive_a_failed_disk_without_its_peer(world: &mut World) {
     world.fail_disk(B);
-    assert!(world.write(A));
     world.power_off(A);
     world.power_off(B);
     world.hosts[B].is_disk_failed = false;

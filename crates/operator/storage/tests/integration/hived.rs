@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hive_inventory::volumes::Cause;
 use hive_volumes::decision::{Decision, Input, decide};
-use hive_volumes::health::recovery::Facts;
+use hive_volumes::health::takeover;
 use hive_volumes::inspection::{Inspection, Inspections, Replica, Request};
 use hive_volumes::peers::{self, LeaseQuery, Replication};
 use hive_volumes::relocation::{self, Outage};
@@ -19,7 +19,7 @@ use hive_volumes::{Part, Record, lease, resource};
 use crate::drbd::Link;
 use crate::world::{Fault, NAMES, VOLUME, Volume, World, index};
 
-fn file(record: &Record) -> String {
+pub fn file(record: &Record) -> String {
     let addresses =
         (NAMES.iter().zip(1..)).map(|(name, n)| (name.to_string(), IpAddr::from([10, 0, 0, n])));
     resource::render(record, &addresses.collect(), "0123456789abcdef").unwrap()
@@ -38,7 +38,7 @@ impl World {
         Group(
             volumes
                 .chain([pool])
-                .filter(|_| !host.is_disk_failed)
+                .filter(|_| !host.is_disk_failed || host.is_listed_when_failed)
                 .collect(),
         )
     }
@@ -52,7 +52,7 @@ impl World {
                 tags: volume.tags.clone(),
                 active: true,
             }),
-            no_group: me.is_disk_failed,
+            no_group: self.group(host).0.is_empty(),
             file: me.file.clone(),
             resource: self.resource(host, record),
             device: me.drbd.as_ref().map(|_| size),
@@ -113,7 +113,7 @@ impl World {
         }
     }
 
-    fn read_record(&self, host: usize) -> Option<Record> {
+    pub fn read_record(&self, host: usize) -> Option<Record> {
         self.record.clone().filter(|_| self.has_swarm(host))
     }
 
@@ -124,28 +124,29 @@ impl World {
         };
         let (seen, file) = (self.seen(host, &record), file(&record));
         let here = self.here(host, &record, &file, false);
-        if upkeep::must_restart(&record, &here, &seen) {
-            self.power_off(host);
-            self.power_on(host);
-            return true;
-        }
         let decision = decide(&Input {
             record: &record,
             group: &self.group(host),
             seen: &seen,
             here: &here,
-            facts: &Facts::default(),
+            facts: &self.facts(host, &record),
             is_stalled: false,
+            is_identical_to_peer: self.is_identical_to_peer(host, &record),
             has_deletion_failed: false,
         });
         let decision = match decision {
             Decision::Repair(Action::SetAside) if self.fault == Some(Fault::NoSetAside) => {
                 Decision::Reconcile(upkeep::next(&record, &here, &seen))
             }
+            Decision::Repair(Action::Keep(name))
+                if self.fault == Some(Fault::SupersededSnapshotDeleted) =>
+            {
+                Decision::Repair(Action::Delete(name))
+            }
             decision => decision,
         };
         let result = match decision {
-            Decision::Recover(action) => panic!("{action:?} is not simulated"),
+            Decision::Recover(action) => self.recover_replica(host, action).map(|()| true),
             Decision::Repair(action) => self.act(host, &action).map(|()| true),
             Decision::Reconcile(Next::Do(step)) => {
                 self.act(host, &Action::Step(step)).map(|()| true)
@@ -175,6 +176,13 @@ impl World {
             !needs_down || me.drbd.is_none(),
             "{action} while the resource is up"
         );
+        let needs_disk = match action {
+            Action::Step(step) => matches!(step, Step::CreateMetaData | Step::RemoveBacking),
+            _ => true,
+        };
+        if needs_disk && me.is_disk_failed {
+            return Err("Input/output error".into());
+        }
         match action {
             Action::Step(step) => self.step(host, &record, step)?,
             Action::SetAside => {
@@ -185,6 +193,11 @@ impl World {
                 tags.push(storage::created_tag(now));
                 replica.lvm.name =
                     SnapshotName::generated(Kind::Former, now).logical_volume(VOLUME);
+            }
+            Action::Keep(name) => {
+                let mut volumes = me.volumes.iter_mut();
+                let snapshot = volumes.find(|v| v.lvm.name == name.logical_volume(VOLUME));
+                snapshot.unwrap().lvm.name = name.to_former().logical_volume(VOLUME);
             }
             Action::Tag(tag) => me.replica_mut().lvm.tags.push(tag.clone()),
             Action::Delete(name) => me
@@ -211,7 +224,7 @@ impl World {
         Ok(())
     }
 
-    fn step(&mut self, host: usize, record: &Record, step: &Step) -> Result<(), String> {
+    pub fn step(&mut self, host: usize, record: &Record, step: &Step) -> Result<(), String> {
         let me = &mut self.hosts[host];
         match step {
             Step::CreateBacking { .. } if me.is_disk_failed => return Err("no volume group".into()),
@@ -270,6 +283,7 @@ impl World {
     pub fn fence(&mut self, host: usize) {
         let is_suspended = (self.hosts[host].drbd.as_ref()).is_some_and(|d| d.is_suspended);
         if let Some(record) = self.read_record(host).filter(|_| is_suspended)
+            && takeover::may_fence(&record.state, NAMES[host], &self.local(host, &record))
             && let Ok(state) = lease::fence(&record.state, NAMES[host], self.epoch)
         {
             self.note(host, "fences its peer");
@@ -288,7 +302,7 @@ impl World {
         let Some(Ok(state)) = view.map(|view| lease::acquire(&record.state, &view)) else {
             return false;
         };
-        if self.is_damaged || self.drbd(host).is_suspended {
+        if self.is_damaged || self.hosts[host].is_flagged || self.drbd(host).is_suspended {
             return false;
         }
         self.note(host, "mounts");
@@ -310,10 +324,19 @@ impl World {
                 .as_ref()
                 .filter(|r| r.state.part(NAMES[host]).is_some());
             let resource = record.and_then(|record| self.resource(host, record));
+            let shows_flag = me.is_flagged && !me.is_old && self.fault != Some(Fault::HiddenFlag);
+            let replica = resource.as_ref().map(Replica::from);
+            let replica = replica.map(|r| {
+                if shows_flag {
+                    r.after_disk_failure()
+                } else {
+                    r
+                }
+            });
             let inspection = Inspection {
                 epoch: me.epoch,
                 groups: BTreeMap::from([("vg".into(), self.group(host))]),
-                replicas: BTreeMap::from_iter(resource.map(|r| (VOLUME.into(), Replica::from(&r)))),
+                replicas: BTreeMap::from_iter(replica.map(|replica| (VOLUME.into(), replica))),
             };
             (NAMES[host].to_owned(), inspection)
         };
@@ -370,6 +393,7 @@ impl World {
                 for action in actions.iter().take(limit) {
                     if matches!(action, Action::Step(Step::Write(_))) {
                         self.give_up_writes(host, snapshot.as_ref());
+                        self.hosts[host].is_flagged = false;
                     }
                     self.act(host, action)?;
                 }

@@ -8,11 +8,11 @@ use hive_inventory::volumes::{
 use hive_records::Records;
 use hive_storage::doctor::diagnose;
 use hive_storage::doctor::findings::{Finding, Situation};
-use hive_storage::{Observation, Operation, Plan, accept, adopt, relocate, snapshots};
+use hive_storage::{Observation, Operation, Plan, accept, adopt, relocate, snapshots, status};
 use hive_volumes::plan::{Disk, Hive, Site, Wanted};
 use hive_volumes::{Module, OnNoQuorum, Record, VolumeName, replicas};
 
-use crate::world::{NAMES, VOLUME, World, index};
+use crate::world::{Fault, NAMES, VOLUME, World, index};
 
 impl World {
     fn volume_report(&self, host: usize, record: &Record) -> VolumeReport {
@@ -34,7 +34,10 @@ impl World {
                 peers: peers.collect(),
             }
         });
-        let trouble = self.hosts[host].trouble.clone();
+        let mut trouble = self.hosts[host].trouble.clone();
+        if self.fault == Some(Fault::HiddenFlag) {
+            trouble = trouble.map(|message| format!("unclassified: {message}"));
+        }
         VolumeReport {
             turn: record.state.turn,
             birthmark: record.identity.birthmark.clone(),
@@ -127,6 +130,41 @@ impl World {
             &format!("the service does not run after {commands:?}"),
         );
         commands
+    }
+
+    /// The commands in the notices of `hive status` that continue with a replica.
+    pub fn advice_of_status(&self) -> Vec<String> {
+        let text = status::text(&status::volumes(&self.observe().reports, None));
+        let quoted = text.split('`').skip(1).step_by(2);
+        let commands = quoted.filter(|text| text.starts_with("hive volumes accept"));
+        commands.map(str::to_owned).collect()
+    }
+
+    /// If the service is down, each command that `hive status` prints must bring it back, and so must the doctor's.
+    #[track_caller]
+    pub fn follow_all_advice(&mut self) -> Vec<String> {
+        self.settle();
+        if self.serve().is_none() {
+            self.settle();
+            self.trace.push("the service is down".into());
+            for command in self.advice_of_status() {
+                let mut world = self.clone();
+                world.succeeds(&command);
+                let is_served = world.serve().is_some();
+                world.assert(is_served, "the service does not return");
+                world.restore_disks();
+                world.assert_redundant();
+            }
+        }
+        self.follow_doctor()
+    }
+
+    /// `hive doctor volumes --fix`. A step may fail.
+    pub fn run_safe_steps(&mut self) {
+        let safe = self.doctor().into_iter().filter(|finding| finding.safe);
+        for step in safe.flat_map(|finding| finding.steps) {
+            drop(self.run(&step.command(), usize::MAX));
+        }
     }
 
     /// Runs a command to its end.

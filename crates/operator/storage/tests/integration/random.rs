@@ -3,9 +3,8 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use hive_storage::{accept, snapshots};
-use hive_volumes::seen::DiskState;
 
-use crate::world::{NAMES, VOLUME, World};
+use crate::world::{NAMES, VOLUME, World, index};
 
 const STEPS: u64 = 300;
 
@@ -15,15 +14,16 @@ fn hash(value: (u64, u64)) -> usize {
     hasher.finish() as usize
 }
 
-/// A disk only fails while the swarm can record that; the guide documents the remaining gap.
-fn may_lose_disk(world: &World, host: usize) -> bool {
-    let lease = &world.state().lease;
-    let is_current = |host: usize| {
-        world.has_swarm(host)
-            && lease.current.contains(NAMES[host])
-            && world.disk(host) == DiskState::UpToDate
-    };
-    lease.epoch == world.epoch && is_current(host) && world.peer(host).is_some_and(is_current)
+/// One disk fails, or those of both replicas do, at any stage of a failover or repair.
+fn fail_disks(world: &mut World, host: usize, choice: usize) {
+    let pair = Vec::from_iter(world.state().copies().map(index));
+    world.hosts[host].is_listed_when_failed = choice.is_multiple_of(2);
+    match choice / 2 % 6 {
+        0..3 => world.fail_disk(host),
+        3 => world.fail_disks(&pair, &[]),
+        4 => world.fail_disks(&pair, &pair[host % 2..][..1]),
+        _ => world.fail_disks(&pair, &pair),
+    }
 }
 
 fn operate(world: &mut World, host: usize, choice: usize) {
@@ -64,7 +64,7 @@ fn step(world: &mut World, random: usize) {
         0..3 if world.hosts[host].is_on => world.power_off(host),
         3 => world.isolate(host),
         4 => world.cut_link(host, (host + 1 + choice % (count - 1)) % count),
-        5 if may_lose_disk(world, host) => world.fail_disk(host),
+        5 => fail_disks(world, host, choice),
         6..9 => world.mend_network(),
         9..16 => world.power_on(host),
         16..19 => world.hosts[host].is_disk_failed = false,
@@ -81,6 +81,8 @@ fn step(world: &mut World, random: usize) {
         64..70 => world.fence(host),
         70..76 => world.join(host),
         76..82 => world.reconcile_fully(host),
+        82..87 => world.watch(host),
+        87 => world.run_safe_steps(),
         _ => _ = world.reconcile(host),
     }
     world.check_disks();
@@ -93,13 +95,13 @@ fn run(seed: u64) -> World {
         world.assert_sound();
     }
     world.mend_network();
+    world.restore_disks();
     for host in world.all() {
-        world.hosts[host].is_disk_failed = false;
         world.power_on(host);
     }
     world.settle();
     world.stop_service();
-    world.follow_doctor();
+    world.follow_all_advice();
     world.assert_redundant();
     world
 }
@@ -115,6 +117,7 @@ fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
     let mut events = [
         ("is replaced by", 0),
         ("$ hive recover", 0),
+        ("recreating the replica whose disk failed", 0),
         ("marking the replica up to date", 0),
         ("setting the former replica aside", 0),
     ];

@@ -30,8 +30,14 @@ pub enum Fault {
     ForgottenChange,
     /// A resync starts without a snapshot.
     NoResyncSnapshot,
-    /// The lease learns of a failed disk only at the next periodic check.
-    NoDiskEvent,
+    /// A replica whose disk failed is not flagged.
+    NoFlag,
+    /// Neither the peer nor the CLI learns of the flag.
+    HiddenFlag,
+    /// Two flagged replicas count as identical without being compared.
+    NoComparison,
+    /// The snapshot of an unfinished resync is deleted although other data was accepted.
+    SupersededSnapshotDeleted,
 }
 
 /// A logical volume with its content and DRBD metadata.
@@ -51,6 +57,12 @@ pub struct Host {
     pub is_on: bool,
     pub is_isolated: bool,
     pub is_disk_failed: bool,
+    /// LVM still lists the failed disk, as when only one logical volume fails.
+    pub is_listed_when_failed: bool,
+    /// The flag of a failed disk, which survives a reboot.
+    pub is_flagged: bool,
+    /// It runs release 0.3.0, whose inspections do not show the flag, and which compares no replicas.
+    pub is_old: bool,
     pub is_pool_full: bool,
     pub volumes: Vec<Volume>,
     pub file: Option<String>,
@@ -76,7 +88,7 @@ impl Host {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct World {
     pub hosts: Vec<Host>,
     /// Pairs of hosts between which DRBD cannot connect.
@@ -211,11 +223,8 @@ impl World {
     pub fn power_on(&mut self, host: usize) {
         if !std::mem::replace(&mut self.hosts[host].is_on, true) {
             self.note(host, "boots");
-            if self.hosts[host]
-                .stored
-                .clone()
-                .is_some_and(|r| self.is_made(host, &r))
-            {
+            let me = &self.hosts[host];
+            if !me.is_flagged && me.stored.as_ref().is_some_and(|r| self.is_made(host, r)) {
                 drop(self.adjust(host));
             }
             self.connect_all();
@@ -276,10 +285,11 @@ impl World {
 
     /// Lets everything happen that needs neither an operator nor much time.
     pub fn settle(&mut self) {
-        for _ in 0..16 {
+        for _ in 0..32 {
             let events = self.trace.len();
             for host in self.all() {
                 self.join(host);
+                self.watch(host);
                 self.fence(host);
                 self.reconcile(host);
                 self.finish_resync(host);
