@@ -93,7 +93,11 @@ impl Drbd {
     }
 
     pub fn is_stalled(&self, minor: u8) -> bool {
-        locked(&self.devices).is_stalled(minor)
+        self.stalled_for(minor).is_some()
+    }
+
+    pub fn stalled_for(&self, minor: u8) -> Option<Duration> {
+        locked(&self.devices).stalled_for(minor)
     }
 
     pub fn suspended_for(&self, minor: u8) -> Duration {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use hive_volumes::health::stall::Stall;
+use hive_volumes::health::stall::{self, Stall};
 use hive_volumes::seen::Resource;
 use hive_volumes::seen::proc_drbd::{self, Activity};
 
@@ -29,7 +29,8 @@ pub fn read_proc() -> Result<Reading> {
 #[derive(Debug, Default)]
 struct Device {
     stall: Stall,
-    is_stalled: bool,
+    /// When the disk was found to hang, which is [`stall::TIMEOUT`] after it stopped.
+    stalled_since: Option<Instant>,
     suspended_since: Option<Instant>,
 }
 
@@ -45,7 +46,8 @@ impl Devices {
             let device = self.0.entry(*minor).or_default();
             let activity = reading.activities.get(minor).copied().unwrap_or_default();
             let is_stalled = device.stall.observe(&activity, resource.suspended, now);
-            if std::mem::replace(&mut device.is_stalled, is_stalled) != is_stalled {
+            if device.stalled_since.is_some() != is_stalled {
+                device.stalled_since = is_stalled.then_some(now);
                 changed.push(*minor);
             }
             let since = device.suspended_since.unwrap_or(now);
@@ -54,8 +56,9 @@ impl Devices {
         changed
     }
 
-    pub fn is_stalled(&self, minor: u8) -> bool {
-        self.0.get(&minor).is_some_and(|device| device.is_stalled)
+    /// For how long the disk has completed no request, if it counts as hung.
+    pub fn stalled_for(&self, minor: u8) -> Option<Duration> {
+        Some(stall::TIMEOUT + self.0.get(&minor)?.stalled_since?.elapsed())
     }
 
     pub fn suspended_for(&self, minor: u8) -> Duration {

@@ -21,7 +21,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 /// `b` reboots at once, without syncing or unmounting (Documentation/admin-guide/sysrq.rst).
 const SYSRQ: &str = "/proc/sysrq-trigger";
 
-/// Returns only if the reboot is [not allowed](may_reboot) or fails.
+/// Returns only if the reboot is [not allowed](may_reboot), would cost the swarm its quorum, or fails.
 pub async fn if_allowed(host: &Host, record: &Record) {
     let (name, now) = (&record.identity.name, calendar::now());
     let log = host.paths.volumes_kept.with_file_name("reboots");
@@ -30,12 +30,10 @@ pub async fn if_allowed(host: &Host, record: &Record) {
     let text = (host.executor).blocking("reading the past reboots".into(), SYNC_TIMEOUT, read);
     let text = text.await.unwrap_or_default();
     let mut reboots = Vec::from_iter(text.lines().filter_map(|line| line.parse::<u64>().ok()));
-    if !may_reboot(
-        host.store.cached().records.volumes.values(),
-        host.me(),
-        &reboots,
-        now,
-    ) {
+    let cached = host.store.cached();
+    if !may_reboot(cached.records.volumes.values(), host.me(), &reboots, now)
+        || !host.access().can_spare_this_host(cached.live.as_ref())
+    {
         return;
     }
     let holder = record.state.lease.holder.as_deref();

@@ -3,11 +3,13 @@
 //! The watcher reads only `/proc/drbd` and takes no lock, so a hung disk, LVM or Docker does not stop it.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hive_system::drbd;
-use hive_volumes::health::takeover::{self, FENCE_TIMEOUT, GRACE, Local, Step};
+use hive_volumes::health::stall;
+use hive_volumes::health::takeover::{self, FENCE_TIMEOUT, GRACE, Handover, Local, Step};
 use hive_volumes::lease::{Link, View};
 use hive_volumes::seen::{Connection, DiskState, Resource};
 use hive_volumes::upkeep::{self, Here, Seen};
@@ -16,17 +18,22 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::reboot;
+use crate::failover::Timers;
 use crate::swarm::Written;
 use crate::volumes::drbd::read_proc;
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
 use crate::volumes::locks::locked;
+use crate::volumes::storage;
+use crate::volumes::storage::direct::{BLOCK, DirectReader};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// After a step that failed.
 const RETRY: Duration = Duration::from_secs(3);
 /// A longer pause between two observations restarts [`GRACE`], since the peer may have been up meanwhile.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// For the read that shows a peer that this disk works.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Watches this host's DRBD 8.4 replicas until the process exits.
 pub(in crate::volumes) async fn run(host: Arc<Host>) {
@@ -81,16 +88,43 @@ async fn handle(host: Arc<Host>, cached: Record, urgent: Option<Step>) {
 }
 
 async fn decide(host: &Host, record: &Record) -> Result<()> {
+    // First, since it may take seconds, in which this disk may resume.
+    let handover = handover(host, record).await;
     let resource = host.drbd.resource(record).await?;
     let view = view(host, record, host.access().epoch()?, resource.as_ref());
-    match takeover::next(
-        &record.state,
-        &view,
-        &local(host, record, resource.as_ref()),
-    ) {
+    let local = local(host, record, resource.as_ref());
+    match takeover::decide(&record.state, &view, &local, handover) {
         Some(step) => execute(host, record, step).await,
         None => Ok(()),
     }
+}
+
+async fn handover(host: &Host, record: &Record) -> Handover {
+    let is_overdue = (host.drbd.stalled_for(record.identity.id)).is_some_and(|time| {
+        time >= stall::handover_timeout(Timers::read(&host.paths) == Timers::SLOW)
+    });
+    let is_listed = record.state.lease.current.contains(host.me());
+    match replicas::peer(&record.state, host.me()).filter(|_| is_overdue && is_listed) {
+        Some(peer) if host.access().has_working_disk(peer, record).await => Handover::Due,
+        _ => Handover::Wait,
+    }
+}
+
+/// Whether the disk of this host's replica completes a read. Every file system has its superblock in the first block,
+/// so the thin pool has allocated that one, and cannot serve it without the disk.
+pub(in crate::volumes) async fn probe_disk(host: &Host, record: &Record) -> bool {
+    let identity = &record.identity;
+    let device = PathBuf::from(identity.backing());
+    let operation = format!("reading {}", device.display());
+    let read = move || {
+        let reader = DirectReader::open(&device);
+        let result = reader.and_then(|mut reader| reader.read(0, BLOCK).map(drop));
+        result.map_err(|error| storage::Error::io("reading", &device, error))
+    };
+    let read = host.executor.blocking(operation, PROBE_TIMEOUT, read);
+    !host.disk_failures.is_flagged(&identity.birthmark)
+        && !host.drbd.is_stalled(identity.id)
+        && read.await.is_ok()
 }
 
 async fn execute(host: &Host, record: &Record, step: Step) -> Result<()> {

@@ -8,8 +8,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hive_inventory::node::SwarmRole;
+use hive_inventory::node::{PeerStatus, SwarmRole};
 use hive_inventory::seed::Peer;
+use hive_volumes::health::takeover;
 use hive_volumes::inspection::Inspection;
 use hive_volumes::peers::{Peers, Replication};
 use hive_volumes::{Record, State};
@@ -107,6 +108,12 @@ impl Access {
         let view = self.view.borrow();
         let peers = (view.peers.iter()).filter(|peer| peer.host != self.me && !peer.heard);
         peers.map(|peer| short(&peer.host).to_owned()).collect()
+    }
+
+    /// Whether the swarm keeps quorum while this host reboots. `live` has the hosts that are not down in the swarm.
+    pub(in crate::volumes) fn can_spare_this_host(&self, live: Option<&BTreeSet<String>>) -> bool {
+        let is_manager_failing = locked(&self.failing_since).is_some();
+        can_spare(&self.view.borrow(), live, is_manager_failing)
     }
 
     /// The local Raft store, for a request of a host in `epoch`.
@@ -216,6 +223,19 @@ impl Access {
         }
     }
 
+    /// Whether the disk of the replica on `host` works now. No response is a no.
+    pub(in crate::volumes) async fn has_working_disk(&self, host: &str, record: &Record) -> bool {
+        match self.query(host, Request::Probe(Volume::of(record))).await {
+            Some(Response::Probed(works)) => works,
+            // An older release has no probe, but its inspection reads LVM's metadata from the same disk.
+            _ => {
+                let inspection = self.inspect(host).await;
+                let replica = inspection.and_then(|found| found.replica(record, host));
+                replica.is_some_and(|replica| replica.is_promotable())
+            }
+        }
+    }
+
     async fn query(&self, host: &str, request: Request) -> Option<Response> {
         let (full, _) = self.hosts.iter().find(|(full, _)| short(full) == host)?;
         let body = request.encode(self.epoch().ok()?);
@@ -291,6 +311,25 @@ impl Access {
     }
 }
 
+/// A host whose role is unknown counts as a manager that is down. If the local manager is failing, this host may be the
+/// partitioned one, so only the swarm's view of the others counts.
+fn can_spare(view: &View, live: Option<&BTreeSet<String>>, is_manager_failing: bool) -> bool {
+    let swarm = view.swarm.as_ref();
+    if swarm.is_some_and(|swarm| swarm.role == SwarmRole::Worker) {
+        return true;
+    }
+    let others = (view.peers.iter()).filter(|peer| peer.role != Some(SwarmRole::Worker));
+    let is_up = |peer: &&PeerStatus| {
+        let is_live = live.map(|live| live.contains(short(&peer.host)));
+        peer.role == Some(SwarmRole::Manager)
+            && is_live != Some(false)
+            && (peer.heard || (is_manager_failing && is_live == Some(true)))
+    };
+    let managers = swarm.and_then(|swarm| swarm.managers);
+    let managers = managers.map_or(others.clone().count() + 1, |count| count as usize);
+    takeover::keeps_quorum(managers, others.filter(is_up).count())
+}
+
 impl Peers for Access {
     async fn out_of_sync(&self, host: &str, record: &Record) -> Option<u64> {
         self.counts(host, record).await
@@ -302,5 +341,62 @@ impl Peers for Access {
 
     async fn replication(&self, host: &str, record: &Record) -> Replication {
         self.sight(host, record).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hive_inventory::node::SwarmStatus;
+
+    use super::*;
+
+    /// A host with `role`, whose peers `h1`, `h2`, ... have these roles and are heard or not.
+    fn view(role: SwarmRole, peers: &[(Option<SwarmRole>, bool)]) -> View {
+        let peers = peers.iter().zip(1..).map(|(&(role, heard), n)| PeerStatus {
+            host: format!("h{n}.s"),
+            address: [127, 0, 0, n].into(),
+            heard,
+            last_heard: None,
+            role,
+            trouble: None,
+        });
+        View {
+            swarm: Some(SwarmStatus {
+                role,
+                node: None,
+                known: None,
+                quorum: None,
+                managers: None,
+                managers_reachable: None,
+            }),
+            peers: peers.collect(),
+            ..View::default()
+        }
+    }
+
+    #[test]
+    fn a_manager_is_spared_only_if_the_others_keep_quorum() {
+        use SwarmRole::{Lost, Manager, Worker};
+        let (up, unheard) = ((Some(Manager), true), (Some(Manager), false));
+        let (both, first) = (["h1", "h2"].map(String::from), ["h1".to_owned()]);
+        let (both, first) = (BTreeSet::from(both), BTreeSet::from(first));
+        let spares = |role, peers: &[_], live, is_failing| {
+            can_spare(&view(role, peers), Some(live), is_failing)
+        };
+        assert!(spares(Manager, &[up, up], &both, false));
+        assert!(spares(
+            Manager,
+            &[up, up, (Some(Worker), false)],
+            &both,
+            false
+        ));
+        assert!(spares(Worker, &[up, unheard], &first, false));
+        // Only this host's link to the leader is broken.
+        assert!(spares(Lost, &[up, unheard], &both, true));
+        assert!(!spares(Manager, &[up, unheard], &both, false));
+        assert!(!spares(Manager, &[up, up], &first, false));
+        assert!(!spares(Lost, &[up, unheard], &first, true));
+        assert!(!spares(Manager, &[up, (None, false)], &both, false));
+        assert!(!spares(Manager, &[(Some(Worker), true)], &first, false));
     }
 }

@@ -40,8 +40,10 @@ pub enum Request {
     Replication(Volume),
     /// Release 0.1.0 does not support this.
     Inspect,
-    /// The checksum of a flagged replica. Releases up to 0.3.0 do not support this.
+    /// The checksum of a flagged replica. Releases up to 0.3.0 support neither this nor the requests below.
     Checksum(Volume),
+    /// Whether the replica's disk completes a read now.
+    Probe(Volume),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +87,7 @@ pub enum Response {
     Replication(Replication),
     Inspected(Inspection),
     Checksum(Checksum),
+    Probed(bool),
     /// An error message, which follows the responding host's name.
     Refused(String),
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hive_volumes::inspection::Replica;
 use hive_volumes::seen::Resource;
 use hive_volumes::upkeep::spares;
 use hive_volumes::{Record, peers};
@@ -9,6 +10,7 @@ use hive_volumes::{Record, peers};
 use crate::peers::Answers;
 use crate::swarm::Written;
 use crate::volumes::error::Result;
+use crate::volumes::failover::takeover::probe_disk;
 use crate::volumes::host::Host;
 use crate::volumes::reconcile::observe::is_forgotten;
 use crate::volumes::reconcile::recovery;
@@ -52,6 +54,12 @@ async fn respond(host: &Host, caller: &str, epoch: u64, request: Request) -> Res
         Request::Checksum(volume) => Response::Checksum(match local(host, &volume, epoch).await {
             Some((record, _)) => recovery::checksum_for(host, caller, &record).await?,
             None => Checksum::Unavailable,
+        }),
+        Request::Probe(volume) => Response::Probed(match local(host, &volume, epoch).await {
+            Some((record, resource)) => {
+                Replica::from(&resource).is_promotable() && probe_disk(host, &record).await
+            }
+            None => false,
         }),
         Request::Confirm(volume) => Response::Confirmed(match local(host, &volume, epoch).await {
             Some((record, resource)) => {
@@ -113,6 +121,11 @@ mod tests {
             (Request::Confirm(db()), Response::Confirmed(false)),
             (Request::OutOfSync(db()), Response::OutOfSync(None)),
             (Request::CanSpare(db()), Response::CanSpare(false)),
+            (Request::Probe(db()), Response::Probed(false)),
+            (
+                Request::Checksum(db()),
+                Response::Checksum(Checksum::Unavailable),
+            ),
         ] {
             assert_eq!(send(0, request).await, response);
         }

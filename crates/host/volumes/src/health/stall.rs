@@ -11,6 +11,15 @@ use crate::seen::proc_drbd::Activity;
 /// which the kernel retries a SCSI or NVMe command.
 pub const TIMEOUT: Duration = Duration::from_secs(40);
 
+/// How long a primary's disk must hang before the volume moves. `failover: slow` outlasts the failover of a SAN
+/// controller, and the pause for a hypervisor's snapshot.
+pub fn handover_timeout(is_slow: bool) -> Duration {
+    match is_slow {
+        true => Duration::from_secs(180),
+        false => TIMEOUT,
+    }
+}
+
 /// The error of a replica whose disk hangs.
 pub fn message(record: &Record, host: &str) -> String {
     Cause::DiskHung.message(&format!(

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | A disk fails | Its `local-io-error` handler | Disconnects, and [flags](Local::has_failed) the replica. `hived` then [withdraws](withdraw) it |
 //! | That handler cannot run | The primary | Disconnects, and fences as usual |
-//! | The primary's disk hangs | The primary | Disconnects without fencing, and withdraws |
+//! | The primary's disk hangs | The primary | Disconnects without fencing, and withdraws, once a [`Handover`] is due |
 //! | Swarm has given up the primary's node | The secondary | [Seizes](seize) the lease, disconnects and promotes |
 //! | The fence handler dies | The primary | Writes the fence and resumes I/O |
 //!
@@ -50,6 +50,16 @@ pub struct Local {
     pub is_peer_live: bool,
 }
 
+/// Whether a primary whose disk hangs should give the volume to its peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Handover {
+    /// The disk has hung for the stage's [timeout](super::stall::handover_timeout), and the peer's has just completed
+    /// a read.
+    Due,
+    /// Shared storage may only be paused, in which case waiting costs nothing.
+    Wait,
+}
+
 /// What to do next. None of these waits for the volume's lock, whose holder may be blocked on the fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
@@ -59,7 +69,7 @@ pub enum Step {
     Withdraw(Box<State>),
     /// Kill the volume's containers, then fail its suspended I/O.
     Abort,
-    /// Reboot if that is [allowed](may_reboot), or else abort.
+    /// Reboot if that is [allowed](may_reboot) and [keeps quorum](keeps_quorum), or else abort.
     Surrender,
     /// Write this fence, then `drbdadm resume-io`.
     Resume(Box<State>),
@@ -69,7 +79,7 @@ fn is_peer_current(state: &State, me: &str) -> bool {
     state.lease.current.iter().any(|host| host != me)
 }
 
-/// Whether [`next`] may have a step, so that the record is worth reading.
+/// Whether [`decide`] may have a step, so that the record is worth reading.
 pub fn needs_record(cached: &State, me: &str, local: &Local) -> bool {
     let is_listed = cached.lease.current.contains(me);
     (local.has_failed && is_listed)
@@ -88,8 +98,13 @@ pub fn urgent(cached: &State, view: &View<'_>, local: &Local) -> Option<Step> {
     (local.has_failed && is_frozen).then_some(Step::Abort)
 }
 
-/// The next step. `view` and `local` must be newer than `state`.
+/// [`decide`] for a caller that has not checked the peer's disk, and hands a hung one over at once.
 pub fn next(state: &State, view: &View<'_>, local: &Local) -> Option<Step> {
+    decide(state, view, local, Handover::Due)
+}
+
+/// The next step. `view` and `local` must be newer than `state`.
+pub fn decide(state: &State, view: &View<'_>, local: &Local, handover: Handover) -> Option<Step> {
     let withdrawal = || withdraw(state, view.me, view.epoch).map(|s| Step::Withdraw(Box::new(s)));
     if local.has_failed {
         return withdrawal();
@@ -104,7 +119,8 @@ pub fn next(state: &State, view: &View<'_>, local: &Local) -> Option<Step> {
     if local.is_stalled {
         let has_successor = state.lease.epoch == view.epoch
             && is_peer_current(state, view.me)
-            && local.is_peer_live;
+            && local.is_peer_live
+            && handover == Handover::Due;
         return match view.link {
             Link::Connected {
                 up_to_date: true, ..
@@ -159,6 +175,12 @@ pub fn may_reboot<'a>(
 ) -> bool {
     let is_needed = |record: &Record| record.state.lease.current.iter().eq([me]);
     !records.into_iter().any(is_needed) && !Limit::REBOOTS.is_reached(reboots, now)
+}
+
+/// Whether a swarm of `managers` keeps quorum while one of them reboots and `others_up` are running. Without quorum the
+/// peer could not take the volume over, and every other volume and virtual IP would stop too.
+pub fn keeps_quorum(managers: usize, others_up: usize) -> bool {
+    2 * others_up > managers
 }
 
 #[cfg(test)]

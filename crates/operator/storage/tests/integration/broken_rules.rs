@@ -102,7 +102,7 @@ fn a_flag_that_only_its_host_knows_is_a_dead_end() {
 
 #[test]
 fn continuing_without_comparing_the_flagged_replicas_loses_writes() {
-    is_detected(Fault::NoComparison, "serves without write", |world| {
+    is_detected(Fault::NoComparison, "the last copy", |world| {
         fail_both_disks(world, &[A, B]);
     });
 }
@@ -114,5 +114,32 @@ fn deleting_the_snapshot_of_a_superseded_replica_destroys_writes() {
         fail_both_disks_under_0_3(world);
         world.hosts.iter_mut().for_each(|host| host.is_old = false);
         world.follow_doctor();
+    });
+}
+
+#[test]
+fn a_reboot_while_another_manager_is_off_costs_the_quorum() {
+    is_detected(Fault::BlindReboot, "cost the quorum", |world| {
+        world.power_off(C);
+        world.hosts[A].is_disk_hung = true;
+        world.settle();
+        if world.serve() != Some(B) {
+            world.violate("the service does not move".into());
+        }
+        world.restore_disks();
+    });
+}
+
+#[test]
+fn a_handover_between_paused_disks_restarts_the_service_for_nothing() {
+    is_detected(Fault::BlindHandover, "was disturbed", |world| {
+        let before = world.state().clone();
+        world.hosts[A].is_disk_hung = true;
+        world.hosts[B].is_disk_hung = true;
+        world.settle();
+        world.restore_disks();
+        if !world.hosts[A].is_mounted || *world.state() != before {
+            world.violate("the service was disturbed".into());
+        }
     });
 }

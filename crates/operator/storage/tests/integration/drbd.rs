@@ -303,7 +303,7 @@ impl World {
         if !self.hosts[host].is_mounted
             || self.drbd(host).is_suspended
             || disks.is_empty()
-            || disks.iter().any(|h| self.hosts[*h].is_pool_full)
+            || (disks.iter()).any(|h| self.hosts[*h].is_pool_full || self.hosts[*h].is_disk_hung)
         {
             return false;
         }

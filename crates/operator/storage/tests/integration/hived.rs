@@ -130,7 +130,7 @@ impl World {
             seen: &seen,
             here: &here,
             facts: &self.facts(host, &record),
-            is_stalled: false,
+            is_stalled: self.hosts[host].is_disk_hung,
             is_identical_to_peer: self.is_identical_to_peer(host, &record),
             has_deletion_failed: false,
         });
@@ -302,7 +302,8 @@ impl World {
         let Some(Ok(state)) = view.map(|view| lease::acquire(&record.state, &view)) else {
             return false;
         };
-        if self.is_damaged || self.hosts[host].is_flagged || self.drbd(host).is_suspended {
+        let me = &self.hosts[host];
+        if self.is_damaged || me.is_flagged || me.is_disk_hung || self.drbd(host).is_suspended {
             return false;
         }
         self.note(host, "mounts");

@@ -67,7 +67,10 @@ fn step(world: &mut World, random: usize) {
         5 => fail_disks(world, host, choice),
         6..9 => world.mend_network(),
         9..16 => world.power_on(host),
-        16..19 => world.hosts[host].is_disk_failed = false,
+        16..19 => {
+            let me = &mut world.hosts[host];
+            (me.is_disk_failed, me.is_disk_hung) = (false, false);
+        }
         19..23 => world.stop(host),
         23..28 => _ = world.hosts[host].is_mounted || world.start(host),
         28..38 => _ = world.write(host),
@@ -83,6 +86,10 @@ fn step(world: &mut World, random: usize) {
         76..82 => world.reconcile_fully(host),
         82..87 => world.watch(host),
         87 => world.run_safe_steps(),
+        88 if choice.is_multiple_of(2) => {
+            world.note(host, "has a hung disk");
+            world.hosts[host].is_disk_hung = true;
+        }
         _ => _ = world.reconcile(host),
     }
     world.check_disks();

@@ -3,7 +3,7 @@
 use hive_volumes::Record;
 use hive_volumes::decision;
 use hive_volumes::health::recovery::{self, Action, Facts};
-use hive_volumes::health::takeover::{self, Local, Step};
+use hive_volumes::health::takeover::{self, Handover, Local, Step};
 use hive_volumes::lease::{self, View};
 use hive_volumes::replicas;
 use hive_volumes::seen::DiskState;
@@ -58,7 +58,7 @@ impl World {
     pub fn restore_disks(&mut self) {
         self.trace.push("all disks work again".into());
         for host in &mut self.hosts {
-            host.is_disk_failed = false;
+            (host.is_disk_failed, host.is_disk_hung) = (false, false);
         }
     }
 
@@ -70,6 +70,7 @@ impl World {
             is_primary: drbd.is_some_and(|drbd| drbd.is_primary),
             is_suspended: drbd.is_some_and(|drbd| drbd.is_suspended),
             is_standalone: drbd.is_some_and(|drbd| drbd.link == Link::StandAlone),
+            is_stalled: me.is_disk_hung,
             has_failed: me.is_flagged,
             is_diskless: drbd.is_some_and(|drbd| !drbd.is_attached),
             is_peer_live: peer.is_some_and(|peer| self.has_swarm(index(peer))),
@@ -97,8 +98,17 @@ impl World {
             holder_down: false,
         };
         let local = self.local(host, record);
+        let works = |peer: &str| {
+            let peer = &self.hosts[index(peer)];
+            !(peer.is_disk_hung || peer.is_disk_failed || peer.is_flagged)
+        };
+        let is_due = replicas::peer(&record.state, NAMES[host]).is_some_and(works);
+        let handover = match is_due || self.fault == Some(Fault::BlindHandover) {
+            true => Handover::Due,
+            false => Handover::Wait,
+        };
         let step = takeover::urgent(&record.state, &view, &local)
-            .or_else(|| takeover::next(&fresh.as_ref()?.state, &view, &local));
+            .or_else(|| takeover::decide(&fresh.as_ref()?.state, &view, &local, handover));
         match step {
             None => {}
             Some(Step::Disconnect) => self.stand_alone(host),
@@ -106,16 +116,33 @@ impl World {
                 self.note(host, "withdraws");
                 self.write_record(*state);
             }
-            Some(Step::Surrender) => {
-                self.power_off(host);
-                self.power_on(host);
-            }
-            Some(Step::Abort) => self.abort(host),
+            Some(Step::Surrender) if self.may_reboot(host) => self.reboot(host),
+            Some(Step::Surrender | Step::Abort) => self.abort(host),
             Some(Step::Resume(_)) => panic!("the fence handler never dies here"),
         }
     }
 
+    fn may_reboot(&self, host: usize) -> bool {
+        let managers = self.all().filter(|h| self.hosts[*h].epoch == self.epoch);
+        let others_up = self.all().filter(|h| *h != host && self.has_swarm(*h));
+        takeover::may_reboot(&self.record, NAMES[host], &[], 0)
+            && (takeover::keeps_quorum(managers.count(), others_up.count())
+                || self.fault == Some(Fault::BlindReboot))
+    }
+
+    fn reboot(&mut self, host: usize) {
+        self.power_off(host);
+        if !self.has_quorum() {
+            self.violate(format!("the reboot of {} cost the quorum", NAMES[host]));
+        }
+        self.power_on(host);
+    }
+
     fn abort(&mut self, host: usize) {
+        // Requests to a hung disk cannot be aborted.
+        if self.hosts[host].is_disk_hung {
+            return;
+        }
         self.note(host, "fails its suspended I/O");
         self.stand_alone(host);
         let drbd = self.drbd(host);

@@ -38,6 +38,10 @@ pub enum Fault {
     NoComparison,
     /// The snapshot of an unfinished resync is deleted although other data was accepted.
     SupersededSnapshotDeleted,
+    /// A host reboots itself whatever that does to the quorum.
+    BlindReboot,
+    /// A hung disk is handed over to a peer whose disk has not been checked.
+    BlindHandover,
 }
 
 /// A logical volume with its content and DRBD metadata.
@@ -57,6 +61,8 @@ pub struct Host {
     pub is_on: bool,
     pub is_isolated: bool,
     pub is_disk_failed: bool,
+    /// Its disk completes no request.
+    pub is_disk_hung: bool,
     /// LVM still lists the failed disk, as when only one logical volume fails.
     pub is_listed_when_failed: bool,
     /// The flag of a failed disk, which survives a reboot.
@@ -321,12 +327,16 @@ impl World {
             }
         }
         let running = self.all().find(|host| is_running(self, host));
+        // Swarm replaces the task on a host that has lost its label.
+        let is_labeled = |h: &usize| self.state().lease.current.contains(NAMES[*h]);
+        let running = running.filter(|h| !self.hosts[*h].is_disk_hung || is_labeled(h));
         let host = running.or_else(|| self.all().find(|host| self.start(*host)))?;
         self.write(host).then_some(host)
     }
 
     pub fn stop(&mut self, host: usize) {
-        if self.hosts[host].is_mounted && !self.hosts[host].drbd.as_ref().unwrap().is_suspended {
+        let me = &self.hosts[host];
+        if me.is_mounted && !me.is_disk_hung && !me.drbd.as_ref().unwrap().is_suspended {
             self.note(host, "unmounts");
             self.hosts[host].is_mounted = false;
         }

@@ -1,6 +1,6 @@
 //! Hosts that are sick but running: the faults, and what the handler and `hived` do about them.
 
-use hive_volumes::health::takeover::{self, Local, Step};
+use hive_volumes::health::takeover::{self, Handover, Local, Step};
 
 use crate::lease::copy::{Disk, Role};
 use crate::lease::world::{Fault, NAMES, World};
@@ -47,7 +47,8 @@ impl World {
         (me.disk_hangs, me.docker_hangs, me.hived_hangs) = (false, false, false);
     }
 
-    /// One disk fails at a time, and not while it is the only one with a whole file system.
+    /// One disk fails at a time, and not while it is the only one with a whole file system. The simulation in
+    /// `hive-storage` covers the other cases, and the commands that they need.
     fn fail_disk(&mut self, host: usize) {
         let is_busy = (self.hosts.iter()).any(|h| h.flagged || h.must_flag || h.must_disconnect);
         if is_busy || self.failed.is_some() || !self.hosts[1 - host].disk.up_to_date {
@@ -105,12 +106,17 @@ impl World {
             return;
         }
         let (view, local) = (self.view(host), self.local(host));
+        let peer = &self.hosts[1 - host];
+        let handover = match peer.up && !peer.disk_hangs && self.failed != Some(1 - host) {
+            true => Handover::Due,
+            false => Handover::Wait,
+        };
         let urgent = takeover::urgent(self.raft.newest(), &view, &local);
         let (index, step) = match (urgent.filter(|_| !stays_connected), self.read(host)) {
             (Some(step), _) => (0, Some(step)),
             (None, Some(index)) => (
                 index,
-                takeover::next(&self.raft.history[index], &view, &local),
+                takeover::decide(&self.raft.history[index], &view, &local, handover),
             ),
             (None, None) => return,
         };
