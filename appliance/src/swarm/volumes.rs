@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use bollard::Docker;
 use bollard::errors::Error;
-use bollard::models::{Node, NodeSpecAvailabilityEnum, NodeState};
+use bollard::models::{Config, Node, NodeSpecAvailabilityEnum, NodeState};
 use bollard::query_parameters::ListNodesOptions;
 use hive_volumes::relocation::Policy;
+use hive_volumes::replacement::ROLLOUT_TIMEOUT;
 use hive_volumes::sets::Cluster;
 use hive_volumes::{Identity, Record, State};
+use jiff::Timestamp;
 
 pub use hive_records::{Records, Written};
 
@@ -99,35 +101,24 @@ impl Engine {
         self.raft("listing the services with volumes", read).await
     }
 
-    /// Whether a rollout is unfinished, or a host of the seed is drained or paused, unless it drained itself for a
-    /// reboot and is down.
+    /// Whether a rollout is running, or a host of the seed is drained or paused for maintenance.
     ///
     /// # Errors
     /// As [`Self::volume_records`].
     pub async fn is_in_maintenance(&self) -> Result<bool, String> {
-        let is_drained = |node: &Node| {
-            let name = node
-                .description
-                .as_ref()
-                .and_then(|d| d.hostname.as_deref());
-            let availability = node.spec.as_ref().and_then(|spec| spec.availability);
-            let labels = node.spec.as_ref().and_then(|spec| spec.labels.as_ref());
-            let is_lost = labels.is_some_and(|labels| labels.contains_key(crate::handover::LABEL))
-                && node.status.as_ref().and_then(|status| status.state) == Some(NodeState::DOWN);
-            !is_lost
-                && self.hives.keys().any(|host| host.split('.').next() == name)
-                && availability.is_some_and(|value| value != NodeSpecAvailabilityEnum::ACTIVE)
-        };
         let read = |docker: Docker| async move {
             let nodes = docker.list_nodes(None::<ListNodesOptions>).await?;
-            match docker.inspect_config(hive_upgrade::swarm::LOCK).await {
+            let lock = match docker.inspect_config(hive_upgrade::swarm::LOCK).await {
                 Err(Error::DockerResponseServerError {
                     status_code: 404, ..
-                }) => Ok(nodes.iter().any(is_drained)),
-                lock => lock.map(|_| true),
-            }
+                }) => None,
+                lock => Some(lock?),
+            };
+            Ok((nodes, lock))
         };
-        self.raft("checking for maintenance", read).await
+        let (mut nodes, lock) = self.raft("checking for maintenance", read).await?;
+        nodes.retain(|node| (self.hives.keys()).any(|h| h.split('.').next() == host_name(node)));
+        Ok(is_maintenance(&nodes, lock.as_ref(), Timestamp::now()))
     }
 
     async fn raft<T, F>(
@@ -141,5 +132,62 @@ impl Engine {
         let docker = self.connect().map_err(|e| e.to_string())?;
         let answer = self.bounded(doing, PATIENCE, call(docker)).await;
         answer.map_err(|e| e.to_string())
+    }
+}
+
+fn host_name(node: &Node) -> Option<&str> {
+    node.description.as_ref()?.hostname.as_deref()
+}
+
+/// Two drains are not maintenance: that of a host that drained itself for a reboot and is down, and that of a rollout
+/// whose lock has [expired](ROLLOUT_TIMEOUT).
+fn is_maintenance(nodes: &[Node], lock: Option<&Config>, now: Timestamp) -> bool {
+    let is_expired = |lock: &Config| {
+        let created = lock.created_at.as_ref().and_then(|time| time.parse().ok());
+        created.is_some_and(|time| now.duration_since(time).unsigned_abs() >= ROLLOUT_TIMEOUT)
+    };
+    if lock.is_some_and(|lock| !is_expired(lock)) {
+        return true;
+    }
+    let abandoned = lock.and_then(|lock| hive_upgrade::swarm::Lock::of_config(lock).ok());
+    let abandoned = abandoned.filter(|l| l.availability == Some(NodeSpecAvailabilityEnum::ACTIVE));
+    let is_drained = |node: &Node| {
+        let spec = node.spec.as_ref();
+        let labels = spec.and_then(|spec| spec.labels.as_ref());
+        let is_lost = labels.is_some_and(|labels| labels.contains_key(crate::handover::LABEL))
+            && node.status.as_ref().and_then(|status| status.state) == Some(NodeState::DOWN);
+        let is_abandoned = (abandoned.as_ref()).is_some_and(|l| Some(&*l.host) == host_name(node));
+        let availability = spec.and_then(|spec| spec.availability);
+        !is_lost
+            && !is_abandoned
+            && availability.is_some_and(|value| value != NodeSpecAvailabilityEnum::ACTIVE)
+    };
+    nodes.iter().any(is_drained)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_rollout_that_stopped_suspends_replacement_only_for_an_hour() {
+        let drained = |host: &str| -> Node {
+            let node =
+                json!({"Description": {"Hostname": host}, "Spec": {"Availability": "drain"}});
+            from_value(node).unwrap()
+        };
+        // {"host":"h1","boot_id":"b","availability":"active"}
+        let data = "eyJob3N0IjoiaDEiLCJib290X2lkIjoiYiIsImF2YWlsYWJpbGl0eSI6ImFjdGl2ZSJ9";
+        let lock = json!({"CreatedAt": "2026-01-01T10:00:00.5Z", "Spec": {"Data": data}});
+        let lock: Config = from_value(lock).unwrap();
+        let at = |time: &str, nodes: &[Node]| {
+            let now = format!("2026-01-01T{time}:00Z").parse().unwrap();
+            is_maintenance(nodes, Some(&lock), now)
+        };
+        assert!(at("10:59", &[]));
+        assert!(!at("11:01", &[drained("h1")]));
+        assert!(at("11:01", &[drained("h1"), drained("h2")]));
     }
 }

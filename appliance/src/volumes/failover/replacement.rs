@@ -1,9 +1,9 @@
 //! The swarm's leader replaces the DRBD 8.4 replicas of a host that has been gone, or whose disk has failed, for too long.
 //!
-//! Every host times the absence of its peers, so a new leader need not start over. While all hosts respond and all
+//! Every manager times the absence of its peers, so a new leader need not start over. While all hosts respond and all
 //! replicas are current, this makes no requests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use hive_volumes::Record;
 use hive_volumes::inspection::Inspections;
 use hive_volumes::relocation::Outage;
+use hive_volumes::replacement::{Since, Timers};
 use hive_volumes::replicas;
 use hive_volumes::sets::moves;
 use tokio::time::{Instant, sleep};
@@ -25,34 +26,6 @@ const BLOCKED_INTERVAL: Duration = Duration::from_secs(20);
 /// A replica that has long been stale must be seen without a resync for this long, since it may only be reconnecting.
 const CONFIRMATION: Duration = Duration::from_secs(30);
 
-/// Since when each name has been in a set.
-#[derive(Default)]
-struct Since(BTreeMap<String, Instant>);
-
-impl Since {
-    fn update(&mut self, names: BTreeSet<String>) {
-        self.0.retain(|name, _| names.contains(name));
-        for name in names {
-            self.0.entry(name).or_insert_with(Instant::now);
-        }
-    }
-
-    fn longer_than(&self, limit: Duration) -> BTreeSet<String> {
-        let old = self.0.iter().filter(|(_, since)| since.elapsed() >= limit);
-        old.map(|(name, _)| name.clone()).collect()
-    }
-}
-
-#[derive(Default)]
-struct Timers {
-    /// Unreachable hosts.
-    absent: Since,
-    /// Volumes with a replica that is not current.
-    stale: Since,
-    /// Those of them whose replica gets no resync. Only the leader knows them.
-    failed: Since,
-}
-
 /// Runs until the process exits.
 pub async fn run(host: Arc<Host>) {
     let mut timers = Timers::default();
@@ -60,14 +33,14 @@ pub async fn run(host: Arc<Host>) {
     loop {
         sleep(INTERVAL).await;
         let holders = holders(&host);
-        let mut now = host.access().unreachable();
+        let mut absent = host.access().unreachable();
         // A host that has left the seed is never heard from.
         let outside = holders.iter().filter(|h| !host.access().has_address(h));
-        now.extend(outside.cloned());
-        timers.absent.update(now);
-        timers.stale.update(stale_volumes(&host));
-        (timers.failed.0).retain(|name, _| timers.stale.0.contains_key(name));
-        if timers.absent.0.keys().any(|name| holders.contains(name)) || !timers.stale.0.is_empty() {
+        absent.extend(outside.cloned());
+        let stale = stale_volumes(&host);
+        let is_degraded = !absent.is_disjoint(&holders) || !stale.is_empty();
+        timers.update(absent, stale, Instant::now().into_std());
+        if is_degraded {
             let error = replace_set(&host, &mut timers).await.err();
             let error = error.map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
@@ -100,25 +73,21 @@ fn stale_volumes(host: &Host) -> BTreeSet<String> {
 }
 
 async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
-    let absent = &timers.absent.0;
     let Some((me, true)) = host.access().node() else {
+        timers.restart();
         return Ok(());
     };
     let nodes = host.engine.nodes().await.map_err(Error::Docker)?;
-    if !nodes.iter().any(|node| node.leader && node.id == me) {
-        return Ok(());
-    }
+    let (absent, now) = (&timers.absent, Instant::now().into_std());
     let is_up = |name: &&String| nodes.iter().any(|node| node.host == **name && !node.down);
     let seeded: Vec<_> = host
         .access()
         .addresses()
         .map(|(name, _)| name.to_owned())
         .collect();
-    let known = seeded.iter().chain(absent.keys());
-    let missing = known.filter(|name| !is_up(name)).map(|name| {
-        let gone_for = absent.get(name).map_or(Duration::ZERO, Instant::elapsed);
-        (name.clone(), gone_for)
-    });
+    let known = seeded.iter().chain(absent.names());
+    let missing = known.filter(|name| !is_up(name));
+    let missing = missing.map(|name| (name.clone(), absent.elapsed(name, now)));
     let outage = Outage {
         missing: missing.collect(),
         is_maintenance: host
@@ -127,12 +96,19 @@ async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
             .await
             .map_err(Error::Docker)?,
     };
+    if outage.suspends_replacement() {
+        timers.restart();
+        return Ok(());
+    }
+    if !nodes.iter().any(|node| node.leader && node.id == me) {
+        return Ok(());
+    }
     let policy = host.engine.volume_policy().await.map_err(Error::Docker)?;
     let lost = outage.overdue(&policy);
     let delay = policy.replace_after.map(Duration::from_secs);
-    let mut overdue = delay.map_or_else(BTreeSet::new, |delay| timers.stale.longer_than(delay));
-    let is_calm = outage.missing.is_empty() && !outage.is_maintenance;
-    if lost.is_none() && (overdue.is_empty() || !is_calm) {
+    let mut overdue =
+        delay.map_or_else(BTreeSet::new, |delay| timers.stale.longer_than(delay, now));
+    if lost.is_none() && (overdue.is_empty() || !outage.missing.is_empty()) {
         timers.failed = Since::default();
         return Ok(());
     }
@@ -150,8 +126,8 @@ async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
     let hosts: Inspections = inspections.await.into_iter().flatten().collect();
     let has_failed = |record| moves::failed_replica(record, &hosts).is_some();
     overdue.retain(|name| cluster.records.get(name).is_some_and(has_failed));
-    timers.failed.update(overdue);
-    let failed = timers.failed.longer_than(CONFIRMATION);
+    timers.failed.update(overdue, now);
+    let failed = timers.failed.longer_than(CONFIRMATION, now);
     let (batch, cause) = match lost {
         Some(lost) => (
             moves::lost_host_replacement(&cluster, lost, &hosts, &failed),
@@ -178,7 +154,7 @@ async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
             break;
         }
         // The new replica gets the whole delay.
-        timers.stale.0.remove(name);
+        timers.stale.remove(name);
         let (from, to) = (&planned.from, &planned.to);
         eprintln!(
             "<4>hived: volume {name}: {from} {cause}, so {to} takes over its replica. EVENT=replaced VOLUME={name}"

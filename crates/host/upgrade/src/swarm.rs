@@ -51,6 +51,21 @@ struct Stored {
     record: Record,
 }
 
+impl Stored {
+    fn of_config(config: &models::Config) -> Result<Self> {
+        let data = config.spec.as_ref().and_then(|spec| spec.data.as_deref());
+        serde_json::from_slice(&STANDARD.decode(data.unwrap_or_default())?)
+            .with_context(|| format!("parsing the Docker config {LOCK}"))
+    }
+}
+
+impl Lock {
+    /// Parses the Docker config [`LOCK`].
+    pub fn of_config(config: &models::Config) -> Result<Self> {
+        Ok(Stored::of_config(config)?.lock)
+    }
+}
+
 /// A swarm node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
@@ -194,10 +209,7 @@ pub async fn observe(socket: &Path) -> Result<Swarm> {
         }) => None,
         config => {
             let config = config?;
-            let data =
-                STANDARD.decode(config.spec.and_then(|spec| spec.data).unwrap_or_default())?;
-            let Stored { lock, record } = serde_json::from_slice(&data)
-                .with_context(|| format!("parsing the Docker config {LOCK}"))?;
+            let Stored { lock, record } = Stored::of_config(&config)?;
             Some(((config.id.unwrap_or_default(), lock), record))
         }
     };

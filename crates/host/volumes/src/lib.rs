@@ -5,7 +5,7 @@
 //! | [`record`], [`seen`] | The volume as the swarm's Raft store wants it, and as DRBD reports it |
 //! | [`decision`] | A host's next action, which combines [`health`], [`repair`] and [`upkeep`] |
 //! | [`lease`] | How Raft keeps two DRBD 8.4 replicas from diverging |
-//! | [`replicas`], [`relocation`] | Changing which hosts hold a volume |
+//! | [`replicas`], [`relocation`], [`replacement`] | Changing which hosts hold a volume |
 //! | [`sets`] | Keeping together the volumes that services use together |
 //! | [`plan`] | The records that the inventory needs |
 //! | [`driver`] | The steps of mounting and unmounting |
@@ -26,6 +26,7 @@ pub mod plan;
 pub mod record;
 pub mod relocation;
 pub mod repair;
+pub mod replacement;
 pub mod replicas;
 pub mod resource;
 pub mod room;

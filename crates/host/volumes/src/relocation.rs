@@ -205,11 +205,16 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// The host whose replicas are due for replacement. Several missing hosts suggest a fault that will pass.
+    /// Whether nothing is replaced now. Several missing hosts suggest a fault that will pass.
+    pub fn suspends_replacement(&self) -> bool {
+        self.is_maintenance || self.missing.len() > 1
+    }
+
+    /// The host whose replicas are due for replacement.
     pub fn overdue(&self, policy: &Policy) -> Option<&str> {
         let delay = Duration::from_secs(policy.replace_after?);
         let (host, gone_for) = self.missing.first_key_value()?;
-        (self.missing.len() == 1 && !self.is_maintenance && *gone_for >= delay).then_some(host)
+        (!self.suspends_replacement() && *gone_for >= delay).then_some(host)
     }
 }
 

@@ -54,7 +54,7 @@ pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
             Ok(Some(planned)) => {
                 let delay = policy.replace_after.map(|seconds| {
                 format!(
-                    ", which hive does after {} min unless another host is down, a node is drained or a rollout is unfinished",
+                    ", which hive does after {} min unless another host is down, a node is drained or a rollout is running",
                     seconds.div_ceil(60)
                 )
             });
