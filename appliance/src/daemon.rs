@@ -176,7 +176,11 @@ async fn rounds(
         if found != published && publish(paths, &found) {
             published.clone_from(&found);
         }
-        let found = findings::notices(&found, host.map_or("", volumes::Host::me));
+        let mut found = findings::notices(&found, host.map_or("", volumes::Host::me));
+        found.extend(
+            host.into_iter()
+                .flat_map(volumes::report::other_pool_notices),
+        );
         last_round.set(Instant::now());
         let next = Instant::now()
             + match memory.ready_since {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::MirroredDisk;
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{PoolReport, VolumesReport};
 use hive_volumes::Record;
 use hive_volumes::health::findings::Findings;
 use hive_volumes::inspection::{Inspection, Replica};
@@ -47,6 +47,8 @@ pub struct Host {
     pub(super) labeler: Labeler,
     pub(super) disk_failures: DiskFailures,
     pub(super) checksums: Checksums,
+    /// Held from the check for free space until the snapshot exists.
+    pub(super) resync_snapshot: tokio::sync::Mutex<()>,
     /// Wakes the watcher of DRBD's state.
     pub(super) disk_failed: Notify,
     /// The first and the last mount attempt that found a peer down in the swarm.
@@ -54,6 +56,8 @@ pub struct Host {
     /// The Unix times at which dead file systems were unmounted, by instance ID.
     pub(super) remounts: Mutex<BTreeMap<String, Vec<u64>>>,
     pub(super) findings: Mutex<Findings>,
+    /// The thin pools besides the one in `report`.
+    pub(super) other_pools: Mutex<Vec<PoolReport>>,
     /// Wakes reconciliation, for the volumes in `due` or else for new records.
     pub(super) wake: Notify,
     due: Mutex<BTreeSet<String>>,
@@ -92,10 +96,12 @@ impl Host {
             labeler: Labeler::default(),
             disk_failures,
             checksums: Checksums::default(),
+            resync_snapshot: tokio::sync::Mutex::default(),
             disk_failed: Notify::new(),
             absences: Mutex::default(),
             remounts: Mutex::default(),
             findings: Mutex::default(),
+            other_pools: Mutex::default(),
             wake: Notify::new(),
             due: Mutex::default(),
             locks: Locks::default(),

@@ -34,7 +34,7 @@ enum Error {
     Program(#[from] Failure),
     #[error("its logical volume or DRBD device is missing")]
     Missing,
-    #[error("the thin pool is nearly full")]
+    #[error("the thin pool has too little free space for one")]
     PoolFull,
 }
 
@@ -85,14 +85,15 @@ fn command(
 ) -> Result<Option<Program>, Error> {
     let resources = proc_drbd::read(status, |_| String::new())?;
     let resource = minor.parse().ok().and_then(|minor| resources.get(&minor));
-    if !Replica::from(resource.ok_or(Error::Missing)?).is_consistent() {
+    let resource = resource.ok_or(Error::Missing)?;
+    if !Replica::from(resource).is_consistent() {
         return Ok(None);
     }
     let volumes = crate::volumes::storage::lvm::group(&list()?);
     let origin = volumes.get(volume).ok_or(Error::Missing)?;
-    let (pool, instance) = (origin.pool.as_deref(), origin.instance());
-    let (pool, instance) = pool.zip(instance).ok_or(Error::Missing)?;
-    if !volumes.has_space(pool, 0) {
+    let instance = origin.instance().ok_or(Error::Missing)?;
+    let out_of_sync = resource.peers.values().map(|peer| peer.out_of_sync).sum();
+    if !volumes.has_space_for_resync(volume, out_of_sync) {
         return Err(Error::PoolFull);
     }
     let name = SnapshotName::generated(Kind::Resync, now).logical_volume(volume);

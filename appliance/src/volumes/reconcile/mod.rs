@@ -187,6 +187,7 @@ async fn check_host(host: Arc<Host>, events: mpsc::Sender<Event>) {
         faults.push(error.into());
         None
     });
+    faults.extend(message(report::refresh_other_pools(&host).await));
     let checked = Event::HostChecked { pool, faults };
     let _ = events.send(checked).await;
 }

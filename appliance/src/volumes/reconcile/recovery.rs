@@ -168,6 +168,12 @@ async fn snapshot_before_resync(host: &Host, record: &Record) -> Result<()> {
     let identity = &record.identity;
     let query = drbd::generation_identifiers(identity.id, &identity.backing());
     if drbd::is_consistent(&host.drbd.query(query).await?) {
+        // Volumes on one disk fail together, and each must count the snapshots of the others.
+        let _guard = host.resync_snapshot.lock().await;
+        let group = host.lvm.group_since(record, Instant::now()).await?;
+        if !group.has_space_for_resync(identity.name.as_str(), u64::MAX) {
+            return Err(crate::volumes::storage::Error::NoSpaceForSnapshot.into());
+        }
         snapshot(host, record, Kind::Resync, &[]).await?;
     }
     Ok(())

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hive_inventory::volumes::{
-    Cause, FileSystemReport, ResourceReport, VOLUMES_VERSION, VolumePeerReport, VolumeReport,
-    VolumesReport,
+    Cause, FileSystemReport, PoolReport, ResourceReport, VOLUMES_VERSION, VolumePeerReport,
+    VolumeReport, VolumesReport,
 };
 use hive_volumes::backoff::Backoff;
+use hive_volumes::health::findings::POOLS_FILE_NAME;
 use hive_volumes::health::stall;
 use hive_volumes::seen::{DiskState, Resource};
 use hive_volumes::upkeep::{Next, Seen};
@@ -15,6 +16,8 @@ use hive_volumes::{PartKind, Record};
 use tokio::time::{Instant, sleep};
 
 use crate::volumes::host::Host;
+use crate::volumes::locks::locked;
+use crate::volumes::storage;
 
 /// The thin pool usage that causes a notice, in hundredths of a percent.
 const POOL_THRESHOLD: u32 = 8500;
@@ -139,19 +142,41 @@ pub fn notices(report: &VolumesReport) -> Vec<String> {
         let trouble = volume.trouble.as_ref()?;
         Some(format!("volume {name}: {trouble}"))
     });
-    let pool = report.pool.iter().flat_map(|pool| {
-        let shares = [(pool.used, "data"), (pool.notes_used, "metadata")];
-        let full = shares.into_iter().filter(|(share, _)| *share >= POOL_THRESHOLD);
-        full.map(|(share, what)| {
-            format!(
-                "the {what} space of the thin pool {}/{} is {} % full, and when it is full no mirrored volume takes writes; give it more with `lvextend`, or remove what is not needed",
-                pool.group,
-                pool.pool,
-                share / 100
-            )
-        })
-    });
+    let pool = report.pool.iter().flat_map(pool_notices);
     troubles.chain(pool).collect()
+}
+
+/// The notices about the thin pools that the report lacks.
+pub(crate) fn other_pool_notices(host: &Host) -> Vec<String> {
+    let pools = locked(&host.other_pools);
+    pools.iter().flat_map(pool_notices).collect()
+}
+
+fn pool_notices(pool: &PoolReport) -> impl Iterator<Item = String> {
+    let shares = [(pool.used, "data"), (pool.notes_used, "metadata")].into_iter();
+    let full = shares.filter(|(share, _)| *share >= POOL_THRESHOLD);
+    full.map(|(share, what)| {
+        format!(
+            "the {what} space of the thin pool {}/{} is {} % full, and when it is full no mirrored volume takes writes; give it more with `lvextend`, or remove what is not needed",
+            pool.group,
+            pool.pool,
+            share / 100
+        )
+    })
+}
+
+/// Lists the thin pools besides the seed's, and writes their usage for the metrics.
+pub(super) async fn refresh_other_pools(host: &Host) -> Result<(), storage::Error> {
+    let cached = host.store.cached();
+    let pools = host.lvm.other_pools(cached.records.volumes.values()).await;
+    locked(&host.other_pools).clone_from(&pools);
+    let path = host.paths.status.with_file_name(POOLS_FILE_NAME);
+    if pools.is_empty() {
+        return storage::removed(&path, std::fs::remove_file(&path));
+    }
+    let json = serde_json::to_vec(&pools).map_err(std::io::Error::from);
+    let written = json.and_then(|json| crate::durable::replace(&path, &json));
+    written.map_err(|error| storage::Error::io("writing", &path, error))
 }
 
 /// The error of a replica whose disk hangs.
@@ -212,7 +237,6 @@ pub(super) fn update(host: &Host, edit: impl FnOnce(&mut VolumesReport)) {
 mod tests {
     use super::*;
     use crate::volumes::sample;
-    use hive_inventory::volumes::PoolReport;
     use hive_volumes::upkeep::Step;
 
     fn observed() -> Seen {

@@ -47,6 +47,8 @@ pub(crate) enum Error {
         device: String,
         at: PathBuf,
     },
+    #[error("the thin pool has too little free space for one")]
+    NoSpaceForSnapshot,
     #[error("the kernel does not report the size of {0}")]
     NoDeviceSize(String),
     #[error("the end of the file system on {device} is not known: {output}")]

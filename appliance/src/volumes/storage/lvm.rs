@@ -1,6 +1,6 @@
 //! The logical volumes that back DRBD devices.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -117,10 +117,15 @@ impl Lvm {
 
     /// The volume's group, as recent as [`Self::backing`].
     pub async fn group(&self, record: &Record) -> Result<storage::Group> {
+        self.group_since(record, self.valid_since(record)).await
+    }
+
+    /// The same from a listing that started at `oldest` or later.
+    pub async fn group_since(&self, record: &Record, oldest: Instant) -> Result<storage::Group> {
         if self.disk.is_none() && record.state.part(&self.me).is_none() {
             return Ok(storage::Group::default());
         }
-        let listing = self.list(&record.identity.group, self.valid_since(record));
+        let listing = self.list(&record.identity.group, oldest);
         Ok(group(listing.await?.as_deref().unwrap_or_default()))
     }
 
@@ -159,6 +164,25 @@ impl Lvm {
             pool => pool,
         };
         (pool.map(|pool| pool_report(&disk.volume_group, &pool))).transpose()
+    }
+
+    /// The active thin pools, besides the seed's, that hold this host's replicas. Each volume reports its own errors.
+    pub async fn other_pools(&self, records: impl Iterator<Item = &Record>) -> Vec<PoolReport> {
+        let own = records.filter(|record| record.state.copies().any(|host| host == self.me));
+        let mut names = BTreeSet::from_iter(own.map(|r| (&r.identity.group, &r.identity.pool)));
+        if let Some(disk) = &self.disk {
+            names.remove(&(&disk.volume_group, &disk.pool));
+        }
+        let mut pools = Vec::new();
+        for (group, pool) in names {
+            let listing = self
+                .list(group, ago(POOL_MAX_AGE))
+                .await
+                .unwrap_or_default();
+            let found = listing.iter().flatten().find(|volume| volume.name == *pool);
+            pools.extend(found.and_then(|pool| pool_report(group, pool).ok()));
+        }
+        pools
     }
 
     fn valid_since(&self, record: &Record) -> Instant {

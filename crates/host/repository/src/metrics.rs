@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hive_access::jobs::PRE_DEPLOY;
 use hive_inventory::follow::AddressState;
 use hive_inventory::usage::HostUsage;
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{PoolReport, VolumesReport};
 
 use crate::host::{Host, short_name};
 use crate::machine::{Machine, max_image_age};
@@ -53,8 +53,10 @@ metrics! {
     DIVERGED "hive_volume_diverged_replicas" ["volume", "host"] "Former replicas with writes that the volume lacks";
     REMOUNTS "hive_volume_remounts" ["volume", "host"] "Remounts of the failed file system in the last hour";
     VOLUME_USED "hive_volume_used_ratio" ["volume"] "File system usage";
-    POOL_DATA "hive_pool_data_used_ratio" ["host"] "Thin pool data usage";
-    POOL_METADATA "hive_pool_metadata_used_ratio" ["host"] "Thin pool metadata usage";
+    POOL_DATA "hive_pool_data_used_ratio" ["host"] "Data usage of the host's fullest thin pool";
+    POOL_METADATA "hive_pool_metadata_used_ratio" ["host"] "Metadata usage of the host's fullest thin pool";
+    EACH_POOL_DATA "hive_thin_pool_data_used_ratio" ["host", "pool"] "Thin pool data usage";
+    EACH_POOL_METADATA "hive_thin_pool_metadata_used_ratio" ["host", "pool"] "Thin pool metadata usage";
     VIP_HOLDERS "hive_virtual_ip_holders" ["address"] "Hosts that hold the virtual IP";
     BACKUP_AGE "hive_backup_age_seconds" ["backup"] "Time since the last successful backup, or since it was configured";
     BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
@@ -143,10 +145,22 @@ impl Samples {
         }
     }
 
+    fn add_pool(&mut self, host: &str, pool: &PoolReport) {
+        let name = format!("{}/{}", pool.group, pool.pool);
+        for (each, fullest, used) in [
+            (EACH_POOL_DATA, POOL_DATA, pool.used),
+            (EACH_POOL_METADATA, POOL_METADATA, pool.notes_used),
+        ] {
+            let ratio = f64::from(used) / 10_000.0;
+            *self.at(each, &[host, &name]) = ratio;
+            let fullest = self.at(fullest, &[host]);
+            *fullest = fullest.max(ratio);
+        }
+    }
+
     fn add_volumes(&mut self, host: &str, report: &VolumesReport) {
         if let Some(pool) = &report.pool {
-            *self.at(POOL_DATA, &[host]) = f64::from(pool.used) / 10_000.0;
-            *self.at(POOL_METADATA, &[host]) = f64::from(pool.notes_used) / 10_000.0;
+            self.add_pool(host, pool);
         }
         for (name, volume) in &report.volumes {
             if volume.part == "none" || volume.removing {
@@ -245,6 +259,9 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
             samples.add_volumes(host, volumes);
         }
+        for pool in &report.other_pools {
+            samples.add_pool(host, pool);
+        }
         if let Some(usage) = &report.usage {
             samples.add_usage(host, usage);
         }
@@ -290,6 +307,25 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
 mod tests {
     use super::*;
     use crate::alerts::rules::evaluate;
+
+    #[test]
+    fn every_pool_has_a_series_and_the_fullest_raises_the_alert() {
+        let mut samples = Samples::default();
+        for (group, used) in [("second", 9000), ("first", 1000)] {
+            let pool = PoolReport {
+                group: group.into(),
+                pool: "pool".into(),
+                bytes: 1,
+                used,
+                notes_used: 0,
+            };
+            samples.add_pool("h0", &pool);
+        }
+        let series = r#"hive_thin_pool_data_used_ratio{host="h0",pool="first/pool"} 0.1"#;
+        assert!(samples.render().contains(series));
+        let alerts = Vec::from_iter(evaluate(&samples).into_keys());
+        assert_eq!(alerts, ["HivePoolFilling h0"]);
+    }
 
     #[test]
     fn kills_are_counted_and_raise_an_alert_for_an_hour() {

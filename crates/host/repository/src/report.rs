@@ -45,6 +45,8 @@ pub struct Report {
     pub failover: Option<Vec<Readiness>>,
     /// The past faults of the host's volumes.
     pub volume_findings: Findings,
+    /// The thin pools besides the one in `status`.
+    pub other_pools: Vec<hive_inventory::volumes::PoolReport>,
     /// `None` unless the host is a manager with quorum.
     pub jobs: Option<Vec<jobs::Overview>>,
     /// `None` without a recent measurement.
@@ -86,6 +88,8 @@ impl Report {
             report.images = images(host).ok();
             let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
             report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
+            let path = path.with_file_name(findings::POOLS_FILE_NAME);
+            report.other_pools = files::read_json(&path).ok().flatten().unwrap_or_default();
             report.failover = report.services.as_ref().and_then(|_| failover(host));
         }
         if is_repository(&host.me) {

@@ -244,6 +244,22 @@ impl Group {
         pool.used.max(pool.metadata_used)
     }
 
+    /// Whether a snapshot of the logical volume `name` fits while a resync rewrites up to `bytes` of it. Each rewritten
+    /// chunk is allocated again, and so may be all chunks of the other replicas that have such a snapshot.
+    pub fn has_space_for_resync(&self, name: &str, bytes: u64) -> bool {
+        let Some((replica, pool)) = self.get(name).and_then(|v| Some((v, v.pool.as_ref()?))) else {
+            return false;
+        };
+        let resyncing = self
+            .all_snapshots()
+            .filter(|s| s.name.kind() == Kind::Resync);
+        let others = resyncing.filter_map(|snapshot| self.get(snapshot.volume));
+        let others = others.filter(|other| other.name != name && other.pool == replica.pool);
+        let own = replica.allocated().min(bytes);
+        let needed = (others.map(LogicalVolume::allocated)).fold(own, u64::saturating_add);
+        self.has_space(pool, needed)
+    }
+
     /// Whether a pool is active and can take so many more bytes.
     pub fn has_space(&self, pool: &str, bytes: u64) -> bool {
         self.pool_usage(pool)
@@ -258,6 +274,28 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_resync_gets_a_snapshot_only_if_the_rewritten_chunks_fit() {
+        let volume = |name: &str, used| LogicalVolume {
+            name: name.into(),
+            bytes: 1_000_000,
+            pool: (name != "pool").then(|| "pool".into()),
+            used,
+            ..LogicalVolume::default()
+        };
+        let mut group = Group(vec![
+            volume("pool", Some(5500)),
+            volume("db", Some(4000)),
+            volume("log", Some(1500)),
+        ]);
+        assert!(!group.has_space_for_resync("db", u64::MAX));
+        assert!(group.has_space_for_resync("db", 300_000));
+        assert!(group.has_space_for_resync("log", u64::MAX));
+        group.0.push(volume("log+snap.resync-1", None));
+        assert!(!group.has_space_for_resync("db", 300_000));
+        assert!(!group.has_space_for_resync("missing", 0));
+    }
 
     #[test]
     fn snapshot_names_are_safe_for_lvm_and_a_shell() {

@@ -8,6 +8,8 @@ use crate::storage::SnapshotName;
 
 /// The file with the [`Findings`], beside the node status.
 pub const FILE_NAME: &str = "volume-findings.json";
+/// The file with the usage of the thin pools besides the seed's, which the node status lacks. It is beside that too.
+pub const POOLS_FILE_NAME: &str = "volume-pools.json";
 /// On a former replica that has writes which the volume lacks.
 pub const DIVERGED_TAG: &str = "hive.diverged";
 

@@ -130,7 +130,7 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
     }
     for (host, report) in reports {
         let Ok(report) = report else { continue };
-        findings.extend(space::pool(host, report, observation));
+        findings.extend(space::pools(host, report, observation));
         findings.extend(messages::faults(host, report));
     }
     findings.extend(failover::findings(observation));

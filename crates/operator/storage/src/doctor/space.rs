@@ -1,6 +1,7 @@
 //! Full pools and volumes.
 
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{PoolReport, VolumesReport};
+use hive_volumes::Record;
 use hive_volumes::storage::Kind;
 
 use super::Case;
@@ -8,14 +9,43 @@ use super::findings::{Finding, Situation, Step};
 use crate::status::{NEARLY_FULL, percent, share};
 use crate::{Observation, snapshots};
 
-/// A thin pool whose data or metadata is nearly full.
-pub(super) fn pool(
+/// The thin pools of a host whose data or metadata is nearly full. Its report has only the seed's pool.
+pub(super) fn pools(host: &str, report: &VolumesReport, observation: &Observation) -> Vec<Finding> {
+    let mut pools = Vec::from_iter(report.pool.clone());
+    for record in observation
+        .records
+        .iter()
+        .flat_map(|all| all.volumes.values())
+    {
+        let identity = &record.identity;
+        let is_known = |pool: &PoolReport| holds(pool, record);
+        let found = (observation.group(record, host)).and_then(|group| group.get(&identity.pool));
+        if let Some(found) = found.filter(|_| !pools.iter().any(is_known)) {
+            pools.push(PoolReport {
+                group: identity.group.clone(),
+                pool: identity.pool.clone(),
+                bytes: found.bytes,
+                used: found.used.unwrap_or(0),
+                notes_used: found.metadata_used.unwrap_or(0),
+            });
+        }
+    }
+    let finding = |pool| full_pool(host, report, pool, observation);
+    pools.iter().filter_map(finding).collect()
+}
+
+fn holds(pool: &PoolReport, record: &Record) -> bool {
+    pool.group == record.identity.group && pool.pool == record.identity.pool
+}
+
+fn full_pool(
     host: &str,
     report: &VolumesReport,
+    pool: &PoolReport,
     observation: &Observation,
 ) -> Option<Finding> {
     let reports = &observation.reports;
-    let pool = report.pool.as_ref()?;
+    let is_in_pool = |name: &str| observation.record(name).ok().is_none_or(|r| holds(pool, r));
     let (data, metadata) = (u64::from(pool.used), u64::from(pool.notes_used));
     if data < NEARLY_FULL && metadata < NEARLY_FULL {
         return None;
@@ -33,7 +63,7 @@ pub(super) fn pool(
         for (name, _) in report
             .volumes
             .iter()
-            .filter(|(_, volume)| volume.part == "copy")
+            .filter(|(name, volume)| volume.part == "copy" && is_in_pool(name))
         {
             let is_mounted = |report: &VolumesReport| {
                 report
@@ -70,7 +100,9 @@ pub(super) fn pool(
         ));
     }
     let mut snapshots = snapshots::list(observation, None);
-    snapshots.retain(|entry| entry.host == host && entry.kind == Kind::Manual);
+    snapshots.retain(|entry| {
+        entry.host == host && entry.kind == Kind::Manual && is_in_pool(&entry.volume)
+    });
     steps.extend(snapshots.iter().map(|entry| {
         let name = entry.name.to_string();
         Step::here(&[

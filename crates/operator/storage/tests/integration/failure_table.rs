@@ -358,3 +358,19 @@ fn without_any_replica_the_doctor_restores_a_backup() {
         ]
     );
 }
+
+#[test]
+fn a_full_pool_is_found_although_the_report_has_another_one() {
+    let mut world = World::new(3, None);
+    world.hosts[A].is_pool_full = true;
+    let mut observation = world.observe();
+    let report = observation.reports.get_mut("a").unwrap().as_mut().unwrap();
+    let pool = report.pool.as_mut().unwrap();
+    (pool.group, pool.used) = ("first".into(), 0);
+    let findings = hive_storage::doctor::diagnose(&observation);
+    assert!(
+        findings[0]
+            .what
+            .starts_with("thin pool vg/pool is nearly full")
+    );
+}

@@ -26,7 +26,7 @@ pub fn file(record: &Record) -> String {
 }
 
 impl World {
-    fn group(&self, host: usize) -> Group {
+    pub fn group(&self, host: usize) -> Group {
         let host = &self.hosts[host];
         let pool = LogicalVolume {
             name: "pool".into(),

@@ -12,7 +12,7 @@ use hive_volumes::upkeep::{self, BLANK};
 
 use crate::drbd::Link;
 use crate::hived::file;
-use crate::world::{Fault, NAMES, World, index};
+use crate::world::{Fault, NAMES, VOLUME, World, index};
 
 impl World {
     /// One disk fails, and the peer acknowledges a last write.
@@ -111,7 +111,10 @@ impl World {
             .or_else(|| takeover::decide(&fresh.as_ref()?.state, &view, &local, handover));
         match step {
             None => {}
-            Some(Step::Disconnect) => self.stand_alone(host),
+            Some(Step::Disconnect) => {
+                self.note(host, "disconnects");
+                self.stand_alone(host);
+            }
             Some(Step::Withdraw(state)) => {
                 self.note(host, "withdraws");
                 self.write_record(*state);
@@ -191,13 +194,20 @@ impl World {
                 if self.hosts[host].is_disk_failed {
                     return Err("Input/output error".into());
                 }
-                if self.hosts[host].replica_mut().disk != DiskState::Inconsistent {
+                if self.hosts[host].replica_mut().disk != DiskState::Inconsistent
+                    && self.group(host).has_space_for_resync(VOLUME, u64::MAX)
+                {
                     let name = SnapshotName::generated(Kind::Resync, self.tick());
                     self.snapshot(host, &name);
                 }
                 self.hosts[host].replica_mut().lvm.tags.push(BLANK.into());
             }
-            Action::ClearFailure => self.hosts[host].is_flagged = false,
+            Action::ClearFailure => {
+                if self.is_identical_to_peer(host, &record) {
+                    self.note(host, "finds the replicas identical");
+                }
+                self.hosts[host].is_flagged = false;
+            }
         }
         self.note(host, action);
         Ok(())
