@@ -119,7 +119,7 @@ pub(in crate::volumes) async fn context(
                 access.agrees(peer, record).await && !is_forgotten(host, record, epoch).await;
         }
         Some(LeaseQuery::Replication(peer)) => {
-            is_peer_idle = access.replication(peer, record).await == Replication::Idle;
+            is_peer_idle = is_in_sync(host, record, seen, peer).await;
         }
         None => {}
     }
@@ -147,9 +147,18 @@ pub(super) async fn context_for_promotion(
     if !context.is_peer_idle
         && let Some(peer) = peers::up_to_date_peer(record, host.me(), seen)
     {
-        context.is_peer_idle = host.access().replication(peer, record).await == Replication::Idle;
+        context.is_peer_idle = is_in_sync(host, record, seen, peer).await;
     }
     Ok(context)
+}
+
+/// Whether `peer` reports that it is connected to this host and `UpToDate`.
+async fn is_in_sync(host: &Host, record: &Record, seen: &Seen, peer: &str) -> bool {
+    let access = host.access();
+    let is_verifying = (seen.resource.iter()).any(|r| r.verifying_with().next().is_some());
+    // Releases up to 0.3.0 are not idle during a verify, but do confirm the connection.
+    access.replication(peer, record).await == Replication::Idle
+        || (is_verifying && access.agrees(peer, record).await)
 }
 
 /// The resource file that this host should have.

@@ -21,7 +21,7 @@ pub enum Replication {
     /// It is waiting for the other end's bitmap (`WFBitMapS`, `WFBitMapT` and the like).
     #[serde(rename = "waits")]
     ExchangingBitmaps,
-    /// `Established`, with an `UpToDate` local disk and no bitmap exchange on any other connection.
+    /// `Established` or verifying, with an `UpToDate` local disk and no bitmap exchange on any other connection.
     #[serde(rename = "rests")]
     Idle,
     /// Any other state, or unknown.
@@ -55,7 +55,7 @@ pub fn replication(resource: &Resource, peer: &str) -> Replication {
     let is_idle = resource.disk == DiskState::UpToDate && resource.agreeing_with().next().is_none();
     match resource.peers.get(peer).map(|peer| peer.connection) {
         Some(Connection::Agreeing) => Replication::ExchangingBitmaps,
-        Some(Connection::Connected) if is_idle => Replication::Idle,
+        Some(connection) if connection.is_established() && is_idle => Replication::Idle,
         _ => Replication::Other,
     }
 }
@@ -96,7 +96,7 @@ pub fn lease_query<'a>(
 pub fn up_to_date_peer<'a>(record: &'a Record, me: &str, seen: &Seen) -> Option<&'a str> {
     let name = replicas::peer(&record.state, me)?;
     let peer = seen.resource.as_ref()?.peers.get(name)?;
-    (peer.connection == Connection::Connected && peer.disk == DiskState::UpToDate).then_some(name)
+    (peer.connection.is_established() && peer.disk == DiskState::UpToDate).then_some(name)
 }
 
 /// Whether another host holds the lease and is not among the `live` hosts. `None` means that those are unknown.

@@ -33,6 +33,13 @@ impl Resource {
         users.next().map(|(host, _)| host.as_str())
     }
 
+    /// The peers with which an online verify is running.
+    pub fn verifying_with(&self) -> impl Iterator<Item = &str> {
+        let peers = self.peers.iter();
+        let verifying = peers.filter(|(_, peer)| peer.connection == Connection::Verifying);
+        verifying.map(|(host, _)| host.as_str())
+    }
+
     /// The peers with which this replica is exchanging bitmaps; none if it is inconsistent anyway.
     pub fn agreeing_with(&self) -> impl Iterator<Item = &str> {
         use DiskState::{Consistent, Outdated, UpToDate};
@@ -83,6 +90,11 @@ impl Connection {
     /// Whether the hosts are connected.
     pub fn is_up(self) -> bool {
         !matches!(self, Self::StandAlone | Self::Trying)
+    }
+
+    /// Whether the hosts are connected and need no resync. Writes are replicated as usual during a verify.
+    pub fn is_established(self) -> bool {
+        matches!(self, Self::Connected | Self::Verifying)
     }
 }
 

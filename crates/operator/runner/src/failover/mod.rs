@@ -107,7 +107,7 @@ pub(crate) fn is_synced(volume: &VolumeReport) -> bool {
             && resource
                 .peers
                 .values()
-                .all(|peer| peer.connection == "Connected")
+                .all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"))
     })
 }
 

@@ -140,9 +140,12 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
         let cause = volume.trouble.get(host).and_then(|text| Cause::of(text));
         matches!(cause, Some(Cause::DiskHung | Cause::DiskFailed))
     };
+    // With DRBD 8.4 a replica is not mounted unless the record calls it current, whatever DRBD reports.
+    let current = record.map(|record| &record.state.lease.current);
+    let is_stale = |host: &String| current.is_some_and(|c| !c.is_empty() && !c.contains(host));
     volume.up_to_date = copies
         .iter()
-        .filter(|host| disk(host) == Some("UpToDate") && !is_sick(host))
+        .filter(|host| disk(host) == Some("UpToDate") && !is_sick(host) && !is_stale(host))
         .count();
     Some(volume)
 }

@@ -30,6 +30,7 @@ pub struct Drbd {
     pub is_only_consistent: bool,
     /// It has fenced its peer, or lost one that was resyncing.
     pub is_peer_outdated: bool,
+    pub is_verifying: bool,
     pub discards: bool,
 }
 
@@ -80,6 +81,7 @@ impl World {
                 Link::StandAlone => Connection::StandAlone,
                 Link::SyncTarget(_) => Connection::SyncTarget,
                 _ if other?.link == Link::SyncTarget(host) => Connection::SyncSource,
+                Link::Connected(_) if drbd.is_verifying => Connection::Verifying,
                 Link::Connected(_) => Connection::Connected,
             },
             primary: other.is_some_and(|other| other.is_primary),
@@ -104,6 +106,7 @@ impl World {
             let is_usable = self.disk(side) == DiskState::UpToDate;
             let drbd = self.drbd(side);
             (drbd.link, drbd.is_peer_outdated) = (Link::Trying, is_peer_outdated);
+            drbd.is_verifying = false;
             drbd.is_suspended = drbd.is_primary && !(is_peer_outdated && is_usable);
         }
     }
@@ -112,6 +115,16 @@ impl World {
     pub fn stand_alone(&mut self, host: usize) {
         self.disconnect(host);
         self.drbd(host).link = Link::StandAlone;
+    }
+
+    /// Starts an online verify if DRBD allows one. It lasts until the connection ends.
+    pub fn verify(&mut self, host: usize) {
+        let Some(peer) = self.peer(host) else { return };
+        if [host, peer].map(|side| self.disk(side)) == [DiskState::UpToDate; 2] {
+            self.note(host, "starts a verify");
+            self.drbd(host).is_verifying = true;
+            self.drbd(peer).is_verifying = true;
+        }
     }
 
     /// `drbdadm attach`. A new resource has no connection.

@@ -99,6 +99,16 @@ const TABLE: &[Row] = &[
         ..HEALS
     },
     Row {
+        name: "the service restarts during a verify, then A fails",
+        fail: |w| {
+            w.verify(A);
+            w.stop_service();
+            assert_eq!(w.serve(), Some(A));
+            w.power_off(A);
+        },
+        ..HEALS
+    },
+    Row {
         name: "split brain",
         fail: |w| {
             diverge(w);
@@ -373,4 +383,18 @@ fn a_full_pool_is_found_although_the_report_has_another_one() {
             .what
             .starts_with("thin pool vg/pool is nearly full")
     );
+}
+
+#[test]
+fn a_replica_counts_as_up_to_date_only_once_it_is_admitted_which_a_verify_does_not_delay() {
+    let up_to_date = |world: &World| {
+        let seen = world.observe();
+        hive_storage::status::volumes(&seen.reports, seen.records.as_ref()).volumes[0].up_to_date
+    };
+    let mut world = World::new(3, None);
+    world.verify(A);
+    world.write_record(world.state().changed(|s| _ = s.lease.current.remove("b")));
+    assert_eq!(up_to_date(&world), 1);
+    world.assert_redundant();
+    assert!(world.drbd(A).is_verifying && up_to_date(&world) == 2);
 }

@@ -3,8 +3,9 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use hive_storage::{accept, snapshots};
+use hive_volumes::seen::DiskState;
 
-use crate::world::{NAMES, VOLUME, World, index};
+use crate::world::{Fault, NAMES, VOLUME, World, index};
 
 const STEPS: u64 = 300;
 
@@ -86,6 +87,7 @@ fn step(world: &mut World, random: usize) {
         76..82 => world.reconcile_fully(host),
         82..87 => world.watch(host),
         87 => world.run_safe_steps(),
+        89..91 => world.verify(host),
         88 if choice.is_multiple_of(2) => {
             world.note(host, "has a hung disk");
             world.hosts[host].is_disk_hung = true;
@@ -95,20 +97,51 @@ fn step(world: &mut World, random: usize) {
     world.check_disks();
 }
 
-fn run(seed: u64) -> World {
-    let mut world = World::new(3 + seed as usize % 2, None);
+/// Mostly faults of disks and their repairs, which the other faults and the operator would rarely let run for long.
+fn storage_step(world: &mut World, random: usize) {
+    let (host, choice) = (random / 100 % world.hosts.len(), random / 1000);
+    match random % 100 {
+        0..3 => fail_disks(world, host, choice),
+        3..10 => world.restore_disks(),
+        10..15 => _ = world.serve(),
+        15..18 => world.settle(),
+        18..21 => world.power_on(host),
+        21..23 => step(world, choice),
+        // The steps of DRBD and `hived`.
+        _ => step(world, choice * 100 + 51 + random / 100 % 49),
+    }
+    world.check_disks();
+}
+
+/// A host whose disk may stay failed, because the other host has a consistent replica.
+fn dispensable_host(world: &World, choice: usize) -> Option<usize> {
+    let record = world.record.as_ref()?;
+    let pair = Vec::from_iter(record.state.copies().map(index));
+    let (host, other) = (pair[choice % 2], pair[1 - choice % 2]);
+    let is_consistent = world.hosts[other].replica()?.disk != DiskState::Inconsistent;
+    let is_spare = world.is_made(other, record) && is_consistent;
+    (world.hosts[host].is_disk_failed && is_spare).then_some(host)
+}
+
+fn run(seed: u64, fault: Option<Fault>) -> World {
+    let mut world = World::new(3 + seed as usize % 2, fault);
+    let step = if seed % 4 < 2 { step } else { storage_step };
     for number in 0..STEPS {
         step(&mut world, hash((seed, number)));
         world.assert_sound();
     }
     world.mend_network();
+    let failed = dispensable_host(&world, hash((seed, STEPS)));
     world.restore_disks();
-    for host in world.all() {
-        world.power_on(host);
+    if let Some(host) = failed {
+        world.note(host, "keeps its failed disk");
+        world.hosts[host].is_disk_failed = true;
     }
+    world.all().for_each(|host| world.power_on(host));
     world.settle();
     world.stop_service();
     world.follow_all_advice();
+    world.restore_disks();
     world.assert_redundant();
     world
 }
@@ -124,13 +157,17 @@ fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
     let mut events = [
         ("is replaced by", 0),
         ("$ hive recover", 0),
+        ("starts a verify", 0),
+        ("keeps its failed disk", 0),
+        ("finds the replicas identical", 0),
+        ("the service is down", 0),
         ("recreating the replica whose disk failed", 0),
         ("marking the replica up to date", 0),
         ("setting the former replica aside", 0),
     ];
     let mut failed = Vec::new();
     for seed in seeds.clone() {
-        let Ok(world) = std::panic::catch_unwind(|| run(seed)) else {
+        let Ok(world) = std::panic::catch_unwind(|| run(seed, None)) else {
             println!("again with HIVE_SEED={seed}");
             failed.push(seed);
             continue;
@@ -151,4 +188,16 @@ fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
             .iter()
             .all(|(_, count)| *count >= seeds.clone().count() / 20)
     );
+}
+
+#[test]
+fn the_search_finds_what_a_hidden_flag_or_a_missing_comparison_causes() {
+    for fault in [Fault::HiddenFlag, Fault::NoComparison] {
+        let fails = |seed: &u64| std::panic::catch_unwind(|| run(*seed, Some(fault))).is_err();
+        let seed = (0..200).find(fails);
+        run(
+            seed.unwrap_or_else(|| panic!("{fault:?} is not noticed")),
+            None,
+        );
+    }
 }
