@@ -48,6 +48,9 @@ async fn changes_are_a_compare_and_swap() {
         hive_records::store_policy(&docker, &policy).await.unwrap();
         assert_eq!(engine.volume_policy().await.unwrap(), policy);
     }
+    policy.verify = "22:00-04:00".parse().unwrap();
+    hive_records::store_policy(&docker, &policy).await.unwrap();
+    assert_eq!(engine.volume_policy().await.unwrap(), policy);
     let lock = ConfigSpec {
         name: Some(hive_upgrade::swarm::LOCK.into()),
         data: Some("e30=".into()),

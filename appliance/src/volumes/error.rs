@@ -35,6 +35,8 @@ pub(crate) enum Error {
     DiskFailed { volume: VolumeName, host: String },
     #[error("it was interrupted, and is repeated in an hour")]
     VerifyInterrupted,
+    #[error("it continues later, because {0}")]
+    VerifyStopped(hive_volumes::verify::Stop),
     #[error("volume {volume} is not up on {host}")]
     Down { volume: VolumeName, host: String },
     #[error("volume {volume} is not in use on {host}")]

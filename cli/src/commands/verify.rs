@@ -29,6 +29,9 @@ pub struct Verify {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+    /// Stop a running verify; a scheduled one continues after a day
+    #[arg(long)]
+    stop: bool,
 }
 
 impl Verify {
@@ -38,6 +41,9 @@ impl Verify {
     /// There is no such volume, a copy is not fit, or the comparison did not come to its end.
     pub fn run(mut self, global: &Global, json: bool) -> Result<ExitCode> {
         self.json |= json;
+        if self.stop && self.json {
+            return Err(Usage("`--stop` has no JSON output".into()).into());
+        }
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let context = folder.context();
@@ -56,6 +62,13 @@ impl Verify {
                 return Err(Usage(unknown).into());
             };
             let asker = Asker::of(&context, stage)?;
+            if self.stop {
+                output::say(&match comparing::stop(&asker, &record).await? {
+                    true => format!("stopped the verify of volume {}", self.name),
+                    false => format!("no verify of volume {} is running", self.name),
+                });
+                return Ok(ExitCode::SUCCESS);
+            }
             let reports = asker.ask().await;
             let (host, others) = comparing::who(&record, &reports).map_err(|why| {
                 CommandError::from(anyhow!(why).context("the replicas cannot be compared now")).hint(

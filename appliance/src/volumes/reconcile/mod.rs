@@ -14,6 +14,7 @@ pub mod report;
 pub(super) mod role;
 mod schedule;
 mod steps;
+mod verify;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -54,7 +55,8 @@ enum Event {
 pub(super) async fn run(host: Arc<Host>) {
     tokio::spawn(watch_configs(Arc::clone(&host)));
     tokio::spawn(background::limit_resyncs(Arc::clone(&host)));
-    tokio::spawn(background::verify(Arc::clone(&host)));
+    tokio::spawn(verify::start_when_due(Arc::clone(&host)));
+    tokio::spawn(verify::stop_when_needed(Arc::clone(&host)));
     watch_disks(&host);
     let (sender, mut events) = mpsc::channel(QUEUE_LENGTH);
     let mut schedule = Schedule::default();

@@ -13,6 +13,7 @@ use hive_inventory::seed::Peer;
 use hive_volumes::health::takeover;
 use hive_volumes::inspection::Inspection;
 use hive_volumes::peers::{Peers, Replication};
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
 use tokio::sync::watch;
@@ -144,6 +145,18 @@ impl Access {
                 secrets,
                 live,
             }),
+            _ => Err(Error::UnexpectedResponse),
+        }
+    }
+
+    /// Reads the policy.
+    pub(in crate::volumes) async fn policy(&self) -> Result<Policy> {
+        let managers = match self.route(self.raft.policy()).await {
+            Break(result) => return result,
+            Continue(managers) => managers,
+        };
+        match self.forward(&managers, Request::Policy).await? {
+            Response::Policy(policy) => Ok(policy),
             _ => Err(Error::UnexpectedResponse),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hive_volumes::inspection::Inspection;
 use hive_volumes::peers::Replication;
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ pub enum Request {
     Checksum(Volume),
     /// Whether the replica's disk completes a read now.
     Probe(Volume),
+    /// A worker's request to a manager.
+    Policy,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +91,7 @@ pub enum Response {
     Inspected(Inspection),
     Checksum(Checksum),
     Probed(bool),
+    Policy(Policy),
     /// An error message, which follows the responding host's name.
     Refused(String),
 }

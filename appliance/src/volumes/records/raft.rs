@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hive_inventory::follow::EVICTED;
 use hive_volumes::record::document::CONFIG_PREFIX;
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Module, Record, State};
 use tokio::time::Instant;
 
@@ -93,6 +94,11 @@ impl Raft {
             locked(&self.secrets).insert(name.to_owned(), (Instant::now(), secret.clone()));
         }
         Ok(secret)
+    }
+
+    /// Reads the policy.
+    pub async fn policy(&self) -> Result<Policy> {
+        self.engine.volume_policy().await.map_err(Error::Docker)
     }
 
     /// A compare-and-swap at the version of `record`.

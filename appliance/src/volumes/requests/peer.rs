@@ -50,6 +50,7 @@ async fn respond(host: &Host, caller: &str, epoch: u64, request: Request) -> Res
             raft()?.forget(&record.decode()?).await?;
             Response::Removed
         }
+        Request::Policy => Response::Policy(raft()?.policy().await?),
         Request::Inspect => Response::Inspected(host.inspect().await?),
         Request::Checksum(volume) => Response::Checksum(match local(host, &volume, epoch).await {
             Some((record, _)) => recovery::checksum_for(host, caller, &record).await?,

@@ -9,6 +9,7 @@
 //! | [`sets`] | Keeping together the volumes that services use together |
 //! | [`plan`] | The records that the inventory needs |
 //! | [`driver`] | The steps of mounting and unmounting |
+//! | [`verify`] | When an online verify may run |
 
 pub mod backoff;
 mod bytes;
@@ -36,6 +37,7 @@ pub mod seen;
 pub mod sets;
 pub mod storage;
 pub mod upkeep;
+pub mod verify;
 
 pub use bytes::Bytes;
 pub use file_system::FileSystem;

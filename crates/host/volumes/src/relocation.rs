@@ -9,6 +9,7 @@ use crate::inspection::Inspections;
 use crate::record::{Record, State};
 use crate::replicas;
 use crate::sets::{Cluster, moves};
+use crate::verify::Schedule;
 
 /// The name of the swarm config that holds the [`Policy`].
 pub const POLICY_CONFIG: &str = "hive.volume-policy";
@@ -28,6 +29,9 @@ pub struct Policy {
     /// are created. Releases up to 0.2.0 ignore this.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shared: Vec<BTreeSet<String>>,
+    /// When scheduled verifies may run. Releases up to 0.3.0 ignore this.
+    #[serde(skip_serializing_if = "Schedule::is_default")]
+    pub verify: Schedule,
 }
 
 impl Default for Policy {
@@ -37,6 +41,7 @@ impl Default for Policy {
             diskless: BTreeMap::new(),
             zones: BTreeMap::new(),
             shared: Vec::new(),
+            verify: Schedule::default(),
         }
     }
 }

@@ -60,6 +60,11 @@ pub fn who(record: &Record, reports: &Reports) -> Result<(String, Vec<String>), 
                     return Err(format!("{host} and {other} are not connected ({word})"));
                 }
                 Some("Connected") => {}
+                Some("Verifying") => {
+                    return Err(format!(
+                        "{host} and {other} are busy (Verifying); wait, or run `hive volumes verify {name} --stop`"
+                    ));
+                }
                 Some(word) => {
                     return Err(format!(
                         "{host} and {other} are busy ({word}); wait until they finish"

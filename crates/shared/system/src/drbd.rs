@@ -70,10 +70,19 @@ pub fn resume_sync(resource: &str) -> Program {
     drbdadm().args(["resume-sync", resource])
 }
 
-/// Starts an online verify. Only DRBD 9 takes a peer.
+/// Starts an online verify, where the last one was interrupted. Only DRBD 9 takes a peer.
 pub fn verify(resource: &str, peer: Option<&str>) -> Program {
-    let target = peer.map_or(resource.to_owned(), |peer| format!("{resource}:{peer}"));
-    drbdadm().arg("verify").arg(target)
+    drbdadm().arg("verify").arg(connection(resource, peer))
+}
+
+/// Stops a running online verify, by moving its end before its position. It fails on the host that did not start it.
+pub fn stop_verify(resource: &str, peer: Option<&str>) -> Program {
+    let program = drbdadm().args(["--", "--stop=0", "verify"]);
+    program.arg(connection(resource, peer))
+}
+
+fn connection(resource: &str, peer: Option<&str>) -> String {
+    peer.map_or(resource.to_owned(), |peer| format!("{resource}:{peer}"))
 }
 
 /// Takes it into use.

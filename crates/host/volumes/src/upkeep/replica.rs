@@ -259,7 +259,13 @@ pub(super) fn device_size(record: &Record, here: &Here<'_>, seen: &Seen) -> Opti
         true => Some(here.me),
         false => elsewhere.or(first_replica(record)),
     };
-    Some(if !are_all_in_sync(record, here, resource) {
+    Some(if resource.verifying_with().next().is_some() {
+        // Only the host that started it can stop it, and one of release 0.3.0 does not.
+        Next::Wait(format!(
+            "growing waits for the online verify to stop; if it does not, run `hive volumes verify {} --stop`",
+            record.identity.name
+        ))
+    } else if !are_all_in_sync(record, here, resource) {
         Next::Wait("growing waits until all hosts are connected and up to date".into())
     } else if actor != Some(here.me) {
         Next::Wait(format!("{} is resizing it", actor.unwrap_or("nobody")))

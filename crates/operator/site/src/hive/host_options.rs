@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hive_inventory::disk::{ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT};
 use hive_inventory::options::{Failover, HostOptions, SecureBoot};
+use hive_volumes::verify::Schedule;
 use ipnet::{IpNet, Ipv4Net};
 
 use super::firewall;
@@ -76,6 +77,25 @@ pub(super) fn replace_after(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -
         }
     }
     delay
+}
+
+/// `drbd.verify`.
+pub(super) fn verify(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -> Schedule {
+    let mut schedule = Schedule::default();
+    for level in levels {
+        let Some(entry) = level.entry("drbd").and_then(|e| e.node.get("verify")) else {
+            continue;
+        };
+        match entry.node.as_text().unwrap_or_default().parse() {
+            Ok(parsed) => schedule = parsed,
+            Err(_) => report.error(
+                entry.node.place,
+                "`verify` is not a time window, `anytime` or `never`",
+                "write two different times in UTC, such as `22:00-04:00`",
+            ),
+        }
+    }
+    schedule
 }
 
 /// A section whose keys `sealed` checks.

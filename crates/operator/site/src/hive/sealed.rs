@@ -35,6 +35,7 @@ const DRBD_KEYS: &[&str] = &[
     "on_no_quorum",
     "resync_min_rate",
     "replace_after",
+    "verify",
 ];
 const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")];
 

@@ -138,6 +138,8 @@ pub struct Stage {
     pub(crate) retired: Vec<Host>,
     /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
     pub replace_after: Option<std::time::Duration>,
+    /// `drbd.verify`: when scheduled verifies may run.
+    pub verify: hive_volumes::verify::Schedule,
     /// The people and pipelines that have their own ssh keys; empty if the stage directory is shared instead.
     pub operators: Vec<hive_access::operators::Operator>,
     /// The services whose image tag a deployment leaves as it is.

@@ -96,6 +96,7 @@ pub(crate) fn read(
     let operators = super::operators::read(&fields, report);
     let keep_running_tag = super::operators::service_names(&fields, "keep_running_tag", report);
     let replace_after = super::host_options::replace_after([around.top, &fields], report);
+    let verify = super::host_options::verify([around.top, &fields], report);
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
@@ -191,6 +192,7 @@ pub(crate) fn read(
         hosts,
         retired,
         replace_after,
+        verify,
         operators,
         keep_running_tag,
         installs,

@@ -158,6 +158,7 @@ drbd:
   on_no_quorum: ["'io-error' or 'suspend-io'", DRBD 9 behavior without quorum; default io-error]
   resync_min_rate: [integer, Minimum resync rate in MiB/s while a volume is busy]
   replace_after: [string, "How long a host may be down before its DRBD 8.4 replicas move, or `never`; default 30m"]
+  verify: [string, "When scheduled verifies run: a daily window in UTC such as 22:00-04:00, `never`, or the default `anytime`"]
 
 firewall:
   published_ports: ["'public' or 'private' or 'below-10000'", Which published ports are reachable from outside the stage]

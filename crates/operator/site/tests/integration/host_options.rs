@@ -185,6 +185,26 @@ fn a_host_cannot_have_its_subnets_network_address() {
 }
 
 #[test]
+fn verify_takes_a_window_or_never() {
+    let read = |drbd: &str| {
+        let text = format!(
+            "plugin: hive_inventory\nname: x\nstages:\n  private: {{provider: qemu, cidr: 10.0.0.0/24, drbd: {{{drbd}}}}}\n"
+        );
+        let path = "inventory/hive.yml".into();
+        let parsed = hive_site::parse(&[SourceFile { path, text }]).map_err(|e| e.to_string())?;
+        Ok::<_, String>(parsed.site.stages[&StageName::Private].verify.to_string())
+    };
+    assert_eq!(read("").unwrap(), "anytime");
+    for value in ["never", "22:00-04:00"] {
+        assert_eq!(read(&format!("verify: {value}")).unwrap(), value);
+    }
+    for value in ["false", "22:00", "nightly", "[]"] {
+        let error = read(&format!("verify: {value}")).unwrap_err();
+        assert!(error.contains("not a time window"), "{value}: {error}");
+    }
+}
+
+#[test]
 fn replace_after_takes_a_duration_or_never() {
     let read = |drbd: &str| {
         let text = format!(

@@ -1,10 +1,12 @@
-//! Runs DRBD's online verify on a host.
+//! Runs and stops DRBD's online verify.
 
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail, ensure};
 pub use hive_storage::verify::{Comparison, who};
 use hive_storage::verify::{outcome, seen};
+use hive_volumes::seen::Resource;
+use hive_volumes::verify::{STATE_DIRECTORY, State};
 use hive_volumes::{Module, Record};
 
 use super::reports::Asker;
@@ -18,11 +20,61 @@ const SPARING: u32 = 5;
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// Seconds until a host that does not even take the connection counts as silent.
 const CONNECT: u64 = 10;
+/// A verify stops at the peer's next reply.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Compares, and waits until it is done.
+/// The replica of a volume on one host.
+struct Replica<'a> {
+    asker: &'a Asker,
+    record: &'a Record,
+    host: &'a str,
+}
+
+impl Replica<'_> {
+    async fn run(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        let full = self.asker.full(self.host).unwrap_or(self.host);
+        remote::told(remote::on_host(
+            self.asker.config(),
+            full,
+            CONNECT,
+            arguments,
+        ))
+        .await
+    }
+
+    async fn sudo(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        self.run(&[&["sudo", "-n"], arguments].concat()).await
+    }
+
+    async fn resource(&self) -> anyhow::Result<Resource> {
+        let text = match self.record.identity.module {
+            Module::Drbd84 => self.run(&["cat", "/proc/drbd"]).await,
+            Module::Drbd9 => self.sudo(&["drbdsetup", "status", "--json"]).await,
+        };
+        let others = self.record.state.copies().filter(|host| *host != self.host);
+        let others = Vec::from_iter(others.map(str::to_owned));
+        let resource = text.and_then(|text| seen(self.record, &others, &text));
+        let name = &self.record.identity.name;
+        resource.with_context(|| format!("checking volume {name} on {}", self.host))
+    }
+
+    fn state_file(&self) -> String {
+        format!("{STATE_DIRECTORY}/{}", self.record.identity.name)
+    }
+
+    /// `None` for a verify that the operator started, unless it was stopped.
+    async fn state(&self) -> anyhow::Result<Option<State>> {
+        let file = self.state_file();
+        let script = format!("'if test -e {file}; then echo state; cat {file}; fi'");
+        let text = self.sudo(&["sh", "-c", &script]).await?;
+        Ok(text.strip_prefix("state").map(State::parse))
+    }
+}
+
+/// Compares the whole volume, and waits until that is done.
 ///
 /// # Errors
-/// The host refuses, or a connection was lost in the middle.
+/// The host refuses, a connection was lost, or the verify was stopped.
 pub async fn compare(
     asker: &Asker,
     record: &Record,
@@ -30,25 +82,29 @@ pub async fn compare(
     others: &[String],
 ) -> anyhow::Result<Comparison> {
     let name = record.identity.name.as_str();
-    let full = asker.full(host).unwrap_or(host);
-    let run = |words: &[&str]| {
-        let program = remote::on_host(asker.config(), full, CONNECT, words);
-        remote::told(program)
+    let replica = Replica {
+        asker,
+        record,
+        host,
     };
-    run(&["sudo", "-n", "drbdadm", "verify", name])
-        .await
-        .with_context(|| format!("starting the comparison of volume {name} on {host}"))?;
+    let start = async {
+        for host in record.state.copies() {
+            let each = Replica { host, ..replica };
+            each.sudo(&["rm", "-f", &each.state_file()]).await?;
+        }
+        // DRBD would otherwise continue where the last verify was interrupted.
+        (replica.sudo(&["drbdadm", "--", "--start=0", "verify", name])).await
+    };
+    (start.await).with_context(|| format!("starting the comparison of volume {name} on {host}"))?;
     let mut pause = PAUSE;
     loop {
         tokio::time::sleep(pause).await;
         let since = Instant::now();
         let doing = || format!("checking volume {name} on {host}");
-        let text = match record.identity.module {
-            Module::Drbd84 => run(&["cat", "/proc/drbd"]).await,
-            Module::Drbd9 => run(&["sudo", "-n", "drbdsetup", "status", "--json"]).await,
-        };
-        let resource = seen(record, others, &text.with_context(doing)?).with_context(doing)?;
-        if let Some(outcome) = outcome(&resource, others).with_context(doing)? {
+        if let Some(outcome) = outcome(&replica.resource().await?, others).with_context(doing)? {
+            if let Some(State::Stopped(stop)) = replica.state().await.with_context(doing)? {
+                bail!("the verify of volume {name} did not finish, because {stop}; run it again");
+            }
             return Ok(Comparison {
                 volume: name.to_owned(),
                 host: host.to_owned(),
@@ -57,4 +113,64 @@ pub async fn compare(
         }
         pause = (SPARING * since.elapsed()).clamp(PAUSE, LONGEST_PAUSE);
     }
+}
+
+/// Stops the running verifies of a volume. Returns whether there was one.
+///
+/// # Errors
+/// No host with a replica responds, or a verify continues.
+pub async fn stop(asker: &Asker, record: &Record) -> anyhow::Result<bool> {
+    let name = record.identity.name.as_str();
+    let (mut verifying, mut errors) = (Vec::new(), Vec::new());
+    for host in record.state.copies() {
+        let replica = Replica {
+            asker,
+            record,
+            host,
+        };
+        match replica.resource().await {
+            Ok(resource) if resource.verifying_with().next().is_none() => {}
+            Ok(_) => verifying.push(replica),
+            Err(error) => errors.push(error),
+        }
+    }
+    // A verify shows on both of its hosts, so one may be unreachable.
+    if errors.len() > 1 || errors.len() == record.state.copies().count() {
+        return Err(errors.pop().context("the volume has no replica")?);
+    }
+    // First on all hosts, so that none takes the verify for finished.
+    for replica in &verifying {
+        let create = [
+            "install",
+            "-D",
+            "-m",
+            "644",
+            "/dev/null",
+            &replica.state_file(),
+        ];
+        let created = replica.sudo(&create).await;
+        created.with_context(|| format!("stopping the verify on {}", replica.host))?;
+    }
+    for replica in &verifying {
+        for peer in replica.resource().await?.verifying_with() {
+            let target = match record.identity.module {
+                Module::Drbd84 => name.to_owned(),
+                Module::Drbd9 => format!("{name}:{peer}"),
+            };
+            // This fails on the host that did not start the verify. The result is checked below.
+            drop((replica.sudo(&["drbdadm", "--", "--stop=0", "verify", &target])).await);
+        }
+    }
+    let start = Instant::now();
+    for replica in &verifying {
+        while replica.resource().await?.verifying_with().next().is_some() {
+            ensure!(
+                start.elapsed() < STOP_TIMEOUT,
+                "the verify of volume {name} still runs on {}; check that `hive status` reaches all its hosts",
+                replica.host
+            );
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(!verifying.is_empty())
 }

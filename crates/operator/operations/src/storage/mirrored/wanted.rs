@@ -48,6 +48,7 @@ pub fn volumes(services: &Services) -> Vec<Wanted> {
 pub fn policy(stage: &Stage, volumes: &[Wanted]) -> Policy {
     let mut policy = Policy::default();
     policy.replace_after = stage.replace_after.map(|delay| delay.as_secs());
+    policy.verify = stage.verify;
     let restricted = volumes.iter().filter(|volume| !volume.diskless.is_empty());
     policy.diskless = restricted
         .map(|v| (v.name.clone(), v.diskless.clone()))
