@@ -104,6 +104,9 @@ pub(super) async fn run(
         let Some(next) = recover_or_repair(host, &held, input).await else {
             continue;
         };
+        if is_new_error(host, name, &next) && has_changed(host, &record).await {
+            continue;
+        }
         if !matches!(next, Next::Do(_)) {
             backoff.reset();
         }
@@ -173,6 +176,19 @@ async fn recover_or_repair(host: &Host, held: &Held, mut input: Input<'_>) -> Op
             }
         }
     }
+}
+
+fn is_new_error(host: &Host, name: &str, next: &Next) -> bool {
+    let report = host.report.borrow();
+    let reported = (report.as_ref()).and_then(|report| report.volumes.get(name)?.trouble.as_ref());
+    matches!(next, Next::Stuck(error) if Some(error) != reported)
+}
+
+/// DRBD is observed after the record was read, so it may show what a peer has done and recorded since, such as the
+/// first data generation. That contradicts the old record, but is no error.
+async fn has_changed(host: &Host, record: &Record) -> bool {
+    let new = host.store.refresh(record).await;
+    new.is_ok_and(|new| new.version != record.version)
 }
 
 async fn usage(host: &Host, record: &Record, seen: &Seen) -> Option<FileSystemReport> {

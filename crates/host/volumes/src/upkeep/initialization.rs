@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::replica::first_replica;
 use super::{Here, Next, Seen, Step, view};
+use crate::inspection::Replica;
 use crate::lease;
 use crate::record::{Birth, Module, Record};
 use crate::seen::{Connection, DiskState, Resource};
@@ -49,7 +50,7 @@ fn peers_not_in_state(
 
 /// All replicas connect first, since DRBD refuses to connect replicas with unrelated data generations.
 fn uninitialized(record: &Record, here: &Here<'_>, resource: &Resource) -> Next {
-    if resource.disk != DiskState::Inconsistent {
+    if Replica::from(resource).is_consistent() {
         return Next::Stuck(format!(
             "the replica of volume {} on {} has a data generation unknown to the swarm's record \
              ({:?}); if the record was lost, move the replica aside before you build again: \
@@ -62,6 +63,9 @@ fn uninitialized(record: &Record, here: &Here<'_>, resource: &Resource) -> Next 
             record.identity.name,
             record.identity.name
         ));
+    }
+    if resource.disk != DiskState::Inconsistent {
+        return Next::Wait(format!("the disk of this replica is {:?}", resource.disk));
     }
     let missing = peers_not_in_state(record, here, resource, DiskState::Inconsistent);
     if !missing.is_empty() {

@@ -353,6 +353,10 @@ fn an_unborn_volume_with_a_generation_needs_a_person() {
     record.state.birth = Birth::Unborn;
     let why = stuck(next(&record, &here("p-hive0"), &well(&record)));
     assert!(why.contains("unknown to the swarm's record"), "{why}");
+    let mut attaching = well(&record);
+    attaching.resource.as_mut().unwrap().disk = DiskState::Negotiating;
+    let result = next(&record, &here("p-hive0"), &attaching);
+    assert!(matches!(result, Next::Wait(_)), "{result:?}");
 }
 
 #[test]
