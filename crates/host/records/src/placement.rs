@@ -11,7 +11,7 @@ use bollard::models::{
 use bollard::query_parameters::{ListServicesOptions, ListTasksOptions};
 use hive_inventory::jobs::{JOBS_LABEL, is_runner};
 use hive_volumes::record::document::CONFIG_PREFIX;
-use hive_volumes::sets::{Availability, Cluster, Node, Service};
+use hive_volumes::sets::{Availability, Cluster, Node, Service, readiness};
 
 use crate::Records;
 
@@ -46,6 +46,9 @@ pub fn service(spec: &ServiceSpec, is_mirrored: impl Fn(&str) -> bool) -> Servic
             || (mode.replicated_job.as_ref()).is_some_and(|job| job.max_concurrent > Some(1))
             || order == Some(ServiceSpecUpdateConfigOrderEnum::START_FIRST),
         is_stopped: replicas == 0 || mode.replicated_job.is_some() || mode.global_job.is_some(),
+        is_single_host: (spec.labels.as_ref())
+            .and_then(|labels| readiness::expects_failover(labels.get(readiness::LABEL)?))
+            == Some(false),
         running_on: BTreeSet::new(),
     }
 }
@@ -154,6 +157,19 @@ mod tests {
         let service = converted(json!({}));
         assert_eq!(service.volumes, BTreeSet::from(["db".to_owned()]));
         assert_eq!(service.constraints, ["node.role == manager"]);
+    }
+
+    #[test]
+    fn only_the_label_false_marks_a_service_as_single_host() {
+        for (value, expected) in [
+            ("false", true),
+            ("False", true),
+            ("true", false),
+            ("", false),
+        ] {
+            let service = converted(json!({"Labels": {readiness::LABEL: value}}));
+            assert_eq!(service.is_single_host, expected, "{value}");
+        }
     }
 
     #[test]

@@ -11,6 +11,18 @@ use super::{Availability, Cluster, Set};
 /// The file beside a node's status in which the leader publishes each service's [`Readiness`].
 pub const FILE_NAME: &str = "failover.json";
 
+/// The service label whose value `false` says that the service is not expected to fail over.
+pub const LABEL: &str = "HIVE_FAILOVER";
+
+/// Parses the value of [`LABEL`]. An empty value means the default, as for hive's other labels.
+pub fn expects_failover(value: &str) -> Option<bool> {
+    match value.trim().to_ascii_lowercase().as_str() {
+        "true" | "" | "null" => Some(true),
+        "false" => Some(false),
+        _ => None,
+    }
+}
+
 /// Whether Docker finds `image` among the IDs, tags and digests of a host's images. A digest outranks the tag.
 pub fn has_image(image: &str, local: &[String]) -> bool {
     if let Some((_, digest)) = image.split_once('@') {
@@ -129,7 +141,8 @@ impl fmt::Display for Readiness {
     }
 }
 
-/// The readiness of each service that should be running, by name. Images are not checked.
+/// The readiness of each service that should be running, by name. Images are not checked. A service that is meant to
+/// have one host is left out while it has a usable one.
 pub fn of(cluster: &Cluster) -> Vec<Readiness> {
     let mut all = Vec::new();
     for set in cluster.sets() {
@@ -142,6 +155,7 @@ pub fn of(cluster: &Cluster) -> Vec<Readiness> {
             }
         }
         let services = set.services.iter().filter(|service| !service.is_stopped);
+        let services = services.filter(|service| !service.is_single_host || usable.is_empty());
         all.extend(services.map(|service| Readiness {
             service: service.name.clone(),
             image: service.image.clone(),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
+use hive_volumes::sets::readiness;
+
 use crate::yaml::report::{Place, Report};
 use crate::yaml::tree::{Node, Value};
 
@@ -219,6 +221,16 @@ pub fn hive_labels(labels: &BTreeMap<String, String>, node: &Node, report: &mut 
     let mut labels = labels.clone();
     // `Site::services_as_written` leaves templates unevaluated.
     labels.retain(|_, value| !hive_templates::is_template(value));
+    let failover = labels.get(readiness::LABEL);
+    if failover.is_some_and(|value| readiness::expects_failover(value).is_none()) {
+        let written = pairs(node);
+        let named = written.iter().find(|(name, ..)| *name == readiness::LABEL);
+        report.error(
+            named.map_or(node.place, |(_, _, place)| *place),
+            format!("invalid label {}", readiness::LABEL),
+            "write `false` for a service that is meant to have one host, or remove the label",
+        );
+    }
     for problem in hive_links::wish::wishes(&labels).complaints {
         let written = pairs(node);
         let named = problem.split([' ', ':', ';']).find_map(|word| {

@@ -30,7 +30,8 @@ fn explain(observation: &Observation, volume: &str, service: &Readiness) -> Find
             Obstacle::MissingImage => (apply(), "pull the image".into()),
             Obstacle::Constraint { .. } => (
                 apply(),
-                "make sure that the constraints admit two hosts, then move its replicas to them"
+                "make sure that the constraints admit two hosts, then move its replicas to them. If the service is \
+                 meant to have one host, give it the label `HIVE_FAILOVER: false` instead"
                     .into(),
             ),
             Obstacle::Drain => {

@@ -92,6 +92,10 @@ fn invalid_attributes_are_rejected_with_their_line() {
             "invalid label HIVE_DNAT_PORTS",
         ),
         ("labels: {HIVE_MARK: a b}", "invalid label HIVE_MARK"),
+        (
+            "labels: {HIVE_FAILOVER: never}",
+            "invalid label HIVE_FAILOVER",
+        ),
         ("sysctls: {vm.swappiness: 1}", "whole host"),
         ("environment: {'': a}", "non-empty name"),
         ("environment: {A: '[\"{{ hive_stage }}\"]'}", "| to_json"),
