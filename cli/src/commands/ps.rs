@@ -1,11 +1,10 @@
 //! `hive ps`: the tasks of the swarm, those with problems first and explained.
 
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use hive_operations::args::Global;
 use hive_operations::cluster::kills::Kills;
-use hive_operations::cluster::tasks::{Running, service_name};
+use hive_operations::cluster::tasks::{Running, service_name, swarm_time};
 use hive_operations::cluster::{self, rows, session};
 
 use crate::error::Result;
@@ -42,14 +41,15 @@ impl Ps {
                 running.services.retain(|s| wanted(service_name(s)));
             }
             let kills = Kills::read(&cluster, &running, self.services.is_empty()).await;
-            print(&running, &kills, self.all, self.json)?;
+            let now = swarm_time(&*cluster.manager().await).await;
+            print(&running, &kills, now, self.all, self.json)?;
             Ok(ExitCode::SUCCESS)
         })
     }
 }
 
-/// Prints tasks and kills, as text or as JSON.
-pub fn print(running: &Running, kills: &Kills, all: bool, json: bool) -> Result<()> {
+/// Prints tasks and kills, as text or as JSON. `now` is the Unix time in the swarm.
+pub fn print(running: &Running, kills: &Kills, now: u64, all: bool, json: bool) -> Result<()> {
     let rows = rows::rows(running, all);
     kills.errors.iter().for_each(|error| output::warn(error));
     if json {
@@ -58,8 +58,6 @@ pub fn print(running: &Running, kills: &Kills, all: bool, json: bool) -> Result<
             ("kills", serde_json::to_value(&kills.rows)?),
         ])?);
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.unwrap_or_default().as_secs();
     output::data(&(rows::text(&rows, now) + &kills.text(now)))?;
     for note in rows::without_tasks(running) {
         output::say(&note);

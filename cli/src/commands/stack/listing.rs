@@ -108,7 +108,8 @@ impl Ps {
             let cluster = cluster::of_stage(global).await?;
             let running = tasks(&cluster, &self.name).await?;
             let kills = Kills::read(&cluster, &running, false).await;
-            ps::print(&running, &kills, self.all, self.json)?;
+            let now = cluster::tasks::swarm_time(&*cluster.manager().await).await;
+            ps::print(&running, &kills, now, self.all, self.json)?;
             Ok(ExitCode::SUCCESS)
         })
     }

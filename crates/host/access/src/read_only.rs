@@ -16,7 +16,7 @@ const VOLUME_RECORD: &str = "hive.volume.state";
 const VOLUME_POLICY: &str = "hive.volume.policy";
 const CONCEALED: &str = "(concealed)";
 /// What is kept of `/info`, which also has proxy and registry settings.
-const INFO: [&str; 4] = ["ID", "Name", "ServerVersion", "Swarm"];
+const INFO: [&str; 5] = ["ID", "Name", "ServerVersion", "Swarm", "SystemTime"];
 /// What is kept of a container's definition. Commands and arguments often hold passwords.
 const CONTAINER: [&str; 10] = [
     "Image",

@@ -8,6 +8,22 @@ use bollard::query_parameters::{ListServicesOptions, ListTasksOptions};
 
 use super::Link;
 use crate::error::{CommandError, Result, Usage};
+use crate::moment;
+
+/// The Unix time on a manager, by which the times of tasks are measured. The operator's clock may differ from it, and
+/// is used only if the manager does not report one.
+pub async fn swarm_time(link: &Link) -> u64 {
+    let time = link
+        .docker()
+        .info()
+        .await
+        .ok()
+        .and_then(|info| info.system_time);
+    let own = || jiff::Timestamp::now().as_second().unsigned_abs();
+    time.as_deref()
+        .and_then(moment::seconds)
+        .unwrap_or_else(own)
+}
 
 /// What a swarm runs, at one moment.
 #[derive(Debug, Clone, Default)]
