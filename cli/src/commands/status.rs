@@ -47,6 +47,7 @@ impl Status {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let context = folder.context();
+        let is_offline_copy = folder.test_copy()?.is_some_and(|copy| !copy.online);
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
         let mut outdated = Notices::default();
@@ -56,6 +57,9 @@ impl Status {
                 Some(following) => following.hosts(),
                 None => site_status::ask(&context, stage)?,
             };
+            if is_offline_copy {
+                site_status::ignore_clocks(&mut hosts);
+            }
             let site = Context::outside_phase(global, &folder)?;
             // These compare the hosts with settings and keys that only administrators have.
             if !ssh_files::is_restricted(&ssh_files::config_file(&context)) {

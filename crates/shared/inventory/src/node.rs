@@ -10,6 +10,9 @@ use crate::image::BakedImage;
 use crate::seed::KnownSwarm;
 use crate::volumes::VolumesReport;
 
+/// The start of the notice of a host that reaches no time server.
+pub const NO_TIME_SERVER: &str = "the clock is not synchronized";
+
 /// What `hive-init` found and did, before the real root took over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootReport {

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
-use hive_inventory::node::NodeStatus;
+use hive_inventory::node::{NO_TIME_SERVER, NodeStatus};
 use serde::Deserialize;
 
 use crate::copy::TestCopy;
 use crate::failover::is_synced;
-
-/// Hosts without a route out report this some time after each boot. It must not pass for the report of an outage.
-const NO_TIME_SERVER: &str = "the clock is not synchronized";
 
 #[derive(Deserialize)]
 struct Status {
@@ -35,7 +32,8 @@ struct Problem {
     service: String,
 }
 
-/// A host's notices, and its replicas that are not in order.
+/// A host's notices, and its replicas that are not in order. Hosts without a route out report [`NO_TIME_SERVER`] some
+/// time after each boot, which must not pass for the report of an outage.
 pub fn of_host(status: &NodeStatus) -> impl Iterator<Item = String> {
     let volumes = status.volumes.iter().flat_map(|report| &report.volumes);
     let degraded = volumes.filter(|(_, volume)| {

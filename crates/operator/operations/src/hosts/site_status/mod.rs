@@ -10,7 +10,7 @@ pub mod usage;
 mod verdict;
 mod vips;
 
-use hive_inventory::node::{NodeStatus, SwarmRole};
+use hive_inventory::node::{NO_TIME_SERVER, NodeStatus, SwarmRole};
 use hive_inventory::seed::KnownSwarm;
 use hive_seeds::machines;
 use hive_site::{Provider, Stage};
@@ -41,6 +41,13 @@ pub struct HostStatus {
     pub status: Option<NodeStatus>,
     /// Why it says nothing.
     pub error: Option<String>,
+}
+
+/// Removes the notices about unsynchronized clocks, for a test copy that has no route to a time server.
+pub fn ignore_clocks(hosts: &mut [HostStatus]) {
+    for status in hosts.iter_mut().filter_map(|host| host.status.as_mut()) {
+        (status.notices).retain(|notice| !notice.starts_with(NO_TIME_SERVER));
+    }
 }
 
 /// When and by whom a host was last heard.
