@@ -189,7 +189,12 @@ impl Sealed {
                     "the package files under `debs` of `drbd` are used with `module: deb` only",
                     "write `module: deb`, or remove `debs`",
                 ),
-                _ => {}
+                DrbdModule::Deb | DrbdModule::Linbit => report.warn(
+                    place,
+                    "DRBD 9 is experimental: this release has not been tested with it",
+                    "write `module: kernel` for important data",
+                ),
+                DrbdModule::Kernel => {}
             }
         }
         (image, drbd)

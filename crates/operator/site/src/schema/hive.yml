@@ -152,7 +152,7 @@ archive:
   key: [string, "Required. Signing key file, relative to the site"]
 
 drbd:
-  module: ["'kernel' or 'deb' or 'linbit'", "In-tree DRBD 8.4, or DRBD 9 from `debs` or the archive named linbit"]
+  module: ["'kernel' or 'deb' or 'linbit'", "In-tree DRBD 8.4, or the experimental DRBD 9 from `debs` or the archive named linbit"]
   debs: [list of string, Package files of the module]
   accept_bad_version: [boolean, Allow a version that is known to lose data]
   on_no_quorum: ["'io-error' or 'suspend-io'", DRBD 9 behavior without quorum; default io-error]
