@@ -38,7 +38,7 @@ type Fault = fn(&Database) -> Option<Duration>;
 
 /// The first case whose leader fits runs next, since moving the leader is slow. [`LAST`] runs last.
 #[rustfmt::skip]
-const CASES: [(&str, &str, Leader, Fault); 17] = [
+const CASES: [(&str, &str, Leader, Fault); 21] = [
     ("O4", "dockerd hangs on the leader", Leader::Primary, hosts::hung_docker),
     ("leader", "The leader loses power", Leader::Primary, hosts::power_failure),
     ("link", "The link to the leader breaks", Leader::Third, hosts::broken_link),
@@ -52,6 +52,10 @@ const CASES: [(&str, &str, Leader, Fault); 17] = [
     ("disk", "The primary's disk fails", Leader::Any, storage::failed_primary_disk),
     ("fence", "The fence handler dies", Leader::Any, storage::dead_fence_handler),
     ("accept", "A failed disk is accepted", Leader::Any, storage::accept_failed_disk),
+    ("both", "Both disks fail", Leader::Any, storage::both_disks_fail),
+    ("differ", "Both disks fail, and the replicas differ", Leader::Any, storage::both_disks_fail_and_differ),
+    ("verify", "A deployment and a failover during a verify", Leader::Any, storage::deployment_during_verify),
+    ("quorum", "A disk hangs while a manager is off", Leader::Any, storage::hung_disk_without_spare_manager),
     ("split", "A replica diverges", Leader::Any, storage::split_brain),
     ("resyncs", "Three volumes resync", Leader::Any, storage::concurrent_resyncs),
     ("advice", "Daemons stop on the third host", Leader::Any, hosts::stopped_daemons),

@@ -146,6 +146,115 @@ pub fn accept_failed_disk(db: &Database) -> Option<Duration> {
     None
 }
 
+/// Fails the disks of both replicas under one commit, as shared storage does. Returns once both hosts are flagged.
+fn fail_both_disks(db: &Database, roles: Roles) {
+    let (cluster, mount) = (&db.cluster, "/var/lib/hive/volumes/db_data");
+    cluster.sh(roles.primary, &format!("fsfreeze -f {mount}"));
+    for host in [roles.primary, roles.secondary] {
+        cluster.sh(host, FAIL_DISK);
+    }
+    // Thawing writes to the log, and then blocks until the suspended I/O is failed.
+    cluster.sh(
+        roles.primary,
+        &format!("systemd-run sh -c 'fsfreeze -u {mount}; touch {mount}/written; sync -f {mount}'"),
+    );
+    for host in [roles.primary, roles.secondary] {
+        db.wait(host, "ls /var/lib/hive/failed-disks | grep .");
+    }
+}
+
+/// No write reaches either disk, so the replicas are identical and the database returns by itself.
+pub fn both_disks_fail(db: &Database) -> Option<Duration> {
+    let roles = db.roles();
+    let gap = db.under_load(roles.third, || {
+        fail_both_disks(db, roles);
+        for host in [roles.primary, roles.secondary] {
+            db.cluster.sh(host, "lvchange --refresh drbdvg/db_data");
+        }
+    });
+    Some(gap)
+}
+
+/// One disk has a block that the other lacks. Both replicas are kept, and the command of `hive status` continues.
+pub fn both_disks_fail_and_differ(db: &Database) -> Option<Duration> {
+    let (roles, cluster) = (db.roles(), &db.cluster);
+    let write = "dd if=/dev/urandom of=/dev/drbdvg/db_data bs=4k seek=45000 count=1 oflag=direct";
+    cluster.sh(roles.secondary, write);
+    fail_both_disks(db, roles);
+    for host in [roles.primary, roles.secondary] {
+        cluster.sh(host, "lvchange --refresh drbdvg/db_data");
+    }
+    let accept = format!("volumes accept {VOLUME} --on {}", roles.primary);
+    db.wait_for_output(&["status"], &format!("`hive {accept}`"));
+    db.wait_for_output(&["doctor", "volumes"], "hive volumes accept");
+    // It exits with status 1, since it has no safe step for this.
+    cluster.hive(&["doctor", "volumes", "--fix", "--yes"]);
+    for host in [roles.primary, roles.secondary] {
+        db.wait(
+            host,
+            "grep 'cs:StandAlone ro:Secondary/Unknown ds:Consistent/' /proc/drbd",
+        );
+    }
+    cluster.ok(&Vec::from_iter(accept.split(' ').chain(["--yes"])));
+    db.wait_until_healthy();
+    let rest = db.wait_for_output(&["doctor", "volumes"], "hive volumes snapshot delete");
+    let command = format!("volumes snapshot delete{rest} --yes");
+    cluster.ok(&Vec::from_iter(command.split_whitespace()));
+    None
+}
+
+/// The peer stays current through a deployment, the verify can be stopped, and a failover during one works.
+pub fn deployment_during_verify(db: &Database) -> Option<Duration> {
+    let (roles, cluster) = (db.roles(), &db.cluster);
+    let is_verifying = "grep cs:Verify /proc/drbd";
+    let start_slow_verify = |host| {
+        let script = "drbdadm disk-options --c-plan-ahead=0 --resync-rate=50k db_data
+            drbdadm -- --start=0 verify db_data";
+        cluster.sh(host, script);
+    };
+    let restore_rate = |host| cluster.sh(host, "drbdadm adjust db_data");
+    start_slow_verify(roles.primary);
+    cluster.sh(roles.third, "docker service update --quiet --force db");
+    db.wait_until_healthy();
+    cluster.sh(roles.primary, is_verifying);
+    cluster.ok(&["volumes", "verify", VOLUME, "--stop"]);
+    assert!(cluster.try_sh(roles.primary, is_verifying).is_err());
+    restore_rate(roles.primary);
+
+    let roles = db.roles();
+    let boot = db.boot_id(roles.primary);
+    start_slow_verify(roles.primary);
+    let gap = db.under_load(roles.third, || {
+        cluster.ok(&["fault", "power-cut", roles.primary]);
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    restore_rate(roles.secondary);
+    cluster.ok(&["fault", "restore", "--no-wait", roles.primary]);
+    db.wait_for_reboot(roles.primary, &boot);
+    Some(gap)
+}
+
+/// A reboot would cost the quorum that the failover needs, so the sick host stays up.
+pub fn hung_disk_without_spare_manager(db: &Database) -> Option<Duration> {
+    let (roles, cluster) = (db.roles(), &db.cluster);
+    let boots = [roles.primary, roles.third].map(|host| db.boot_id(host));
+    cluster.ok(&["fault", "power-cut", roles.third]);
+    let is_down = format!("timeout 20 docker node ls | grep '{} .*Down'", roles.third);
+    db.wait(roles.secondary, &is_down);
+    let gap = db.under_load(roles.secondary, || {
+        let hang = "dmsetup suspend --nolockfs --noflush drbdvg-db_data";
+        cluster.sh(roles.primary, hang);
+        db.wait(roles.secondary, IS_PRIMARY);
+    });
+    assert_eq!(db.boot_id(roles.primary), boots[0]);
+    cluster.sh(roles.primary, "dmsetup resume drbdvg-db_data");
+    db.wait(roles.primary, "lacks ro:Primary/ \"$(cat /proc/drbd)\"");
+    assert_eq!(db.boot_id(roles.primary), boots[0]);
+    cluster.ok(&["fault", "restore", "--no-wait", roles.third]);
+    db.wait_for_reboot(roles.third, &boots[1]);
+    Some(gap)
+}
+
 /// A replica is promoted and written by hand, while `hived` on its host is stopped.
 pub fn split_brain(db: &Database) -> Option<Duration> {
     let Roles {
