@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::MirroredDisk;
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{PoolReport, VolumesReport};
+use hive_volumes::Record;
 use hive_volumes::health::findings::Findings;
 use hive_volumes::inspection::{Inspection, Replica};
 use tokio::sync::{Notify, watch};
@@ -21,10 +22,10 @@ use super::executor::Executor;
 use super::label_requests::Labeler;
 use super::locks::{Held, Locks, locked};
 use super::records::{Access, Store, short};
-use super::storage::{DiskFailures, FileSystems, Lvm, UserLists};
+use super::storage::{Checksums, DiskFailures, FileSystems, Lvm, UserLists};
 use crate::calendar;
-use crate::member::View;
-use crate::member::site::Hive;
+use crate::membership::View;
+use crate::membership::site::Hive;
 use crate::paths::Paths;
 use crate::peers::Questioner;
 use crate::swarm::Engine;
@@ -45,6 +46,9 @@ pub struct Host {
     pub(super) evicted: Mutex<BTreeSet<String>>,
     pub(super) labeler: Labeler,
     pub(super) disk_failures: DiskFailures,
+    pub(super) checksums: Checksums,
+    /// Held from the check for free space until the snapshot exists.
+    pub(super) resync_snapshot: tokio::sync::Mutex<()>,
     /// Wakes the watcher of DRBD's state.
     pub(super) disk_failed: Notify,
     /// The first and the last mount attempt that found a peer down in the swarm.
@@ -52,6 +56,8 @@ pub struct Host {
     /// The Unix times at which dead file systems were unmounted, by instance ID.
     pub(super) remounts: Mutex<BTreeMap<String, Vec<u64>>>,
     pub(super) findings: Mutex<Findings>,
+    /// The thin pools besides the one in `report`.
+    pub(super) other_pools: Mutex<Vec<PoolReport>>,
     /// Wakes reconciliation, for the volumes in `due` or else for new records.
     pub(super) wake: Notify,
     due: Mutex<BTreeSet<String>>,
@@ -89,10 +95,13 @@ impl Host {
             evicted: Mutex::default(),
             labeler: Labeler::default(),
             disk_failures,
+            checksums: Checksums::default(),
+            resync_snapshot: tokio::sync::Mutex::default(),
             disk_failed: Notify::new(),
             absences: Mutex::default(),
             remounts: Mutex::default(),
             findings: Mutex::default(),
+            other_pools: Mutex::default(),
             wake: Notify::new(),
             due: Mutex::default(),
             locks: Locks::default(),
@@ -147,6 +156,14 @@ impl Host {
         stop_marker(&self.paths).exists()
     }
 
+    /// Removes the flag of a failed disk. The replica may change from then on, so its checksum is discarded too.
+    pub(super) fn clear_disk_failure(&self, record: &Record) -> Result<()> {
+        let instance = &record.identity.birthmark;
+        let cleared = self.disk_failures.clear(instance);
+        self.checksums.discard(instance);
+        Ok(cleared?)
+    }
+
     /// Observes LVM, then DRBD.
     pub(super) async fn inspect(&self) -> Result<Inspection> {
         let mut inspection = Inspection {
@@ -158,7 +175,11 @@ impl Host {
             if record.state.part(self.me()).is_some()
                 && let Ok(Some(resource)) = self.drbd.resource(record).await
             {
-                let replica = Replica::from(&resource);
+                // The handler sets the flag before DRBD lets the disk be attached again.
+                let mut replica = Replica::from(&resource);
+                if self.disk_failures.is_flagged(&record.identity.birthmark) {
+                    replica = replica.after_disk_failure();
+                }
                 inspection.replicas.insert(name.clone(), replica);
             }
         }
@@ -177,7 +198,7 @@ pub(super) mod tests {
     use hive_inventory::seed::Seed;
 
     use super::*;
-    use crate::member::site::{Place, place};
+    use crate::membership::site::{Place, place};
     use crate::peers::sample::Authority;
 
     /// The first of three hosts, with its files below `root`. It is not in a swarm.

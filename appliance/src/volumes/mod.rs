@@ -47,8 +47,8 @@ pub(crate) use records::{is_evicted, short};
 pub(crate) use requests::operator::serve as serve_request;
 pub use requests::peer::answers;
 
-use crate::member::View;
-use crate::member::site::{Place, place};
+use crate::membership::View;
+use crate::membership::site::{Place, place};
 use crate::paths::Paths;
 
 /// This host's volume state, or `None` for a host outside the swarm.

@@ -28,7 +28,7 @@ use hive_volumes::seen::{Resource, SeenError, proc_drbd};
 use tokio::time::sleep;
 
 use super::takeover::local;
-use crate::decisions::{self, AskError};
+use crate::membership::requests::{self, AskError};
 use crate::swarm::Written;
 use crate::volumes::host::Host;
 use crate::volumes::records::{self, ATTEMPTS};
@@ -92,7 +92,7 @@ pub fn run(socket: &Path) -> ExitCode {
 /// [`takeover`](super::takeover) ends the I/O of a host that has lost the volume for good.
 async fn request(socket: &Path, volume: &str) -> Result<(), HandlerError> {
     loop {
-        match decisions::fence(socket, volume).await {
+        match requests::fence(socket, volume).await {
             Ok(()) => return Ok(()),
             Err(_) if is_io_waiting()? => sleep(RETRY).await,
             Err(error) => return Err(HandlerError::Daemon(error)),

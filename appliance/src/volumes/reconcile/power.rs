@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{observe, steps};
-use crate::member::View;
-use crate::member::site::{Place, place};
+use crate::membership::View;
+use crate::membership::site::{Place, place};
 use crate::paths::Paths;
 use crate::volumes::drbd::{self, ResourceFiles, require_module};
 use crate::volumes::error::Error;
@@ -37,7 +37,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// # Errors
 /// The seed is invalid.
 pub fn up(paths: &Paths) -> Result<(), String> {
-    let seed = crate::observe::seed(&paths.seed)?;
+    let seed = crate::status::observe::seed(&paths.seed)?;
     let Place::Hive(hive) = place(seed.as_ref()) else {
         return Ok(());
     };

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hive_volumes::inspection::Inspection;
 use hive_volumes::peers::Replication;
+use hive_volumes::relocation::Policy;
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::encoding::{EncodedRecord, EncodedRecords};
 use super::error::{Error, Result};
+use crate::volumes::storage::Checksum;
 
 const VERSION: u32 = 1;
 
@@ -39,6 +41,12 @@ pub enum Request {
     Replication(Volume),
     /// Release 0.1.0 does not support this.
     Inspect,
+    /// The checksum of a flagged replica. Releases up to 0.3.0 support neither this nor the requests below.
+    Checksum(Volume),
+    /// Whether the replica's disk completes a read now.
+    Probe(Volume),
+    /// A worker's request to a manager.
+    Policy,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +89,9 @@ pub enum Response {
     #[serde(rename = "sees")]
     Replication(Replication),
     Inspected(Inspection),
+    Checksum(Checksum),
+    Probed(bool),
+    Policy(Policy),
     /// An error message, which follows the responding host's name.
     Refused(String),
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hive_volumes::inspection::Replica;
 use hive_volumes::seen::Resource;
 use hive_volumes::upkeep::spares;
 use hive_volumes::{Record, peers};
@@ -9,11 +10,14 @@ use hive_volumes::{Record, peers};
 use crate::peers::Answers;
 use crate::swarm::Written;
 use crate::volumes::error::Result;
+use crate::volumes::failover::takeover::probe_disk;
 use crate::volumes::host::Host;
 use crate::volumes::reconcile::observe::is_forgotten;
+use crate::volumes::reconcile::recovery;
 use crate::volumes::records::encoding::EncodedRecords;
 use crate::volumes::records::protocol::{Request, Response, Volume};
 use crate::volumes::records::short;
+use crate::volumes::storage::Checksum;
 
 /// The handler of the route.
 pub fn answers(host: Arc<Host>) -> Answers {
@@ -46,7 +50,18 @@ async fn respond(host: &Host, caller: &str, epoch: u64, request: Request) -> Res
             raft()?.forget(&record.decode()?).await?;
             Response::Removed
         }
+        Request::Policy => Response::Policy(raft()?.policy().await?),
         Request::Inspect => Response::Inspected(host.inspect().await?),
+        Request::Checksum(volume) => Response::Checksum(match local(host, &volume, epoch).await {
+            Some((record, _)) => recovery::checksum_for(host, caller, &record).await?,
+            None => Checksum::Unavailable,
+        }),
+        Request::Probe(volume) => Response::Probed(match local(host, &volume, epoch).await {
+            Some((record, resource)) => {
+                Replica::from(&resource).is_promotable() && probe_disk(host, &record).await
+            }
+            None => false,
+        }),
         Request::Confirm(volume) => Response::Confirmed(match local(host, &volume, epoch).await {
             Some((record, resource)) => {
                 peers::confirms(&record, host.me(), caller, &resource)
@@ -107,6 +122,11 @@ mod tests {
             (Request::Confirm(db()), Response::Confirmed(false)),
             (Request::OutOfSync(db()), Response::OutOfSync(None)),
             (Request::CanSpare(db()), Response::CanSpare(false)),
+            (Request::Probe(db()), Response::Probed(false)),
+            (
+                Request::Checksum(db()),
+                Response::Checksum(Checksum::Unavailable),
+            ),
         ] {
             assert_eq!(send(0, request).await, response);
         }

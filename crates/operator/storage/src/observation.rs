@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_inventory::volumes::{VolumeReport, VolumesReport};
+use hive_inventory::volumes::{Cause, VolumeReport, VolumesReport};
 use hive_records::Records;
 use hive_volumes::inspection::{Inspections, Replica};
 use hive_volumes::relocation::Policy;
 use hive_volumes::seen::DiskState;
 use hive_volumes::sets::{Cluster, Node, Service, Set};
 use hive_volumes::storage::{Group, Snapshot};
-use hive_volumes::{Record, repair, replicas};
+use hive_volumes::{Record, decision, repair, replicas};
 
 use crate::Error;
 use crate::status::is_up;
@@ -115,6 +115,21 @@ impl Observation {
 
     /// The replica on a host, by its own account or else by that of a connected peer.
     pub fn replica(&self, record: &Record, host: &str) -> Option<Replica> {
+        let replica = self.reported_replica(record, host)?;
+        // Release 0.3.0 shows the flag only in its report, which may be older than a promotion.
+        Some(match self.has_failed(record, host) && !replica.primary {
+            true => replica.after_disk_failure(),
+            false => replica,
+        })
+    }
+
+    /// Whether a host reports that its replica is flagged, because its disk failed.
+    pub(crate) fn has_failed(&self, record: &Record, host: &str) -> bool {
+        let trouble = self.report(record, host).and_then(|r| r.trouble.as_ref());
+        trouble.and_then(|message| Cause::of(message)) == Some(Cause::DiskFailed)
+    }
+
+    fn reported_replica(&self, record: &Record, host: &str) -> Option<Replica> {
         record.state.part(host)?;
         if let Some(inspection) = self.inspections.get(host) {
             return inspection.replica(record, host);
@@ -142,12 +157,7 @@ impl Observation {
 
     /// A host that can mount the volume with every acknowledged write, preferably the one that does.
     pub fn usable_on<'a>(&self, record: &'a Record) -> Option<&'a str> {
-        let lease = &record.state.lease;
-        let current = lease.current.iter().filter(|_| lease.epoch == self.epoch);
-        let replicas = current.filter_map(|host| Some((host, self.replica(record, host)?)));
-        let usable = replicas.filter(|(_, replica)| replica.is_promotable());
-        let best = usable.max_by_key(|(_, replica)| replica.primary);
-        best.map(|(host, _)| host.as_str())
+        decision::usable_on(&record.state, self.epoch, |host| self.replica(record, host))
     }
 
     /// Whether both replicas are connected and will become usable without the operator, after a recovery or a resync.

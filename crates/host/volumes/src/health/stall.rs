@@ -2,11 +2,32 @@
 
 use std::time::{Duration, Instant};
 
+use hive_inventory::volumes::Cause;
+
+use crate::record::Record;
 use crate::seen::proc_drbd::Activity;
 
 /// Longer than the 28 s after which DRBD drops a hung peer, which also holds up local requests, and than the 30 s after
 /// which the kernel retries a SCSI or NVMe command.
 pub const TIMEOUT: Duration = Duration::from_secs(40);
+
+/// How long a primary's disk must hang before the volume moves. `failover: slow` outlasts the failover of a SAN
+/// controller, and the pause for a hypervisor's snapshot.
+pub fn handover_timeout(is_slow: bool) -> Duration {
+    match is_slow {
+        true => Duration::from_secs(180),
+        false => TIMEOUT,
+    }
+}
+
+/// The error of a replica whose disk hangs.
+pub fn message(record: &Record, host: &str) -> String {
+    Cause::DiskHung.message(&format!(
+        "{} on {host} has completed no request for over {} s; check `dmesg` and `dmsetup info` there",
+        record.identity.backing(),
+        TIMEOUT.as_secs()
+    ))
+}
 
 /// The observations of one replica's disk.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,15 +1,16 @@
-//! Hosts that do not see each other, or of which one only thinks so.
+//! `StandAlone` and one-sided connections, and split brains.
 
 use super::Case;
 use super::findings::{Finding, Situation, Step};
 use crate::status::is_up;
 
-/// A side that gave up. DRBD does when both have writes that the other lacks, or somebody told it to.
+/// `StandAlone` connections, which follow a split brain or `drbdadm disconnect`.
 pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (host, resource) in case.resources() {
         for (peer, seen) in &resource.peers {
-            if seen.connection != "StandAlone" {
+            if seen.connection != "StandAlone" || case.is_held_back(host) || case.is_held_back(peer)
+            {
                 continue;
             }
             let other = case.resource(peer).and_then(|r| r.peers.get(host));
@@ -18,30 +19,35 @@ pub(super) fn stand_alone(case: &Case<'_>) -> Vec<Finding> {
                 // Once for the two.
                 true if host < peer.as_str() => findings.push(split_brain(case, host, peer)),
                 true => {}
-                false => findings.push(
-                    Finding::of(
-                        Situation::StandAlone,
-                        case.name,
-                        &[host],
-                        format!("{host} gave up connecting to {peer}"),
-                    )
-                    .steps(vec![Step::on(
-                        host,
-                        &["drbdadm", "connect", &link(case, host, peer)],
-                    )])
-                    .safe()
-                    .advice(
-                        "DRBD compares the replicas' generations when connecting, and \
-                     refuses again if they have diverged",
-                    ),
-                ),
+                false => {
+                    let what = format!("{host} gave up connecting to {peer}");
+                    let finding = Finding::of(Situation::StandAlone, case.name, &[host], what);
+                    let finding = finding.advice(
+                        "DRBD compares the replicas' generations when connecting, and refuses again if they have \
+                         diverged",
+                    );
+                    let connect = Step::on(host, &["drbdadm", "connect", &link(case, host, peer)]);
+                    findings.push(reconnecting(case, finding, vec![connect]));
+                }
             }
         }
     }
     findings
 }
 
-/// Both gave up.
+/// Adds steps that connect two replicas. They are safe only with DRBD 9; see [`Case::is_pair`].
+fn reconnecting(case: &Case<'_>, finding: Finding, steps: Vec<Step>) -> Finding {
+    let finding = finding.steps(steps);
+    match case.is_pair() {
+        true => finding.advice(
+            "hived reconnects by itself when that is safe. Connect by hand only if this lasts for minutes, and \
+             `hive status` shows no failed disk on either host",
+        ),
+        false => finding.safe(),
+    }
+}
+
+/// Both ends are `StandAlone`.
 fn split_brain(case: &Case<'_>, host: &str, peer: &str) -> Finding {
     let what = format!(
         "{host} and {peer} gave up connecting: each has writes that the other lacks (split brain)"
@@ -73,8 +79,8 @@ fn discard(case: &Case<'_>, keeps: &str, loses: &str) -> Vec<Step> {
     ]
 }
 
-/// How `drbdadm` on a host calls its connection to a peer. In a mesh the resource's name is all connections of it:
-/// connecting them fails for those that stand, and disconnecting them would take the host's quorum.
+/// The name of a host's connection to a peer for `drbdadm`. With several peers the resource's name means all of them:
+/// connecting would fail for those that are up, and disconnecting would cost the host its quorum.
 pub(super) fn link(case: &Case<'_>, host: &str, peer: &str) -> String {
     match case.resource(host) {
         Some(resource) if resource.peers.len() > 1 => format!("{}:{peer}", case.name),
@@ -82,7 +88,7 @@ pub(super) fn link(case: &Case<'_>, host: &str, peer: &str) -> String {
     }
 }
 
-/// Whose writes count: by the swarm's record, or else where it is in use.
+/// The host whose writes are kept: by the swarm's record, or else the primary, or else the one with quorum.
 fn keeper<'h>(case: &Case<'_>, host: &'h str, peer: &'h str) -> Option<&'h str> {
     let one_of = |is: &dyn Fn(&str) -> bool| match (is(host), is(peer)) {
         (true, false) => Some(host),
@@ -98,7 +104,7 @@ fn keeper<'h>(case: &Case<'_>, host: &'h str, peer: &'h str) -> Option<&'h str> 
         .or_else(|| one_of(&with_majority))
 }
 
-/// One side thinks it is connected, the other does not.
+/// Connections that only one end reports.
 pub(super) fn half_connected(case: &Case<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (host, resource) in case.resources() {
@@ -106,26 +112,18 @@ pub(super) fn half_connected(case: &Case<'_>) -> Vec<Finding> {
             let other = case.resource(peer).map(|r| r.peers.get(host));
             // StandAlone on the other side is a finding of its own.
             let lost = matches!(other, Some(Some(other)) if other.connection == "Trying");
-            if !lost {
+            if !lost || case.is_held_back(host) || case.is_held_back(peer) {
                 continue;
             }
             let what = format!(
                 "{host} reports a connection to {peer} ({}), but {peer} does not see {host}",
                 seen.connection
             );
-            findings.push(
-                Finding::of(
-                    Situation::HalfConnected,
-                    case.name,
-                    &[host, peer.as_str()],
-                    what,
-                )
-                .steps(vec![
-                    Step::on(host, &["drbdadm", "disconnect", &link(case, host, peer)]),
-                    Step::on(host, &["drbdadm", "connect", &link(case, host, peer)]),
-                ])
-                .safe(),
-            );
+            let hosts = [host, peer.as_str()];
+            let finding = Finding::of(Situation::HalfConnected, case.name, &hosts, what);
+            let step = |verb| Step::on(host, &["drbdadm", verb, &link(case, host, peer)]);
+            let steps = vec![step("disconnect"), step("connect")];
+            findings.push(reconnecting(case, finding, steps));
         }
     }
     findings

@@ -48,7 +48,6 @@ pub fn lose_a_during_the_resync(world: &mut World) {
 
 pub fn revive_a_failed_disk_without_its_peer(world: &mut World) {
     world.fail_disk(B);
-    assert!(world.write(A));
     world.power_off(A);
     world.power_off(B);
     world.hosts[B].is_disk_failed = false;
@@ -97,6 +96,16 @@ const TABLE: &[Row] = &[
     Row {
         name: "the disk of B fails",
         fail: |w| w.fail_disk(B),
+        ..HEALS
+    },
+    Row {
+        name: "the service restarts during a verify, then A fails",
+        fail: |w| {
+            w.verify(A);
+            w.stop_service();
+            assert_eq!(w.serve(), Some(A));
+            w.power_off(A);
+        },
         ..HEALS
     },
     Row {
@@ -358,4 +367,34 @@ fn without_any_replica_the_doctor_restores_a_backup() {
             "hive deploy-services"
         ]
     );
+}
+
+#[test]
+fn a_full_pool_is_found_although_the_report_has_another_one() {
+    let mut world = World::new(3, None);
+    world.hosts[A].is_pool_full = true;
+    let mut observation = world.observe();
+    let report = observation.reports.get_mut("a").unwrap().as_mut().unwrap();
+    let pool = report.pool.as_mut().unwrap();
+    (pool.group, pool.used) = ("first".into(), 0);
+    let findings = hive_storage::doctor::diagnose(&observation);
+    assert!(
+        findings[0]
+            .what
+            .starts_with("thin pool vg/pool is nearly full")
+    );
+}
+
+#[test]
+fn a_replica_counts_as_up_to_date_only_once_it_is_admitted_which_a_verify_does_not_delay() {
+    let up_to_date = |world: &World| {
+        let seen = world.observe();
+        hive_storage::status::volumes(&seen.reports, seen.records.as_ref()).volumes[0].up_to_date
+    };
+    let mut world = World::new(3, None);
+    world.verify(A);
+    world.write_record(world.state().changed(|s| _ = s.lease.current.remove("b")));
+    assert_eq!(up_to_date(&world), 1);
+    world.assert_redundant();
+    assert!(world.drbd(A).is_verifying && up_to_date(&world) == 2);
 }

@@ -1,6 +1,7 @@
 //! Full pools and volumes.
 
-use hive_inventory::volumes::VolumesReport;
+use hive_inventory::volumes::{PoolReport, VolumesReport};
+use hive_volumes::Record;
 use hive_volumes::storage::Kind;
 
 use super::Case;
@@ -8,16 +9,45 @@ use super::findings::{Finding, Situation, Step};
 use crate::status::{NEARLY_FULL, percent, share};
 use crate::{Observation, snapshots};
 
-/// A pool that is nearly full, of data or of its own notes. When it is full, every volume in it fails.
-pub(super) fn pool(
+/// The thin pools of a host whose data or metadata is nearly full. Its report has only the seed's pool.
+pub(super) fn pools(host: &str, report: &VolumesReport, observation: &Observation) -> Vec<Finding> {
+    let mut pools = Vec::from_iter(report.pool.clone());
+    for record in observation
+        .records
+        .iter()
+        .flat_map(|all| all.volumes.values())
+    {
+        let identity = &record.identity;
+        let is_known = |pool: &PoolReport| holds(pool, record);
+        let found = (observation.group(record, host)).and_then(|group| group.get(&identity.pool));
+        if let Some(found) = found.filter(|_| !pools.iter().any(is_known)) {
+            pools.push(PoolReport {
+                group: identity.group.clone(),
+                pool: identity.pool.clone(),
+                bytes: found.bytes,
+                used: found.used.unwrap_or(0),
+                notes_used: found.metadata_used.unwrap_or(0),
+            });
+        }
+    }
+    let finding = |pool| full_pool(host, report, pool, observation);
+    pools.iter().filter_map(finding).collect()
+}
+
+fn holds(pool: &PoolReport, record: &Record) -> bool {
+    pool.group == record.identity.group && pool.pool == record.identity.pool
+}
+
+fn full_pool(
     host: &str,
     report: &VolumesReport,
+    pool: &PoolReport,
     observation: &Observation,
 ) -> Option<Finding> {
     let reports = &observation.reports;
-    let pool = report.pool.as_ref()?;
-    let (data, notes) = (u64::from(pool.used), u64::from(pool.notes_used));
-    if data < NEARLY_FULL && notes < NEARLY_FULL {
+    let is_in_pool = |name: &str| observation.record(name).ok().is_none_or(|r| holds(pool, r));
+    let (data, metadata) = (u64::from(pool.used), u64::from(pool.notes_used));
+    if data < NEARLY_FULL && metadata < NEARLY_FULL {
         return None;
     }
     let path = format!("{}/{}", pool.group, pool.pool);
@@ -25,7 +55,7 @@ pub(super) fn pool(
         "thin pool {path} is nearly full (data {}, metadata {}); writes to all its volumes fail \
          when either reaches 100%",
         percent(data),
-        percent(notes)
+        percent(metadata)
     );
     let mut steps = vec![Step::on(host, &["lvs", "-a", &pool.group])];
     if data >= NEARLY_FULL {
@@ -33,7 +63,7 @@ pub(super) fn pool(
         for (name, _) in report
             .volumes
             .iter()
-            .filter(|(_, volume)| volume.part == "copy")
+            .filter(|(name, volume)| volume.part == "copy" && is_in_pool(name))
         {
             let is_mounted = |report: &VolumesReport| {
                 report
@@ -56,7 +86,7 @@ pub(super) fn pool(
             }
         }
     }
-    if notes >= NEARLY_FULL {
+    if metadata >= NEARLY_FULL {
         // The other half is for LVM's spare, which grows with the metadata.
         steps.push(Step::on(
             host,
@@ -70,7 +100,9 @@ pub(super) fn pool(
         ));
     }
     let mut snapshots = snapshots::list(observation, None);
-    snapshots.retain(|entry| entry.host == host && entry.kind == Kind::Manual);
+    snapshots.retain(|entry| {
+        entry.host == host && entry.kind == Kind::Manual && is_in_pool(&entry.volume)
+    });
     steps.extend(snapshots.iter().map(|entry| {
         let name = entry.name.to_string();
         Step::here(&[
@@ -94,7 +126,7 @@ pub(super) fn pool(
 
 /// A volume that is nearly full.
 pub(super) fn volume(case: &Case<'_>) -> Option<Finding> {
-    let mut mounted = case.told.iter();
+    let mut mounted = case.reports.iter();
     let (host, fs) = mounted.find_map(|(host, volume)| Some((*host, volume.mounted.as_ref()?)))?;
     let part = share(fs.used, fs.bytes);
     if part < NEARLY_FULL {
