@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 pub use extensions::read_definition;
 pub use hive::addresses;
-pub use hive::cloud::CloudSettings;
+pub use hive::cloud::{CloudSettings, is_ssh_destination};
 pub use hive::hardware::Hardware;
 pub use hive::host::{Host, Role};
 pub use hive::internal::{self, InternalNetworks};

@@ -147,7 +147,7 @@ impl CloudSettings {
 }
 
 /// Whether ssh accepts the text after `ssh://`.
-fn is_ssh_destination(text: &str) -> bool {
+pub fn is_ssh_destination(text: &str) -> bool {
     let is_name = |name: &str, more: &str| {
         name.starts_with(|c: char| c.is_ascii_alphanumeric())
             && name

@@ -28,6 +28,7 @@ mod layout;
 mod machine;
 pub mod network;
 mod network_checks;
+mod operator_keys;
 mod operators;
 mod package_sources;
 pub mod provider;

@@ -52,6 +52,27 @@ impl Stage<'_> {
             .collect()
     }
 
+    /// Warns of services that a deployer may release but the stage lacks. Those of stacks are `STACK_SERVICE`.
+    pub fn deployers(&self) -> Vec<Finding> {
+        let (stage, known) = (self.context.stage, &self.services.services);
+        let mut findings = Vec::new();
+        for operator in &stage.operators {
+            let unknown = |name: &&String| !known.contains_key(*name) && !name.contains('_');
+            for name in operator.services.iter().filter(unknown) {
+                let deployer = &operator.name;
+                let help = match name == "all" {
+                    true => "list each service by its name".to_owned(),
+                    false => hive_site::yaml::spelling::advice(name, known.keys()),
+                };
+                let message = format!(
+                    "deployer `{deployer}` may release `{name}`, which is not a service of the stage"
+                );
+                findings.push(Finding::warning(message).help(help));
+            }
+        }
+        findings
+    }
+
     fn templates(&self, service: &Service) -> Vec<Finding> {
         let environment = service
             .environment

@@ -210,6 +210,7 @@ impl Checker {
         self.findings
             .extend(stage.mirrored_volumes(&wanted.desired));
         self.findings.extend(stage.networks());
+        self.findings.extend(stage.deployers());
         let shares = self.run(None, stage.nfs_volumes(&variables));
         self.findings.extend(shares.into_iter().flatten());
     }
