@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
-use hive_inventory::jobs::is_runner;
+use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring, is_runner};
 use hive_operations::args::Global;
 use hive_operations::cluster::{self, json, session};
 use hive_operations::deployment::account::{Account, State};
@@ -67,6 +67,10 @@ impl Rollback {
                 names => format!("it has {}", names.join(", ")),
             };
             return Err(Usage(format!("the swarm has no service `{name}`; {has}")).into());
+        }
+        if is_restoring(&actual.services[name].spec.labels) {
+            let error = anyhow::anyhow!("service {name}: {RESTORING}");
+            return Err(CommandError::from(error).hint(FINISH_RESTORE));
         }
         if is_runner(&actual.services[name].spec.labels) {
             return Err(anyhow::anyhow!(

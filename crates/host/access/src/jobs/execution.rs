@@ -117,7 +117,9 @@ impl Execution {
 
     /// A single command for a deployed service.
     pub fn one_off(engine: &Engine, service: &str, job: Job) -> Result<Self> {
-        Ok(Self::new(Service::named(engine, service)?.spec, None, job))
+        let service = Service::named(engine, service)?;
+        service.require_not_restoring()?;
+        Ok(Self::new(service.spec, None, job))
     }
 
     /// The image that it runs.
@@ -277,6 +279,10 @@ impl Execution {
     }
 
     fn start(&mut self, engine: &Engine, swarm: &Swarm, mut runner: Runner) -> Result<()> {
+        let service = Service::find(engine, self.service())?;
+        if let Some(service) = &service {
+            service.require_not_restoring()?;
+        }
         if let Some(obstacle) = self.obstacle(engine, swarm, &runner)? {
             if self
                 .waiting_since
@@ -292,7 +298,7 @@ impl Execution {
             self.report(&format!("waiting for {obstacle}"));
             return Ok(());
         }
-        let neighbor = match Service::find(engine, self.service())? {
+        let neighbor = match service {
             Some(service) => runner::neighbor(engine, swarm, &service, &self.spec)?,
             None => None,
         };

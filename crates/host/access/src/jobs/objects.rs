@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hive_inventory::jobs::JOBS_LABEL;
+use hive_inventory::jobs::{FINISH_RESTORE, JOBS_LABEL, PAUSED_LABEL, RESTORING};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -46,6 +46,21 @@ impl Service {
 
     pub fn name(&self) -> &str {
         self.spec["Name"].as_str().unwrap_or_default()
+    }
+
+    pub(super) fn is_restoring(&self) -> bool {
+        self.spec["Labels"][PAUSED_LABEL].is_string()
+    }
+
+    /// Fails while a restore replaces its data.
+    pub fn require_not_restoring(&self) -> Result<()> {
+        match self.is_restoring() {
+            false => Ok(()),
+            true => Err(Error::Refused(format!(
+                "service {}: {RESTORING}; {FINISH_RESTORE}",
+                self.name()
+            ))),
+        }
     }
 
     pub(super) fn tasks(&self, engine: &Engine) -> Result<Vec<Task>> {

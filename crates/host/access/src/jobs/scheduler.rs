@@ -11,8 +11,8 @@ use super::state::{Active, elapsed};
 use super::{Job, Outcome};
 use crate::{Engine, Error, Result};
 
-/// A service label that defers its scheduled runs. A restore sets it while it replaces the data.
-pub const PAUSED_LABEL: &str = "hive.jobs-paused";
+pub use hive_inventory::jobs::PAUSED_LABEL;
+
 const INTERVAL: Duration = Duration::from_secs(5);
 /// After this many seconds, the client of an idle one-off runner is gone.
 const ABANDONED: u64 = 600;
@@ -104,7 +104,7 @@ fn start_if_due(engine: &Engine, swarm: &Swarm, service: &Service, name: &str) -
         };
     };
     let neighbor = runner::neighbor(engine, swarm, service, &service.spec)?;
-    if service.spec["Labels"][PAUSED_LABEL].is_string()
+    if service.is_restoring()
         || runner.is_stopping(engine, swarm)?
         || neighbor
             .as_ref()

@@ -300,18 +300,18 @@ impl<'a> Restore<'a> {
         services.retain(|name, _| names.contains(name) || is_runner(name));
         for (name, service) in &services {
             // A repeated restore must keep the scale that the first one recorded.
-            let has_active_jobs = service.has_jobs && !self.journal.stopped.contains_key(name);
+            let is_new = !self.journal.stopped.contains_key(name);
             if let Some(scale) = service
                 .scale
-                .filter(|scale| has_active_jobs || *scale != Scale::Replicas(0))
+                .filter(|scale| is_new || *scale != Scale::Replicas(0))
             {
                 self.journal.stopped.insert(name.clone(), scale);
                 self.save()?;
                 log(format_args!("{name}: stopping the service"));
                 swarm.stop(name, scale)?;
             }
-            if service.has_jobs && service.scale.is_some() {
-                swarm.pause_jobs(name)?;
+            if service.scale.is_some() {
+                swarm.mark(name)?;
             }
         }
         for (peer, _) in stage.reports().filter(|(peer, _)| peer.member.is_some()) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hive_access::jobs::scheduler::PAUSED_LABEL;
-use hive_inventory::jobs::{JOBS_LABEL, RUNNER_LABEL};
+use hive_inventory::jobs::RUNNER_LABEL;
 use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::de::IgnoredAny;
@@ -80,7 +80,6 @@ pub struct Service {
     pub mounts: Vec<Mount>,
     /// `None` for a job.
     pub scale: Option<Scale>,
-    pub has_jobs: bool,
 }
 
 pub type Services = BTreeMap<String, Service>;
@@ -164,7 +163,6 @@ impl Swarm {
                 scale: replicas
                     .or(spec.mode.global.map(|_| Scale::Global))
                     .filter(|_| !labels.contains_key(RUNNER_LABEL)),
-                has_jobs: labels.contains_key(JOBS_LABEL),
             };
             Ok((spec.name, service))
         };
@@ -191,8 +189,8 @@ impl Swarm {
         self.run(&[&update, options, &[service]].concat()).map(drop)
     }
 
-    /// Defers the service's scheduled jobs until [`Self::start`].
-    pub fn pause_jobs(&self, service: &str) -> Result {
+    /// Keeps jobs and deployments away from the service until [`Self::start`].
+    pub fn mark(&self, service: &str) -> Result {
         let pause = || self.update(service, &["--label-add", PAUSED_LABEL]);
         // The swarm's own write may conflict once.
         pause().or_else(|_| pause())

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{EndpointPortConfigPublishModeEnum, ServiceSpec, TaskSpecContainerSpec};
+use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring};
 
 use super::image::{Images, settle};
 use super::material::granted;
@@ -66,6 +67,11 @@ pub fn steps(
             continue;
         }
         let action = match ours {
+            true if is_restoring(&found.spec.labels) => Action::Blocked {
+                changes: Vec::new(),
+                why: RESTORING.into(),
+                way_out: FINISH_RESTORE.into(),
+            },
             true => Action::Remove {
                 why: reason(request).into(),
             },
@@ -177,6 +183,9 @@ fn obstacle(
     actual: &Actual,
     before: &[Step],
 ) -> Option<(String, String)> {
+    if found.is_some_and(|found| is_restoring(&found.spec.labels)) {
+        return Some((RESTORING.into(), FINISH_RESTORE.into()));
+    }
     let comes = |kind: Kind, name: &str| {
         let mut before = before.iter();
         before.any(|step| step.kind == kind && step.name == name && step.leaves_it())

@@ -354,6 +354,23 @@ fn a_volume_s_driver_and_options_go_with_the_service() {
     assert!(second.is_empty(), "{second:#?}");
 }
 
+#[test]
+fn a_service_that_a_restore_stopped_is_neither_started_nor_removed() {
+    let desired = desired(&site());
+    let mut actual = deployed(&desired);
+    let web = &mut actual.services.get_mut("web").unwrap().spec;
+    let labels = web.labels.get_or_insert_default();
+    labels.insert(hive_inventory::jobs::PAUSED_LABEL.into(), String::new());
+    for request in [all_but_volumes(), Request::services().removing()] {
+        let plan = planned(&desired, &actual, &request);
+        let blocked = Vec::from_iter(plan.blocked().filter(|step| step.kind == Kind::Service));
+        assert!(
+            matches!(&blocked[..], [step] if step.name == "web"),
+            "{blocked:?}"
+        );
+    }
+}
+
 /// A host that was lost in the middle of an update makes docker stop with it.
 #[test]
 fn an_update_that_docker_stopped_with_goes_on() {
