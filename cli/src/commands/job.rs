@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::anyhow;
 use hive_access::jobs::{Job as Definition, Outcome};
+use hive_context::terminal;
 use hive_operations::args::Global;
 use hive_operations::phases::Context;
 use hive_operations::site_folder::SiteFolder;
@@ -78,7 +79,8 @@ impl Job {
                 all => output::data(&jobs::text(&all))?,
             },
             Self::Logs { service, job } => {
-                output::data(&jobs::last_output(&context, &service, &job)?)?
+                let text = jobs::last_output(&context, &service, &job)?;
+                output::data(&terminal::for_stdout(&text))?
             }
         }
         Ok(ExitCode::SUCCESS)

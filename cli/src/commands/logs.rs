@@ -14,6 +14,7 @@ use hive_repository::request::Request;
 
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
+use hive_context::terminal;
 use hive_operations::args::Global;
 use hive_operations::cluster::tasks::{Running, Target, service_name};
 use hive_operations::cluster::{self, Cluster, session};
@@ -163,7 +164,7 @@ impl Logs {
             true => name,
             false => format!("{name}@{host}"),
         };
-        output::data(&printer.text(&source, line))
+        output::data(&terminal::for_stdout(&printer.text(&source, line)))
     }
 }
 

@@ -5,3 +5,4 @@ pub mod calendar;
 pub mod context_folder;
 pub mod error;
 pub mod output;
+pub mod terminal;

@@ -165,7 +165,10 @@ impl Remote {
     pub fn run(&self, request: &Request) -> Result<ExitCode> {
         self.stream(request, |response| {
             let mut lines = BufReader::new(response).split(b'\n');
-            lines.try_for_each(|line| output::data(&(String::from_utf8_lossy(&line?) + "\n")))
+            lines.try_for_each(|line| {
+                let line = String::from_utf8_lossy(&line?).into_owned() + "\n";
+                output::data(&hive_context::terminal::for_stdout(&line))
+            })
         })
     }
 }
