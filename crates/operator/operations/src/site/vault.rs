@@ -4,6 +4,7 @@
 //! A file is `hive secret 1`, and in base64 a nonce and the text, sealed with ChaCha20-Poly1305 and
 //! bound to its name. From the same key follow the names of secrets in the swarm.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
@@ -21,6 +22,8 @@ use crate::random;
 const KEY: &str = "secrets.key";
 /// Exists during a rotation, when a file may be encrypted with either key.
 pub const NEXT_KEY: &str = "secrets.key.new";
+/// The replaced keys, one per line. They only decrypt the files of other branches and earlier commits.
+const RETIRED_KEYS: &str = "secrets.key.retired";
 /// The subdirectory of supplied values. No secret can have this name.
 pub const SUPPLIED: &str = "_supplied";
 const HEAD: &str = "hive secret 1";
@@ -29,6 +32,7 @@ const HEAD: &str = "hive secret 1";
 pub struct Vault {
     key: [u8; 32],
     next: Option<Box<Self>>,
+    retired: Vec<Self>,
     folder: PathBuf,
     /// Held while something may be made, so that two commands make it once.
     lock: Option<File>,
@@ -64,6 +68,10 @@ impl Vault {
         Ok(Self {
             key,
             next,
+            retired: retired_keys(private)?
+                .into_iter()
+                .map(Self::with_key)
+                .collect(),
             folder,
             lock,
         })
@@ -73,6 +81,7 @@ impl Vault {
         Self {
             key,
             next: None,
+            retired: Vec::new(),
             folder: PathBuf::new(),
             lock: None,
         }
@@ -108,6 +117,10 @@ impl Vault {
         for (path, bound, text) in &secrets {
             write(path, 0o644, next.sealed(text, bound)?.as_bytes())?;
         }
+        let mut retired = retired_keys(private)?;
+        retired.insert(vault.key);
+        let lines = String::from_iter(retired.iter().map(|key| STANDARD.encode(key) + "\n"));
+        write(&private.path(RETIRED_KEYS), 0o600, lines.as_bytes())?;
         fs::rename(private.path(NEXT_KEY), private.path(KEY))?;
         Ok(secrets.len())
     }
@@ -139,16 +152,17 @@ impl Vault {
                 ))
             }
             Ok(text) => {
-                let opened = self
-                    .opened(&text, &bound)
-                    .or_else(|error| match &self.next {
-                        Some(next) => next.opened(&text, &bound),
-                        None => Err(error),
-                    });
+                let opened = self.opened(&text, &bound).or_else(|error| {
+                    let mut others = self.next.as_deref().into_iter().chain(&self.retired);
+                    let opened = others.find_map(|other| other.opened(&text, &bound).ok());
+                    opened.ok_or(error)
+                });
                 let opened = opened.with_context(|| format!("opening {}", path.display()));
                 Ok(opened.map_err(|error| {
-                    CommandError::from(error).hint(
-                        "restore the file, and secrets.key in the stage's private directory; if \
+                    CommandError::from(error).hint(format!(
+                        "if it is from another branch, run `git pull`, or add its key as a line to {RETIRED_KEYS} in the stage's private directory"
+                    )).hint(
+                        "otherwise restore the file, and secrets.key in the stage's private directory; if \
                          the secret is lost, delete the file to generate a new one, or replace it with `hive secret set`",
                     )
                 })?)
@@ -297,15 +311,40 @@ fn read_key(path: &Path) -> Result<Option<[u8; 32]>> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         other => other.with_context(|| format!("reading {}", path.display()))?,
     };
+    parse_key(&text, path.display()).map(Some)
+}
+
+fn parse_key(text: &str, place: impl std::fmt::Display) -> Result<[u8; 32]> {
     let bytes = STANDARD.decode(text.trim()).unwrap_or_default();
-    match <[u8; 32]>::try_from(bytes) {
-        Ok(key) => Ok(Some(key)),
-        Err(_) => Err(anyhow!(
-            "{} is not a valid key: expected 32 bytes in base64",
-            path.display()
-        )
-        .into()),
+    let invalid = |_| anyhow!("{place} is not a valid key: expected 32 bytes in base64");
+    Ok(<[u8; 32]>::try_from(bytes).map_err(invalid)?)
+}
+
+/// Includes the keys that another administrator's rotation replaced, since release 0.3.0 kept them nowhere else.
+fn retired_keys(private: &ContextFolder) -> Result<BTreeSet<[u8; 32]>> {
+    let replaced = fs::read_dir(private.path("replaced")).into_iter().flatten();
+    let replaced = replaced.flatten().map(|entry| entry.path());
+    let is_key = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default();
+        name.as_encoded_bytes().starts_with(KEY.as_bytes())
+    };
+    let mut keys = BTreeSet::new();
+    for path in replaced.filter(is_key) {
+        let text = fs::read_to_string(path).unwrap_or_default();
+        keys.extend(text.lines().flat_map(|line| parse_key(line, "")));
     }
+    let path = private.path(RETIRED_KEYS);
+    if path.exists() {
+        let text =
+            fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
+        for (number, line) in (1..)
+            .zip(text.lines())
+            .filter(|(_, line)| !line.trim().is_empty())
+        {
+            keys.insert(parse_key(line, format!("{}:{number}", path.display()))?);
+        }
+    }
+    Ok(keys)
 }
 
 /// An encrypted file in the folder or below it. The operator's own files need no key.
@@ -380,6 +419,39 @@ mod tests {
             (values().unwrap(), fs::read(private.path(KEY)).unwrap()),
             (before, new_key)
         );
+    }
+
+    #[test]
+    fn a_secret_of_another_branch_outlives_rotations() {
+        let place = place();
+        let private = ContextFolder::at(place.dir.path().join("private"));
+        let value = || Ok::<_, CommandError>(place.open(false)?.supplied("x")?.unwrap());
+        place.open(true).unwrap().supply("x", b"v").unwrap();
+        let file = place.secrets().join(SUPPLIED).join("x");
+        let (branch, first_key) = (
+            fs::read(&file).unwrap(),
+            fs::read(private.path(KEY)).unwrap(),
+        );
+        fs::remove_file(&file).unwrap();
+        for _ in 0..2 {
+            Vault::rotate(&private, place.secrets()).unwrap();
+        }
+        fs::write(&file, &branch).unwrap();
+        assert_eq!(value().unwrap(), b"v");
+
+        // After a rotation by release 0.3.0, which retired no key.
+        fs::remove_file(private.path(RETIRED_KEYS)).unwrap();
+        assert!(value().unwrap_err().text().contains(RETIRED_KEYS));
+        for name in [RETIRED_KEYS, "replaced/secrets.key.0123456789ab"] {
+            write(&private.path(name), 0o600, &first_key).unwrap();
+            assert_eq!(value().unwrap(), b"v");
+            fs::remove_file(private.path(name)).unwrap();
+        }
+
+        write(&private.path(RETIRED_KEYS), 0o600, &first_key).unwrap();
+        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 1);
+        fs::remove_file(private.path(RETIRED_KEYS)).unwrap();
+        assert_eq!(value().unwrap(), b"v");
     }
 
     #[test]
