@@ -24,7 +24,6 @@ mod login;
 pub mod prober;
 pub mod random;
 pub mod records;
-pub mod released;
 pub mod swarm;
 pub mod waiting;
 
@@ -34,6 +33,7 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
+pub use hive_testkit::released;
 pub use host::Host;
 pub use login::Login;
 

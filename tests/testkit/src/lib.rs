@@ -7,6 +7,7 @@ mod engine;
 mod namespace;
 mod prerequisites;
 mod python;
+pub mod released;
 mod switch;
 mod wait;
 

@@ -31,7 +31,7 @@ pub fn released_cli(release: &str) -> PathBuf {
     let cli = source.join("target/release/hive");
     if !cli.exists() {
         fs::create_dir_all(&source).unwrap();
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let workspace = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
         let archive = source.join("source.tar");
         run(
             "git",
