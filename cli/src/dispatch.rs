@@ -21,12 +21,13 @@ pub fn run(args: Args, subcommand: &Subcommand) -> Result<ExitCode> {
     if global.playbooks_dir.is_some() {
         output::warn("-P has no effect: hive has no playbooks");
     }
+    let (need, effect) = subcommand.policy(&command);
     let guard = Guard {
         global: &global,
         options: &guard,
         command: &subcommand.name,
-        effect: subcommand.effect(),
-        need: subcommand.need(),
+        effect,
+        need,
         phase_options: subcommand.phase_options(),
     };
     guard.run(|| call(command, global.clone(), guard.options.lock_timeout))

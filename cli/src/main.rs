@@ -17,7 +17,7 @@ use clap::CommandFactory;
 use hive_builder::namespace;
 use hive_context::{calendar, context_folder, error, output};
 use hive_operations::names;
-use hive_seeds::{admin_key, seed_target, seeds};
+use hive_seeds::{admin_key, rotated_host_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 
 fn main() -> ExitCode {
@@ -30,6 +30,12 @@ fn main() -> ExitCode {
         .is_some_and(|word| word == namespace::SUBCOMMAND)
     {
         return namespace::enter();
+    }
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
+    if let Some((first, rest)) = arguments.split_first()
+        && first == rotated_host_key::SUBCOMMAND
+    {
+        return rotated_host_key::verify(rest);
     }
     names::PARSER.get_or_init(|| command_line::Args::command);
     clap_complete::CompleteEnv::with_factory(command_line::Args::command)

@@ -5,6 +5,16 @@ use hive_access::operators::Role;
 use hive_operations::access::guard::{Effect, Need};
 use hive_operations::phases;
 
+use crate::command_line::Command;
+use crate::commands::addons::Addons;
+use crate::commands::alerts::Alerts;
+use crate::commands::job::Job;
+use crate::commands::operators::Operators;
+use crate::commands::secret::Secret;
+use crate::commands::volume_changes::Snapshot;
+use crate::commands::volumes::VolumesCommand;
+use crate::commands::{backup, images, keys, stack};
+
 /// The subcommand that was given.
 pub struct Subcommand {
     /// Its words, such as `stack deploy`.
@@ -43,77 +53,147 @@ impl Subcommand {
         )
     }
 
-    pub fn need(&self) -> Need {
-        let first = self.name.split(' ').next().unwrap_or_default();
-        match (first, self.name.as_str()) {
-            (
-                "init" | "check" | "lock" | "test" | "schema" | "cache" | "completion" | "manual"
-                | "reference" | "install-collection" | "list-hosts" | "list-services"
-                | "list-volumes",
-                _,
-            )
-            | (
-                _,
-                "secret list" | "operators list" | "alerts rules" | "stack config"
-                | "backup recover",
-            ) => Need::Nothing,
-            ("bake" | "bundle" | "inventory" | "set" | "get" | "unset" | "list", _) => {
-                Need::PublicState
-            }
-            (
-                _,
-                "status" | "ps" | "top" | "logs" | "ui" | "vips" | "volumes" | "history"
-                | "backup list" | "job ls" | "job logs",
-            ) => Need::Role(Role::Viewer),
-            ("deploy", _) => Need::Role(Role::Deployer),
-            (
-                "ssh" | "docker" | "exec" | "cp" | "support" | "doctor" | "found" | "recover"
-                | "rejoin" | "rollback" | "rebalance" | "volumes",
-                _,
-            ) => Need::Role(Role::Admin),
-            _ => Need::Keys,
-        }
-    }
-
-    pub fn effect(&self) -> Effect {
-        let options = self.phase_options();
-        match effect(&self.name) {
+    /// What `command` needs and does, given its options.
+    pub fn policy(&self, command: &Command) -> (Need, Effect) {
+        let (options, (need, effect)) = (self.phase_options(), policy(command));
+        let stops_machines =
+            matches!(command, Command::BuildInfra(_)) && (options.destroy || self.has("halt"));
+        let effect = match effect {
             Effect::Apply if options.check => Effect::Preview,
-            Effect::Change | Effect::DeferredChange if options.check => Effect::Unlocked,
-            _ if self.name == "build-infra" && (options.destroy || self.has("halt")) => {
-                Effect::Shutdown
-            }
+            _ if options.check => Effect::Unlocked,
+            _ if stops_machines => Effect::Shutdown,
             effect => effect,
-        }
+        };
+        (need, effect)
     }
 }
 
-fn effect(name: &str) -> Effect {
-    match name {
-        "plan" => Effect::Preview,
-        "apply"
-        | "all"
-        | "build-infra"
-        | "setup-hosts"
-        | "build-images"
-        | "build-volumes"
-        | "build-networks"
-        | "deploy-services"
-        | "initialize-services"
-        | "upgrade"
-        | "retire"
-        | "keys rotate"
-        | "operators sync" => Effect::Apply,
-        "deploy" | "reboot" | "rollback" | "rebalance" | "stack rm" | "addons reset"
-        | "images gc" | "volumes move" => Effect::Change,
-        "stack deploy" => Effect::DeferredChange,
-        _ => Effect::Unlocked,
+/// No arm may be a wildcard, so that a new subcommand does not compile until it is listed here.
+#[deny(clippy::wildcard_enum_match_arm)]
+#[deny(clippy::match_wildcard_for_single_variants)]
+fn policy(command: &Command) -> (Need, Effect) {
+    use Command as C;
+    use Effect::{Apply, Change, DeferredChange, Preview, Recovery, Unlocked};
+    use Need::{Keys, Nothing, PublicState};
+    const VIEWER: Need = Need::Role(Role::Viewer);
+    const ADMIN: Need = Need::Role(Role::Admin);
+    match command {
+        C::Init(_)
+        | C::Check(_)
+        | C::Lock(_)
+        | C::Test(_)
+        | C::Schema(_)
+        | C::Cache(_)
+        | C::Completion(_)
+        | C::Manual(_)
+        | C::Reference
+        | C::InstallCollection(_)
+        | C::ListHosts(_)
+        | C::ListServices(_)
+        | C::ListVolumes(_)
+        | C::Secret(Secret::List { .. })
+        | C::Operators(Operators::List { .. })
+        | C::Alerts(Alerts::Rules) => (Nothing, Unlocked),
+        C::Bake(_)
+        | C::Bundle(_)
+        | C::Inventory(_)
+        | C::Set(_)
+        | C::Get(_)
+        | C::Unset(_)
+        | C::List(_) => (PublicState, Unlocked),
+        C::Status(_)
+        | C::Ps(_)
+        | C::Top(_)
+        | C::Logs(_)
+        | C::Ui(_)
+        | C::Vips(_)
+        | C::History(_)
+        | C::Job(Job::Ls { .. } | Job::Logs { .. }) => (VIEWER, Unlocked),
+        C::Deploy(_) => (Need::Role(Role::Deployer), Change),
+        C::Ssh(_)
+        | C::Docker(_)
+        | C::Exec(_)
+        | C::Cp(_)
+        | C::Support(_)
+        | C::Doctor(_)
+        | C::Found(_)
+        | C::Recover(_)
+        | C::Rejoin(_) => (ADMIN, Unlocked),
+        C::Rollback(_) | C::Rebalance(_) => (ADMIN, Change),
+        C::Audit(_)
+        | C::Seed(_)
+        | C::Flash(_)
+        | C::Run(_)
+        | C::Publish(_)
+        | C::Proxy
+        | C::Fault(_)
+        | C::Secret(Secret::Set { .. } | Secret::Rm { .. })
+        | C::Keys(keys::Keys::List { .. })
+        | C::Addons(Addons::Ls { .. })
+        | C::Alerts(Alerts::Test)
+        | C::Job(Job::Run { .. }) => (Keys, Unlocked),
+        C::Plan(_) => (Keys, Preview),
+        C::Reboot(_) | C::Addons(Addons::Reset { .. }) => (Keys, Change),
+        C::Apply(_)
+        | C::All(_)
+        | C::BuildInfra(_)
+        | C::SetupHosts(_)
+        | C::BuildImages(_)
+        | C::BuildVolumes(_)
+        | C::BuildNetworks(_)
+        | C::DeployServices(_)
+        | C::InitializeServices(_)
+        | C::Upgrade(_)
+        | C::Retire(_)
+        | C::Keys(keys::Keys::Rotate { .. })
+        | C::Operators(Operators::Sync(_)) => (Keys, Apply),
+        C::Stack(stack) => {
+            use stack::Command as S;
+            match stack.command {
+                S::Config(_) => (Nothing, Unlocked),
+                S::Ls(_) | S::Ps(_) | S::Services(_) => (Keys, Unlocked),
+                S::Deploy(_) => (Keys, DeferredChange),
+                S::Rm(_) => (Keys, Change),
+            }
+        }
+        C::Images(images) => {
+            use images::Action as A;
+            match images.action {
+                A::Ls { .. } | A::Push { .. } | A::Preload { .. } => (Keys, Unlocked),
+                A::Gc => (Keys, Change),
+            }
+        }
+        C::Backup(backup) => {
+            use backup::Action as A;
+            match backup.action {
+                A::Recover { .. } => (Nothing, Unlocked),
+                A::List { .. } => (VIEWER, Unlocked),
+                A::Run(_) | A::Fetch { .. } | A::Accept { .. } | A::Secret => (Keys, Unlocked),
+                A::Restore(_) => (Keys, Recovery),
+            }
+        }
+        C::Volumes(volumes) => {
+            use VolumesCommand as V;
+            match &volumes.command {
+                None => (VIEWER, Unlocked),
+                Some(
+                    V::Verify(_)
+                    | V::Snapshot(
+                        Snapshot::Create { .. } | Snapshot::List { .. } | Snapshot::Delete(_),
+                    ),
+                ) => (ADMIN, Unlocked),
+                Some(V::Move(_)) => (ADMIN, Change),
+                Some(V::Accept(_) | V::Adopt(_) | V::Snapshot(Snapshot::Restore(_))) => {
+                    (ADMIN, Recovery)
+                }
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
+    use clap::{CommandFactory, Parser};
 
     use super::*;
     use crate::command_line::Args;
@@ -132,9 +212,12 @@ mod tests {
             ("stack deploy shop.yml -C", Effect::Unlocked),
             ("build-infra -H", Effect::Shutdown),
             ("recover p-hive0", Effect::Unlocked),
-            ("backup restore", Effect::Unlocked),
+            ("backup restore", Effect::Recovery),
+            ("volumes accept db", Effect::Recovery),
+            ("volumes accept db -C", Effect::Unlocked),
         ] {
-            assert_eq!(parse(line).effect(), effect, "{line}");
+            let command = Args::parse_from(format!("hive {line}").split(' ')).command;
+            assert_eq!(parse(line).policy(&command).1, effect, "{line}");
         }
         assert_eq!(
             parse("deploy-services -l a,b").phase_options().limit,

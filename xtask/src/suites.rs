@@ -132,7 +132,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("appliance access").only("keys::"),
         all("tests rollout").only("keys::").cluster(),
     ]),
-    ("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock and removals", &[
+    ("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock, removals, and a model of joining and leaving", &[
         all("appliance access").only("team::"),
         all("tests rollout").only("team::"),
     ]),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
+use hive_operations::access::history;
 use hive_operations::args::Global;
 use hive_operations::phases::Context;
 use hive_operations::repository::kit::{self, secret::Secret};
@@ -21,18 +22,18 @@ use crate::output;
 #[derive(Debug, clap::Args)]
 pub struct Backup {
     #[command(subcommand)]
-    action: Action,
+    pub action: Action,
 }
 
 #[derive(Debug, clap::Args)]
-struct Limit {
+pub struct Limit {
     /// Limit to these targets, separated by commas: a service, volume:NAME, hive-registry or hive-zabbix
     #[arg(short = 'l', long = "limit-target", value_name = "TARGETS", value_delimiter = ',', add = names::services())]
     targets: Vec<String>,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Run the nightly backups now
     Run(Limit),
     /// List backup files and failed backups
@@ -88,7 +89,7 @@ enum Action {
 }
 
 #[derive(Debug, clap::Args)]
-struct Restore {
+pub struct Restore {
     #[command(flatten)]
     limit: Limit,
     /// Restore this file on the repository host instead of the latest ones
@@ -131,6 +132,7 @@ impl Restore {
             let consequence =
                 format!("Services in stage {stage} may start with partly restored data.");
             confirmation::ask(&consequence, stage, self.yes)?;
+            history::announce(["restore aborted".to_owned()]);
             return remote.run(&Request::AbortRestore(targets));
         }
         let steps: Vec<RestoreStep> = remote.query(&match self.file {
@@ -145,6 +147,8 @@ impl Restore {
         let consequence =
             format!("Data in stage {stage} will be replaced with these backups:{list}\n{services}");
         confirmation::ask(&consequence, stage, self.yes)?;
+        let restore = |step: &RestoreStep| format!("restore of {} from {}", step.target, step.file);
+        history::announce(steps.iter().map(restore));
         if is_plain {
             return remote.run(&Request::Restore(steps));
         }

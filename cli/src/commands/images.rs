@@ -22,11 +22,11 @@ use crate::{context_folder, output};
 #[derive(Debug, clap::Args)]
 pub struct Images {
     #[command(subcommand)]
-    action: Action,
+    pub action: Action,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List the images in the site registry
     #[command(visible_alias = "list")]
     Ls {

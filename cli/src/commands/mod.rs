@@ -64,7 +64,7 @@ pub mod upgrade;
 pub mod variables;
 pub mod verify;
 pub mod vips;
-mod volume_changes;
+pub mod volume_changes;
 pub mod volumes;
 
 use hive_operations::phase_options;

@@ -23,18 +23,11 @@ pub enum Operators {
     },
     /// Make the hosts and the committed keys follow `operators`
     #[command(
-        after_help = "The first run converts the stage. No host reboots. If an administrator was removed, this also \
-        rotates the stage's keys, which needs all hosts. Commit operators/STAGE.json afterwards. After an interruption, \
-        the same command continues."
+        after_help = "The first run converts the stage. No host reboots. That run, and the removal of an administrator, \
+        rotate the stage's keys, which needs all hosts and an administrator who stays. Commit operators/STAGE.json \
+        afterwards. After an interruption, any administrator continues with the same command."
     )]
-    Sync {
-        /// Rotate keys without these hosts, separated by commas; a later run updates them
-        #[arg(long, value_name = "HOSTS", value_delimiter = ',')]
-        without: Vec<String>,
-        /// Drop the old CA even if containers may still use it
-        #[arg(long)]
-        finish: bool,
-    },
+    Sync(operators::Options),
 }
 
 impl Operators {
@@ -51,8 +44,11 @@ impl Operators {
                     &["NAME", "ROLE", "KEYS", "DECRYPTS", "SERVICES"],
                     &rows,
                 ))?;
+                if let Some(warning) = operators::single_key(all) {
+                    output::warn(&warning);
+                }
             }
-            Self::Sync { without, finish } => operators::sync(&context, &without, finish)?,
+            Self::Sync(options) => operators::sync_with(&context, &options)?,
         }
         Ok(ExitCode::SUCCESS)
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
+use hive_operations::access::history;
 use hive_operations::args::Global;
 use hive_operations::cluster::session;
 use hive_operations::desired::{self, Purpose};
@@ -168,6 +169,7 @@ impl Confirmation {
                 output::data(&(plan.summary.join("\n") + "\n"))?;
             } else {
                 Admin::confirm(&plan, word, self.yes).await?;
+                history::announce(plan.summary.iter().cloned());
                 admin.apply(&plan.operations).await?;
                 let timeout = Duration::from_secs(timeout.into());
                 admin.wait(&plan.goals, timeout).await?;

@@ -28,7 +28,7 @@ pub struct Volumes {
     #[arg(long)]
     json: bool,
     #[command(subcommand)]
-    command: Option<VolumesCommand>,
+    pub command: Option<VolumesCommand>,
 }
 
 /// What is done with a volume.

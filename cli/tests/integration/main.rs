@@ -13,6 +13,7 @@ mod inputs;
 mod installation;
 mod lock_outdated;
 mod names;
+mod operators;
 mod phases;
 mod plan;
 mod preflight;

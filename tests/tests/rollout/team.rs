@@ -57,7 +57,7 @@ fn a_released_stage_gets_a_deployer() {
     .unwrap();
 
     println!("== the old image gives the deployer nothing");
-    let converted = cluster.hive(&["operators", "sync"]);
+    let converted = cluster.hive(&["operators", "sync", "--no-rotate"]);
     assert!(
         said(&converted).contains("runs an image without roles"),
         "{}",

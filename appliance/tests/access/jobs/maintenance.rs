@@ -23,6 +23,11 @@ services:
     volumes: [SHARED, {source: data, target: /data, type: volume}]
     jobs:
       read: {schedule: PAST, catch_up: 1h, command: [sh, -c, 'cat /data/file >>/shared/read']}
+  idle:
+    image: IMAGE:1
+    replicas: 0
+    placement: {constraints: [node.hostname == p-hive1]}
+    volumes: [{source: data, target: /data, type: volume}]
   other:
     image: IMAGE:1
     replicas: 0
@@ -49,10 +54,18 @@ fn maintenance_neither_repeats_a_run_nor_exposes_partial_data() {
 
     let writer = spawn("hive job run web write");
     team.lines("write", 1);
-    let restore = spawn("hive ssh -t p-hive2 -- hived repository backup -r -l web");
+    let restore = spawn("hive backup restore -l web --yes");
     stage.wait_until(
         0,
         "sleep 1; docker service inspect reader | grep hive.jobs-paused",
+    );
+    stage.wait_until(0, "docker service inspect idle | grep hive.jobs-paused");
+    for command in ["apply --yes", "deploy idle=2", "job run idle -- sh"] {
+        team.fails("alice", &format!("hive {command}"), "stopped for a restore");
+    }
+    assert_has(
+        &team.ok("alice", "hive history"),
+        &["backup restore", "unfinished"],
     );
     let due = json!({"schedule": format!("{cron} UTC"), "position": past - SignedDuration::from_mins(10)});
     team.set_state("reader_read", &due);
@@ -62,6 +75,10 @@ fn maintenance_neither_repeats_a_run_nor_exposes_partial_data() {
     stdout(writer.wait_with_output().unwrap());
     stdout(restore.wait_with_output().unwrap());
     assert_eq!(team.lines("read", 1), ["old"]);
+    assert_has(
+        &team.ok("alice", "hive history"),
+        &["backup restore", "restore of web from"],
+    );
     team.fails("alice", "hive rollback hive-job-web_write", "would repeat");
     assert_eq!(team.lines("write", 1).len(), 1);
 

@@ -1,14 +1,15 @@
 //! The operators' clones and keys, on a machine that reaches only the stage's network.
 
 use std::fs;
+use std::io::Read as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use hive_testkit::{Namespace, missing, skip};
 
 use crate::stage::{Stage, stdout};
 
-pub const PROGRAMS: [&str; 9] = [
+pub const PROGRAMS: [&str; 10] = [
     "dockerd",
     "docker",
     "docker-registry",
@@ -17,6 +18,7 @@ pub const PROGRAMS: [&str; 9] = [
     "ssh-agent",
     "sftp",
     "git",
+    "script",
     "busybox",
 ];
 /// A manager, a worker, and a repository host outside the swarm.
@@ -108,7 +110,7 @@ impl Team {
         self.add("vera", "viewer");
         self.ok(
             "alice",
-            "git init -q -b main; hive operators sync; git add -A; git commit -qm start",
+            "git init -q -b main; hive operators sync --no-rotate; git add -A; git commit -qm start",
         );
         for who in ["ci", "vera"] {
             self.ok(who, "git clone -q ../../alice/site .");
@@ -219,6 +221,28 @@ impl Team {
     /// Whether a host accepts an operator's current `ssh_config`.
     pub fn logs_in(&self, who: &str, host: usize) -> bool {
         self.run(who, &format!("{SSH} p-hive{host} hived status")).0 == 0
+    }
+
+    /// Whether a host gives root to a private key, by its path from alice's clone.
+    pub fn gives_root(&self, key: &str, host: usize) -> bool {
+        let script = format!(
+            "grep -v IdentityFile .hive/private/ssh_config >~/config
+             ssh -F ~/config -o BatchMode=yes -i {key} p-hive{host} sudo -n true"
+        );
+        self.run("alice", &script).0 == 0
+    }
+
+    /// Starts a script that ends with `exec`, and returns it once it has printed `text`.
+    pub fn start_until(&self, who: &str, script: &str, text: &str) -> Child {
+        let mut child = self.command(who, script).spawn().unwrap();
+        let (stdout, mut output) = (child.stdout.as_mut().unwrap(), Vec::new());
+        while !output.ends_with(text.as_bytes()) {
+            let mut byte = [0];
+            let is_open = stdout.read_exact(&mut byte).is_ok();
+            assert!(is_open, "{}", String::from_utf8_lossy(&output));
+            output.extend(byte);
+        }
+        child
     }
 
     /// Formats a service's specification.

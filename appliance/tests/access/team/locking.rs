@@ -7,6 +7,8 @@ use super::desk::{Team, assert_has};
 use crate::stage::stdout;
 
 const LOCKS: &str = "docker config ls -q -f name=hive.stage-lock";
+/// Replaces the uncommitted edits that another operator applied.
+const OVERRIDE: &str = "hive apply --yes --allow-stale-checkout";
 
 pub fn an_outdated_checkout_stops(team: &Team) {
     let before = team.inspect("web", "{{json .Spec}}");
@@ -40,7 +42,7 @@ pub fn an_outdated_checkout_stops(team: &Team) {
     assert!(is_unlocked && !output.status.success());
     assert_has(
         &String::from_utf8_lossy(&output.stdout),
-        &["setup-hosts END", "which alice applied last"],
+        &["which alice applied last"],
     );
     team.fails("bob", "hive build-networks", "which alice applied last");
     team.ok(
@@ -67,14 +69,9 @@ pub fn an_outdated_checkout_stops(team: &Team) {
 /// Starts an apply that changes `web`, and returns once it has.
 fn start_apply(team: &Team, who: &str, round: &str, wrapper: &str) -> Child {
     let script = format!(
-        "sed -i 's/ROUND: [a-z0-9]*/ROUND: {round}/' inventory/services.yml; exec {wrapper} hive apply --yes"
+        "sed -i 's/ROUND: [a-z0-9]*/ROUND: {round}/' inventory/services.yml; exec {wrapper} {OVERRIDE}"
     );
-    let mut child = team.command(who, &script).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.as_mut().unwrap())
-        .lines()
-        .map(Result::unwrap);
-    assert!(lines.any(|line| line.contains("service web updated")));
-    child
+    team.start_until(who, &script, "service web updated")
 }
 
 fn signal(child: &Child, name: &str) {
@@ -110,7 +107,7 @@ pub fn two_applies_take_turns(team: &Team) {
     let mut second = team
         .command(
             "bob",
-            "sed -i 's/ROUND: [a-z0-9]*/ROUND: bob/' inventory/services.yml; hive apply --yes",
+            &format!("sed -i 's/ROUND: [a-z0-9]*/ROUND: bob/' inventory/services.yml; {OVERRIDE}"),
         )
         .spawn()
         .unwrap();
@@ -152,10 +149,14 @@ pub fn a_killed_command_leaves_no_lock(team: &Team) {
     );
     killed.kill().unwrap();
     killed.wait().unwrap();
+    // The killed command has recorded what it applied.
+    let lacks = "lacks the uncommitted edits of inventory/services.yml, which alice applied";
     assert_has(
-        &team.ok("bob", "git checkout -q inventory; hive apply --yes"),
+        &team.fails("bob", "git checkout -q inventory; hive apply --yes", lacks),
         &["locked by alice"],
     );
+    team.ok("alice", "echo '# more' >>inventory/services.yml; share");
+    team.ok("bob", "git pull -q; hive apply --yes");
 
     // A holder that wakes up after its lock was taken stops.
     let late = start_apply(team, "alice", "late", "");
@@ -169,4 +170,80 @@ pub fn a_killed_command_leaves_no_lock(team: &Team) {
         &["the stage lock expired"],
     );
     team.ok("alice", "git checkout -q inventory; hive apply --yes");
+}
+
+pub fn a_lost_lock_stops_the_command(team: &Team) {
+    let before = team.inspect("web", "{{json .Spec}}");
+    // The lock is removed while the command waits for its confirmation.
+    let mut late = team.start_until(
+        "alice",
+        "sed -i 's/ROUND: [a-z0-9]*/ROUND: asleep/' inventory/services.yml
+         mkfifo ~/keyboard; exec script -qec 'hive apply' /dev/null <>~/keyboard",
+        "` to continue",
+    );
+    team.stage.sh(
+        0,
+        "docker config rm hive.stage-lock; echo apply 1<>alice/keyboard",
+    );
+    let output = late.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert_has(
+        &String::from_utf8_lossy(&output.stdout),
+        &["the stage lock expired"],
+    );
+    assert_eq!(team.inspect("web", "{{json .Spec}}"), before);
+
+    late = start_apply(team, "alice", "broken", "");
+    signal(&late, "-STOP");
+    team.fails("ci", "hive deploy web=3 --break-lock", "role admin");
+    team.fails(
+        "bob",
+        "hive build-networks --lock-timeout 0",
+        "--break-lock",
+    );
+    team.ok(
+        "bob",
+        "hive build-networks --lock-timeout 0 --break-lock --allow-stale-checkout",
+    );
+    signal(&late, "-CONT");
+    assert_eq!(late.wait_with_output().unwrap().status.code(), Some(1));
+    team.ok("alice", "git checkout -q inventory; hive apply --yes");
+}
+
+pub fn a_silent_deployer_loses_the_lock(team: &Team) {
+    let asleep = team.start_until("ci", "exec hive deploy web=3", "is updated to");
+    signal(&asleep, "-STOP");
+    let (status, output) = team.run("alice", "hive operators sync --lock-timeout 90");
+    signal(&asleep, "-CONT");
+    asleep.wait_with_output().unwrap();
+    assert!(status == 0 && output.contains("locked by ci"), "{output}");
+    assert_has(
+        &team.ok("alice", "hive history -n 2"),
+        &["ci  deploy", "unfinished"],
+    );
+}
+
+/// The suite `jobs` checks that a restore sets this label.
+pub fn a_restore_is_respected(team: &Team) {
+    let update = "hive docker service update -d --no-resolve-image";
+    team.ok(
+        "alice",
+        &format!("{update} --replicas=0 --label-add hive.jobs-paused web"),
+    );
+    let before = team.inspect("web", "{{json .Spec}}");
+    for (who, command) in [
+        ("ci", "deploy web=2"),
+        ("alice", "deploy web=2"),
+        ("alice", "apply --yes"),
+        ("alice", "deploy-services"),
+        ("alice", "rollback web"),
+        ("alice", "job run web -- /bin/busybox true"),
+    ] {
+        team.fails(who, &format!("hive {command}"), "stopped for a restore");
+    }
+    assert_eq!(team.inspect("web", "{{json .Spec}}"), before);
+    team.ok(
+        "alice",
+        &format!("{update} --replicas=1 --label-rm hive.jobs-paused web; hive apply --yes"),
+    );
 }

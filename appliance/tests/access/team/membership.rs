@@ -24,12 +24,14 @@ pub fn conversion(team: &Team) {
     }
     let (status, plan) = team.run("alice", "hive plan");
     assert!(status == 100 && plan.contains("admin keys"), "{plan}");
+    assert_has(&plan, &["+ create operator ci", "as deployer of web"]);
     assert!(!team.site("alice").join("operators").exists());
     assert_has(
         &team.ok("alice", SYNC),
         &["operators/private.json was updated"],
     );
-    team.ok("alice", "share");
+    // The new key of the secrets gives them new names in the swarm.
+    team.ok("alice", "share; hive apply --yes");
     assert_eq!(team.ok("alice", &format!("{SYNC}; git status --short")), "");
     for who in ["bob", "ci", "vera", "rita", "eddie", "stranger"] {
         team.ok(who, CLONE);
@@ -120,6 +122,10 @@ pub fn removal_reaches_hosts_that_return(team: &Team) {
     }
     team.ok("alice", "git pull -q; sed -i /vera:/d inventory/hive.yml");
     assert_has(
+        &team.run("alice", "hive plan").1,
+        &["- remove operator vera"],
+    );
+    assert_has(
         &team.ok("alice", &format!("{SYNC}; share")),
         &["p-hive1.test was not updated"],
     );
@@ -188,13 +194,8 @@ pub fn an_administrator_leaves(team: &Team) {
     assert!(!team.logs_in("bob", 0));
     team.stage.set_reachable("p-hive1", true);
     // The peers have another CA and another seed key by now, and no command runs.
-    let logs_in_with_key_of = |who: &str| {
-        let script = format!(
-            "grep -v IdentityFile .hive/private/ssh_config >~/config
-             ssh -F ~/config -o BatchMode=yes -i ../../{who}/site/.hive/private/id_ed25519 p-hive1 true"
-        );
-        team.run("alice", &script).0 == 0
-    };
+    let logs_in_with_key_of =
+        |who: &str| team.gives_root(&format!("../../{who}/site/.hive/private/id_ed25519"), 1);
     let accepted = || ["bob", "alice"].map(logs_in_with_key_of);
     wait("the old shared key to be refused", || {
         (!logs_in_with_key_of("bob")).then_some(())

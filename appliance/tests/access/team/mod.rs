@@ -1,8 +1,10 @@
 //! Several operators with their own clones and ssh keys work on one stage.
 
 pub mod desk;
+mod leaving;
 mod locking;
 mod membership;
+mod model;
 mod roles;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +21,7 @@ fn a_team_runs_a_stage_from_clones() {
         return skip(reason);
     }
     let team = Team::start();
-    let parts: [fn(&Team); 12] = [
+    let parts: [fn(&Team); 16] = [
         membership::conversion,
         membership::a_second_administrator_applies,
         membership::kinds_of_key,
@@ -27,9 +29,13 @@ fn a_team_runs_a_stage_from_clones() {
         roles::shells_and_forwarding,
         roles::nothing_secret_is_shown,
         roles::releases,
+        roles::output_cannot_control_the_terminal,
         locking::an_outdated_checkout_stops,
         locking::two_applies_take_turns,
         locking::a_killed_command_leaves_no_lock,
+        locking::a_lost_lock_stops_the_command,
+        locking::a_silent_deployer_loses_the_lock,
+        locking::a_restore_is_respected,
         membership::removal_reaches_hosts_that_return,
         membership::an_administrator_leaves,
     ];

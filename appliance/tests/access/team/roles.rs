@@ -219,10 +219,9 @@ pub fn nothing_secret_is_shown(team: &Team) {
     ] {
         assert_has(&request(line), &["HTTP/1.0 403"]);
     }
-    team.stage
-        .sh(0, "echo s3cret | docker config create hive.volume-secret -");
+    // The conversion's rotation has created it.
+    team.stage.sh(0, "docker config inspect hive.volume-secret");
     assert!(request("GET /configs?hive.volume.").ends_with("[]"));
-    team.stage.sh(0, "docker config rm hive.volume-secret");
     let page = team.ok("vera", "hive ui >~/ui 2>&1 & trap \"kill $!\" EXIT
         for i in $(seq 100); do sleep 0.2; url=$(grep -om1 'http://[^ ]*' ~/ui) && break; done
         for i in $(seq 100); do sleep 0.2; curl -sS ${url}api/snapshot | grep PASSWORD && break; done");
@@ -262,4 +261,24 @@ pub fn releases(team: &Team) {
         ],
     );
     assert!(!history.contains("s3cret"), "{history}");
+}
+
+pub fn output_cannot_control_the_terminal(team: &Team) {
+    let write = r#"/bin/busybox sh -c "printf '\033[2Jforged\n' $TARGET""#;
+    team.ok(
+        "alice",
+        &format!("TARGET='>/proc/1/fd/1'; hive exec web -- {write}"),
+    );
+    for (who, command) in [
+        ("vera", "hive logs web".to_owned()),
+        ("alice", format!("hive job run db -- {write}")),
+    ] {
+        std::fs::write(team.stage.path("command"), command).unwrap();
+        assert_has(&team.ok(who, "sh ../../command"), &["\x1b[2Jforged"]);
+        let shown = team.ok(who, "script -qec 'sh ../../command' /dev/null");
+        assert!(
+            shown.contains("\\x1b[2Jforged") && !shown.contains("\x1b[2J"),
+            "{shown:?}"
+        );
+    }
 }

@@ -16,11 +16,11 @@ use crate::error::Result;
 #[derive(Debug, clap::Args)]
 pub struct Stack {
     #[command(subcommand)]
-    command: Command,
+    pub command: Command,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Command {
+pub enum Command {
     /// Create or update a stack from Compose files
     Deploy(deploy::Deploy),
     /// Validate Compose files and print them merged and interpolated

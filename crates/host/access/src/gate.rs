@@ -5,7 +5,7 @@ use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,14 +13,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::client::Client;
 use crate::engine::{Engine, Error, Result};
 use crate::history::{self, Entry, Outcome};
 use crate::jobs::{self, Execution, Progress};
-use crate::key_list;
-use crate::lock::{Attempt, Holder, Lock, POLL, RENEWAL};
+use crate::lock::{Attempt, EXPIRY, Holder, Lock, POLL, RENEWAL};
 use crate::operators::{Operator, Role, authorized_keys_file};
 use crate::read_only;
 use crate::release::{self, Released, Target};
+use crate::{host_key_proof, key_list};
 
 /// Succeeds on a host that has the gate.
 pub const SUPPORTED: &str = "hived access supported";
@@ -31,8 +32,10 @@ pub const READY: &str = "hive: access granted";
 /// Serves one request of the read-only Docker API.
 pub const DOCKER: &str = "hived access docker";
 /// Reads a line with a [`Release`], and prints one with a list of [`Released`]. It holds the stage lock until it
-/// reads a line with the [`Outcome`], or its input ends.
+/// reads a line with the [`Outcome`], its input ends, or [`HEARTBEAT`]s have stopped for [`EXPIRY`].
 pub const RELEASE: &str = "hived access release";
+/// What the client of a [`RELEASE`] sends every [`RENEWAL`] to show that it is still there.
+pub const HEARTBEAT: &[u8] = b" ";
 
 const REPOSITORY: &str = "sudo -n hived repository request";
 /// The requests for collected logs and for the list of backups.
@@ -96,8 +99,8 @@ fn serve(root: &Path, key: &str, operator: Operator) -> Result<ExitCode> {
     };
     check()?;
     let engine = Engine(root.join("run/docker.sock"));
-    let (sender, result) = mpsc::channel();
-    thread::spawn(move || sender.send(dispatch(&engine, &operator)));
+    let ((sender, result), keys) = (mpsc::channel(), file.clone());
+    thread::spawn(move || sender.send(dispatch(&engine, &operator, &keys)));
     loop {
         match result.recv_timeout(RECHECK) {
             Err(RecvTimeoutError::Timeout) => check()?,
@@ -106,7 +109,7 @@ fn serve(root: &Path, key: &str, operator: Operator) -> Result<ExitCode> {
     }
 }
 
-fn dispatch(engine: &Engine, operator: &Operator) -> Result<ExitCode> {
+fn dispatch(engine: &Engine, operator: &Operator, authorized_keys: &Path) -> Result<ExitCode> {
     let denied = || {
         Error::Refused(format!(
             "permission denied: {} has the role {}",
@@ -132,6 +135,11 @@ fn dispatch(engine: &Engine, operator: &Operator) -> Result<ExitCode> {
                 return Err(denied());
             }
             return relay(REPOSITORY, Some(serde_json::to_vec(&request)?));
+        }
+        host_key_proof::REQUEST => {
+            for line in host_key_proof::lines(&fs::read_to_string(authorized_keys)?) {
+                writeln!(io::stdout(), "{line}")?;
+            }
         }
         HOLD => {
             writeln!(io::stdout(), "{READY}")?;
@@ -204,14 +212,13 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
     let commit = request
         .commit
         .filter(|commit| commit.len() <= 64 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let (sender, outcome) = mpsc::channel();
-    thread::spawn(move || sender.send(read_line().unwrap_or(Outcome::Unfinished)));
+    let mut client = Client::follow(|| io::stdin().lock(), EXPIRY);
     let mut lock = Lock::new(Holder::new(&operator.name, "deploy", commit));
     let (start, mut is_announced) = (Instant::now(), false);
     while let Attempt::Taken(holder) | Attempt::Active(holder) = lock.attempt(engine)? {
         let text = format!("the stage is locked by {holder}");
         // A cancelled job must not deploy later.
-        if start.elapsed().as_secs() >= request.lock_timeout || outcome.recv_timeout(POLL).is_ok() {
+        if start.elapsed().as_secs() >= request.lock_timeout || client.wait(POLL).is_some() {
             return Err(Error::Refused(format!("{text}; nothing was changed")));
         }
         if !std::mem::replace(&mut is_announced, true) {
@@ -222,21 +229,27 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
     let result = release::prepare(engine, &request.targets).and_then(|jobs| {
         for job in jobs {
             entry.changes.push(job.note());
-            pre_deploy(engine, job, &mut lock, &outcome)?;
+            pre_deploy(engine, job, &mut lock, &mut client)?;
+        }
+        if client.wait(Duration::ZERO).is_some() {
+            return Err(Error::Refused("the release was cancelled".into()));
+        }
+        if !matches!(lock.attempt(engine)?, Attempt::Held) {
+            return Err(Error::Refused(
+                "the stage lock was lost; no service was changed".into(),
+            ));
         }
         release::run(engine, &request.targets, &mut done)?;
         entry.outcome = Outcome::Unfinished;
         writeln!(io::stdout(), "{}", serde_json::to_string(&done)?)?;
         let start = Instant::now();
         while start.elapsed() < MAX_HOLD {
-            match outcome.recv_timeout(RENEWAL) {
-                Ok(reported) => {
-                    entry.outcome = reported;
-                    break;
-                }
-                // An election may delay one renewal.
-                Err(_) => drop(lock.attempt(engine)),
+            if let Some(reported) = client.wait(RENEWAL) {
+                entry.outcome = reported;
+                break;
             }
+            // An election may delay one renewal.
+            drop(lock.attempt(engine));
         }
         Ok(())
     });
@@ -250,7 +263,7 @@ fn pre_deploy(
     engine: &Engine,
     mut job: Execution,
     lock: &mut Lock,
-    client: &Receiver<Outcome>,
+    client: &mut Client,
 ) -> Result<()> {
     let mut renewed = Instant::now();
     loop {
@@ -258,7 +271,7 @@ fn pre_deploy(
         for event in job.take_events() {
             io::stderr().write_all(event.bytes())?;
         }
-        if client.recv_timeout(jobs::POLL).is_ok() {
+        if client.wait(jobs::POLL).is_some() {
             return Err(Error::Refused("the release was cancelled".into()));
         }
         if renewed.elapsed() >= RENEWAL {

@@ -1,6 +1,7 @@
 //! The record of changes. A config's data cannot be updated, so each entry writes `hive.history.N+1` and removes
 //! `hive.history.N`.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::{Config, Engine, Error, Result};
@@ -8,6 +9,9 @@ use crate::lock::Holder;
 
 /// The label of the config, and the start of its name.
 pub(crate) const LABEL: &str = "hive.history";
+/// The label of the config that describes the uncommitted edits of [`History::applied`]. It is apart from the history,
+/// which viewers read and which earlier releases write again without unknown fields.
+const EDITS: &str = "hive.applied-edits";
 const VERSION: u32 = 1;
 const MAX_ENTRIES: usize = 200;
 /// Every plan lists the configs with their data.
@@ -90,16 +94,27 @@ pub struct History {
 }
 
 impl History {
-    fn push(&mut self, entry: &Entry, applies_site: bool) -> Result<()> {
-        let entry = entry.clone().bounded();
-        if applies_site && entry.commit.is_some() {
-            let changes = Vec::new();
+    fn set_applied(&mut self, entry: &Entry) {
+        if entry.commit.is_some() {
             self.applied = Some(Entry {
-                changes,
-                ..entry.clone()
+                changes: Vec::new(),
+                ..entry.clone().bounded()
             });
         }
-        self.version = VERSION;
+    }
+
+    fn push(&mut self, entry: &Entry, applies_site: bool) -> Result<()> {
+        let entry = entry.clone().bounded();
+        if applies_site {
+            self.set_applied(&entry);
+        }
+        // A command without the lock records its changes before it makes them, and again with its outcome.
+        let announced = Entry {
+            outcome: Outcome::Unfinished,
+            ..entry.clone()
+        };
+        self.entries
+            .retain(|old| old.changes.is_empty() || *old != announced);
         self.entries.push(entry);
         while self.entries.len() > MAX_ENTRIES || serde_json::to_vec(self)?.len() > MAX_BYTES {
             self.entries.remove(0);
@@ -140,10 +155,45 @@ pub fn read(engine: &Engine) -> Result<History> {
 
 /// Adds an entry and drops the oldest ones beyond the limits.
 pub fn append(engine: &Engine, entry: &Entry, applies_site: bool) -> Result<()> {
+    update(engine, |history| history.push(entry, applies_site))
+}
+
+/// Makes `entry` the one that was applied last, with a description of its checkout's uncommitted `edits`.
+pub fn set_applied(engine: &Engine, entry: &Entry, edits: Option<&impl Serialize>) -> Result<()> {
+    let old = engine.configs(EDITS)?;
+    if let Some(edits) = edits {
+        let number = old.iter().map(|config| config.version.index).max();
+        let name = format!("{EDITS}.{}", number.unwrap_or_default());
+        engine.create_config(&name, EDITS, &(entry.time, &entry.commit, edits))?;
+    }
+    let entry = Entry {
+        dirty: edits.is_some(),
+        ..entry.clone()
+    };
+    update(engine, |history| {
+        history.set_applied(&entry);
+        Ok(())
+    })?;
+    old.iter()
+        .try_for_each(|config| engine.remove_config(config).map(drop))
+}
+
+/// The edits that [`set_applied`] stored with `applied`. Release 0.3.0 stored none.
+pub fn applied_edits<T: DeserializeOwned>(engine: &Engine, applied: &Entry) -> Result<Option<T>> {
+    let mut configs = engine.configs(EDITS)?;
+    configs.sort_by_key(|config| std::cmp::Reverse(config.version.index));
+    Ok(configs.iter().find_map(|config| {
+        let (time, commit, edits): (u64, Option<String>, T) = config.data().ok()?;
+        (time == applied.time && commit == applied.commit).then_some(edits)
+    }))
+}
+
+fn update(engine: &Engine, change: impl Fn(&mut History) -> Result<()>) -> Result<()> {
     for _ in 0..5 {
         let configs = engine.configs(LABEL)?;
         let (number, mut history) = newest(&configs)?;
-        history.push(entry, applies_site)?;
+        history.version = VERSION;
+        change(&mut history)?;
         if engine.create_config(&format!("{LABEL}.{}", number + 1), LABEL, &history)? {
             // The next entry removes what is left.
             configs
@@ -160,6 +210,17 @@ pub fn append(engine: &Engine, entry: &Entry, applies_site: bool) -> Result<()> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_outcome_replaces_the_announcement() {
+        let (mut history, holder) = (History::default(), Holder::new("a", "backup restore", None));
+        let mut entry = Entry::new(&holder, Outcome::Unfinished);
+        entry.changes.push("restore of web".into());
+        history.push(&entry, false).unwrap();
+        entry.outcome = Outcome::Failed;
+        history.push(&entry, false).unwrap();
+        assert_eq!(history.entries, [entry]);
+    }
 
     #[test]
     fn the_history_is_bounded_and_keeps_the_applied_commit() {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::operators::{Operator, authorized_keys_file};
 
 /// Starts the comment line with the signer, the signature and the successors.
-const HEADER: &str = "# hive-operators ";
+pub(crate) const HEADER: &str = "# hive-operators ";
 /// Starts the comment of an operator's key.
 const COMMENT: &str = " hive-operator:";
 /// The newest list of a peer. `/etc` is rebuilt from the seed at each boot.
@@ -57,13 +57,36 @@ pub fn successor(old: &SigningKey, new: &VerifyingKey) -> String {
     format!("{new}:{}", old.sign_manifest(&successor_message(&new)))
 }
 
-fn verifies(key: &str, message: &str, signature: &str) -> bool {
+/// The seed keys that follow `key` by these [`successor`]s, oldest first and starting with `key` itself.
+pub fn lineage<'a>(key: &'a str, successors: &'a [String]) -> Vec<&'a str> {
+    let (mut keys, mut last) = (vec![key], key);
+    for (next, signature) in successors.iter().filter_map(|word| word.split_once(':')) {
+        if verifies(last, &successor_message(next), signature) {
+            keys.push(next);
+            last = next;
+        }
+    }
+    keys
+}
+
+/// Whether the seed key with the text `key` signed `message`.
+pub fn verifies(key: &str, message: &str, signature: &str) -> bool {
     VerifyingKey::from_text(key).is_ok_and(|key| key.verifies_manifest(message, signature))
 }
 
 impl List {
     /// Renders and signs the operators' lines.
     pub fn new(operators: &[Operator], keys: StageKeys, key: &SigningKey) -> Self {
+        Self::with_comment(operators, None, keys, key)
+    }
+
+    /// The same with a comment line after them, such as a [`crate::host_key_proof`].
+    pub fn with_comment(
+        operators: &[Operator],
+        comment: Option<String>,
+        keys: StageKeys,
+        key: &SigningKey,
+    ) -> Self {
         let lines = operators.iter().flat_map(|operator| {
             let line =
                 |key: &String| format!("{}{key}{COMMENT}{}", operator.options(key), operator.name);
@@ -71,7 +94,7 @@ impl List {
         });
         let mut list = Self {
             keys,
-            lines: lines.collect(),
+            lines: lines.chain(comment).collect(),
             signer: key.verifying_key().to_text(),
             signature: String::new(),
         };
@@ -119,18 +142,26 @@ impl List {
 
     /// Whether it is newer than `known`, and signed by that list's signer or a successor.
     fn succeeds(&self, known: &Self) -> bool {
-        let successors = self.keys.successors.iter();
-        let signer = successors.filter_map(|word| word.split_once(':')).fold(
-            known.signer.as_str(),
-            |signer, (next, signature)| match verifies(signer, &successor_message(next), signature)
-            {
-                true => next,
-                false => signer,
-            },
-        );
         self.version() > known.version()
-            && signer == self.signer
-            && verifies(signer, &self.message(), &self.signature)
+            && lineage(&known.signer, &self.keys.successors).last() == Some(&self.signer.as_str())
+            && verifies(&self.signer, &self.message(), &self.signature)
+    }
+
+    /// The operators that it lets in.
+    pub fn operators(&self) -> Vec<Operator> {
+        let mut operators: Vec<Operator> = Vec::new();
+        for (line, name) in self
+            .lines
+            .iter()
+            .filter_map(|line| line.split_once(COMMENT))
+        {
+            let operator = Operator::of_line(name, line);
+            match operators.last_mut().filter(|last| last.name == name) {
+                Some(last) => last.keys.extend(operator.keys),
+                None => operators.push(operator),
+            }
+        }
+        operators
     }
 
     /// An older `authorized_keys` with this list's shared keys, and without the operators' lines that it lacks.

@@ -4,9 +4,11 @@
 //! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
 //! [`jobs`] run before a release, on a schedule or on request.
 
+mod client;
 mod engine;
 pub mod gate;
 pub mod history;
+pub mod host_key_proof;
 pub mod jobs;
 pub mod key_list;
 pub mod lock;

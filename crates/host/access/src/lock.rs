@@ -81,6 +81,8 @@ pub struct Lock {
     is_held: bool,
     /// The Raft index of another holder's last renewal, and when it was first seen.
     seen: Option<(u64, Instant)>,
+    /// How long another holder keeps the lock without renewing it.
+    expiry: Duration,
 }
 
 impl Lock {
@@ -90,6 +92,16 @@ impl Lock {
             holder,
             is_held: false,
             seen: None,
+            expiry: EXPIRY,
+        }
+    }
+
+    /// Makes it take the lock from another holder at once.
+    #[must_use]
+    pub fn breaking(self) -> Self {
+        Self {
+            expiry: Duration::ZERO,
+            ..self
         }
     }
 
@@ -137,7 +149,7 @@ impl Lock {
             let unchanged = seen.filter(|(before, _)| *before == index);
             let since = unchanged.map_or_else(Instant::now, |(_, since)| since);
             let is_running = holder.process.as_ref().and_then(Process::is_running);
-            if is_running != Some(false) && since.elapsed() < EXPIRY {
+            if is_running != Some(false) && since.elapsed() < self.expiry {
                 self.seen = Some((index, since));
                 return Ok(match seen.is_some() && unchanged.is_none() {
                     true => Attempt::Active(holder),

@@ -108,6 +108,19 @@ pub fn can_decrypt(key: &str) -> bool {
 }
 
 impl Operator {
+    /// The operator with one key, from that key and its [`Self::options`].
+    pub(crate) fn of_line(name: &str, line: &str) -> Self {
+        let (options, key) = line.rsplit_once("\" ").unwrap_or(("", line));
+        let arguments = options.split_once(" serve ").map(|(_, words)| words);
+        let mut words = arguments.into_iter().flat_map(|words| words.split(' '));
+        Self {
+            name: name.to_owned(),
+            role: words.nth(1).and_then(Role::named).unwrap_or(Role::Admin),
+            keys: vec![key.to_owned()],
+            services: words.skip(1).map(str::to_owned).collect(),
+        }
+    }
+
     /// The options of the line of `key`. They include its end, so that a session notices when only the key is replaced.
     pub(crate) fn options(&self, key: &str) -> String {
         let end = key.get(key.len().saturating_sub(KEY_END)..).unwrap_or(key);
@@ -133,6 +146,24 @@ mod tests {
     fn key(byte: u8) -> String {
         let blob = [b"\0\0\0\x0bssh-ed25519\0\0\0\x20".as_slice(), &[byte; 32]].concat();
         format!("ssh-ed25519 {}", STANDARD.encode(blob))
+    }
+
+    #[test]
+    fn a_line_reads_back() {
+        for (role, services) in [
+            (Role::Admin, vec![]),
+            (Role::Viewer, vec![]),
+            (Role::Deployer, vec!["serve".into(), "web".into()]),
+        ] {
+            let operator = Operator {
+                name: "serve".into(),
+                role,
+                keys: vec![key(1)],
+                services,
+            };
+            let line = operator.options(&key(1)) + &key(1);
+            assert_eq!(Operator::of_line("serve", &line), operator);
+        }
     }
 
     #[test]

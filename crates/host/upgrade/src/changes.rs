@@ -183,7 +183,7 @@ pub fn check_revision(running: &Seed, revision: u64) -> Result<()> {
     let current = running.key_policy().revision;
     ensure!(
         revision >= current,
-        "{} has key revision {current}, but the stage directory has {revision}; copy .hive/{} from the operator who rotated the keys, or, if that copy is lost, write {current} to its file key_revision",
+        "{} has key revision {current}, but the stage directory has {revision}; on a stage with `operators`, run `git pull`; otherwise copy .hive/{} from the operator who rotated the keys, or, if that copy is lost, write {current} to its file key_revision",
         running.host,
         running.stage
     );

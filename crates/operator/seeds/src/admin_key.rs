@@ -9,6 +9,8 @@ use anyhow::{Context, anyhow};
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result};
 use crate::host_key;
+use crate::personal_key::parse_openssh;
+use crate::rotation::key_data;
 
 /// Key files that are looked for, the first one wins.
 const NAMES: [&str; 2] = ["id_rsa", "id_ed25519"];
@@ -51,6 +53,17 @@ impl AdminKey {
                 public_file.display()
             )
         })?;
+        // Seeds give root to the public half.
+        let private = fs::read_to_string(&file).unwrap_or_default();
+        if let Some((own, _)) = parse_openssh(&private)
+            && key_data(&own) != key_data(&public)
+        {
+            let (file, public_file) = (file.display(), public_file.display());
+            let error = anyhow!("{public_file} is not the public key of {file}");
+            return Err(CommandError::from(error).hint(
+                "if a rotation was interrupted, run it again; otherwise delete the public key to regenerate it",
+            ));
+        }
         Ok(Some(Self {
             file,
             public: public.trim().to_owned(),
@@ -145,6 +158,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let context = ContextFolder::make(dir.path(), StageName::Private).unwrap();
         let made = AdminKey::find_or_make(&context, "admin@hive.example").unwrap();
+        let other = host_key::generate("other").unwrap().public;
+        fs::write(context.path("id_ed25519.pub"), other).unwrap();
+        let error = AdminKey::find(&context).unwrap_err().text();
+        assert!(error.contains("is not the public key"), "{error}");
         fs::remove_file(context.path("id_ed25519.pub")).unwrap();
         assert_eq!(AdminKey::find(&context).unwrap().unwrap(), made);
         fs::remove_file(context.path("id_ed25519")).unwrap();

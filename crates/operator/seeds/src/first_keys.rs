@@ -1,18 +1,20 @@
 //! Guards the creation of a stage's first key, since a fresh clone looks like a new stage.
 
 use std::fs::{self, File};
-use std::io::Read as _;
+use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use hive_context::output;
 
-use crate::context_folder::ContextFolder;
+use crate::context_folder::{ContextFolder, write};
 use crate::error::{CommandError, Result};
 use crate::shared_state;
 
 /// How an encrypted secret begins.
 const SECRET_HEADER: &[u8] = b"hive secret 1";
+/// In the stage directory: exists if its keys were created here, and every seed so far has listed operators.
+const UNSHARED: &str = ".unshared";
 /// Any of these shows that the directory belongs to the stage.
 const KEYS: [&str; 8] = [
     "id_ed25519",
@@ -37,9 +39,30 @@ pub fn are_missing(context: &ContextFolder) -> bool {
     !KEYS.iter().any(|name| context.path(name).exists())
 }
 
+/// Whether the stage has run without `operators`, so that people may have copies of its keys.
+pub(crate) fn may_be_shared(context: &ContextFolder) -> bool {
+    !context.path(UNSHARED).exists()
+}
+
+/// See [`may_be_shared`].
+pub(crate) fn note_use_without_operators(context: &ContextFolder) -> Result<()> {
+    match fs::remove_file(context.path(UNSHARED)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
 /// Call before generating a key that hosts trust. Refuses if the stage has keys elsewhere, and announces the first.
 pub(crate) fn permit(context: &ContextFolder) -> Result<()> {
-    let Some(secrets) = context.secrets().filter(|_| are_missing(context)) else {
+    if !are_missing(context) {
+        return Ok(());
+    }
+    require_new_stage(context)?;
+    write(&context.path(UNSHARED), 0o600, b"")
+}
+
+fn require_new_stage(context: &ContextFolder) -> Result<()> {
+    let Some(secrets) = context.secrets() else {
         return Ok(());
     };
     let stage = secrets.file_name().unwrap_or_default().display();

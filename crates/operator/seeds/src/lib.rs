@@ -8,6 +8,7 @@ pub mod known_swarm;
 pub mod machines;
 pub mod personal_key;
 pub mod roster;
+pub mod rotated_host_key;
 pub mod rotation;
 pub mod seed_target;
 pub mod seeds;

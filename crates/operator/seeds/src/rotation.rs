@@ -27,10 +27,10 @@ use crate::{host_key, ssh_files};
 
 /// Below the stage directory.
 pub const DIRECTORY: &str = "rotation";
-const REVISION: &str = "key_revision";
+pub(crate) const REVISION: &str = "key_revision";
 const REVOKED_ADMIN_KEYS: &str = "revoked_admin_keys";
 /// One line per replaced seed key: its signature of the next one.
-const SEED_KEY_SUCCESSORS: &str = "seed_key_successors";
+pub(crate) const SEED_KEY_SUCCESSORS: &str = "seed_key_successors";
 /// Ends the name of a certificate that the role `hive-certificate` issued.
 const ISSUED: &str = "-server-cert.pem";
 
@@ -127,7 +127,12 @@ pub(crate) fn revoked_admin_keys(context: &ContextFolder) -> Result<Vec<String>>
 }
 
 pub(crate) fn seed_key_successors(context: &ContextFolder) -> Result<Vec<String>> {
-    let text = read(&context.path(SEED_KEY_SUCCESSORS))?.unwrap_or_default();
+    // The switch to a new key may have been interrupted between its files.
+    let switched = Rotation::load(context, &Key::Seed)?.filter(|next| next.step > Step::Trust);
+    let text = match (switched.as_ref()).and_then(|next| next.new_file(SEED_KEY_SUCCESSORS)) {
+        Some(text) => String::from_utf8_lossy(text).into_owned(),
+        None => read(&context.path(SEED_KEY_SUCCESSORS))?.unwrap_or_default(),
+    };
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
@@ -255,6 +260,10 @@ impl Rotation {
                 add(
                     &directory.join("ssh_host_ed25519_key.pub"),
                     &line(&ssh.public),
+                );
+                add(
+                    &directory.join(crate::rotated_host_key::REVISION),
+                    &line(&revision.to_string()),
                 );
                 let recovery = recovery_keys::find(context, &name)?;
                 if !recovery.is_empty() {

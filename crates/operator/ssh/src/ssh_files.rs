@@ -26,6 +26,8 @@ const OLD_ADMIN_KEY: &str = "old_admin_key";
 const JUMP_HOST: &str = "jump_host";
 /// Beside `ssh_config`: exists if its key is that of a viewer or deployer.
 const RESTRICTED: &str = "restricted";
+/// In the stage's directory: this operator's own options, with which `ssh_config` ends.
+const OWN_OPTIONS: &str = ".ssh_options";
 
 /// How one host is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,8 +131,9 @@ fn write_both(
         );
     }
     write(&known, 0o600, keys.as_bytes())?;
-    let text = with_jump_host(context, &config(user, identity, &known, logins));
-    let text = with_old_admin_keys(context, &text);
+    let text = with_jump_host(context, &config(user, identity, &known, logins))?;
+    let text = with_old_admin_keys(context, &text)
+        + &fs::read_to_string(context.path(OWN_OPTIONS)).unwrap_or_default();
     let path = context.path(format!("{CONFIG}{ending}"));
     write(&path, 0o600, text.as_bytes())
 }
@@ -148,11 +151,34 @@ pub fn set_jump_host(context: &ContextFolder, destination: Option<&str>) -> Resu
     }
 }
 
+/// Sets options for all hosts in later configurations. Returns whether the current one lacks them, also if an
+/// earlier release has written it again.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn set_own_options(context: &ContextFolder, options: &[String]) -> Result<bool> {
+    let (path, text) = (
+        context.path(OWN_OPTIONS),
+        format!("\nMatch all\n  {}\n", options.join("\n  ")),
+    );
+    if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
+        write(&path, 0o600, text.as_bytes())?;
+    }
+    let config = fs::read_to_string(config_file(context)).unwrap_or_default();
+    Ok(!config.ends_with(&text))
+}
+
 /// `ProxyJump` would pass `-F` on, which hides the operator's own settings for the jump host.
-fn with_jump_host(context: &ContextFolder, config: &str) -> String {
+fn with_jump_host(context: &ContextFolder, config: &str) -> Result<String> {
     let Ok(destination) = fs::read_to_string(context.path(JUMP_HOST)) else {
-        return config.to_owned();
+        return Ok(config.to_owned());
     };
+    if !hive_site::is_ssh_destination(destination.trim()) {
+        let path = context.path(JUMP_HOST);
+        let error = anyhow::anyhow!("{} is not an ssh destination", path.display());
+        return Err(CommandError::from(error)
+            .hint("delete it; `hive build-infra` writes it again from the inventory"));
+    }
     // The brackets of an IPv6 address are a pattern to the shell that runs the command.
     let destination = destination.replace('[', "\\[").replace(']', "\\]");
     let mut text = String::new();
@@ -167,7 +193,7 @@ fn with_jump_host(context: &ContextFolder, config: &str) -> String {
             );
         }
     }
-    text
+    Ok(text)
 }
 
 /// Rewrites a file and its copy for later use, where they exist.

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_access::history::{self, Entry, Outcome};
-use hive_access::lock::{Holder, Lock};
+use hive_access::history::{Entry, Outcome};
+use hive_access::lock::Holder;
 use hive_access::operators::Role;
 
 use super::claim::{self, Claim};
@@ -14,7 +14,7 @@ use super::{checkout, numbers};
 use crate::args::Global;
 use crate::desired::{self, Purpose};
 use crate::dry_run::Network;
-use crate::error::{Interrupted, Result};
+use crate::error::{CommandError, Interrupted, Result};
 use crate::phase_context::Context;
 use crate::site_folder::SiteFolder;
 use crate::{Phase, output, phases, ssh_files};
@@ -35,6 +35,8 @@ pub enum Effect {
     DeferredChange,
     /// It makes the stage follow the site, so an outdated checkout would undo changes.
     Apply,
+    /// It replaces data, and must work without the lock, but is recorded in the history.
+    Recovery,
 }
 
 /// What a command needs on a stage with `operators`.
@@ -64,9 +66,12 @@ pub struct Options {
         global = true
     )]
     pub lock_timeout: u64,
-    /// Change the stage even if the checkout lacks the commit that was applied last
+    /// Change the stage even if the checkout lacks what was applied last
     #[arg(long, global = true)]
     pub(super) allow_stale_checkout: bool,
+    /// Take the stage lock from the command that has it, which then stops
+    #[arg(long, global = true)]
+    pub(super) break_lock: bool,
 }
 
 /// One run of a subcommand.
@@ -91,13 +96,18 @@ impl Guard<'_> {
         let team = Team::open(self.global, self.need, self.effect == Effect::Apply)?;
         let operator = team.as_ref().and_then(Team::operator);
         // A deployer's host takes the lock and writes the history.
-        let result = match self.effect == Effect::Unlocked
-            || team.as_ref().is_some_and(Team::is_restricted)
-        {
+        let is_restricted = team.as_ref().is_some_and(Team::is_restricted);
+        if is_restricted && self.options.break_lock {
+            return Err(
+                anyhow::anyhow!("permission denied: --break-lock needs the role admin").into(),
+            );
+        }
+        let result = match self.effect == Effect::Unlocked || is_restricted {
             true => work(),
             false => self.locked(&operator.map_or_else(local_user, str::to_owned), work),
         };
-        let Some(Err(error)) = team.map(|team| team.finish()) else {
+        let has_failed = outcome(&result) != Outcome::Succeeded;
+        let Some(Err(error)) = team.map(|team| team.finish(has_failed)) else {
             return result;
         };
         let error = error
@@ -129,9 +139,11 @@ impl Guard<'_> {
             drop(manager);
             return work();
         }
-        let dirty = checkout::is_dirty(&folder.root);
         let holder = Holder::new(operator, self.command, checkout::commit(&folder.root));
-        let mut claim = Claim::new(manager, Lock::new(holder), self.options, self.effect);
+        let mut claim = Claim::new(&context, manager, holder, self.options, self.effect);
+        if self.effect == Effect::Recovery {
+            return recorded(claim, work);
+        }
         if self.effect != Effect::DeferredChange
             && let Acquired::Inherited = claim.take(&context).inspect_err(|_| claim.release())?
         {
@@ -147,8 +159,9 @@ impl Guard<'_> {
         let result = work();
         keeper.stop(&claim)?;
         let mut claim = claim::locked(&claim);
-        let mut entry = Entry::new(claim.lock.holder(), outcome(&result));
-        (entry.dirty, entry.changes) = (dirty, super::history::take_notes());
+        // A command that has lost the lock may have overwritten the work of the next holder.
+        let result = result.and_then(|code| claim.renew().map(|_| code));
+        let entry = claim.entry(outcome(&result), super::history::take_notes());
         if self.effect == Effect::Apply && claim.is_complete && !entry.changes.is_empty() {
             // Confirms the numbers that were deployed. After an error, the next command does.
             drop(numbers::adopt(&context, &mut claim.manager, false));
@@ -182,24 +195,41 @@ impl Guard<'_> {
         // An `apply` that was declined or found nothing new would crowd out the other entries.
         let is_idle = self.command == "apply"
             && entry.changes.is_empty()
-            && (!has_effect || entry.commit == claim.applied);
+            && (!has_effect || claim.is_applied);
         if is_idle || !(is_locked || entry.outcome == Outcome::Succeeded) {
             return;
         }
-        // An unchecked commit may be older than the one that was applied last.
-        let is_checked = claim.is_complete;
-        let applies_site = self.effect == Effect::Apply && has_effect && is_checked;
-        if let Err(error) = claim
-            .manager
-            .call(|engine| history::append(engine, entry, applies_site))
+        let applied = match has_effect {
+            true => claim.record_applied(),
+            false => Ok(()),
+        };
+        if let Err(error) = applied.and(claim.append(entry))
             && is_locked
         {
-            output::warn(&format!(
-                "this command is missing from `hive history`: {}",
-                error.last_cause()
-            ));
+            warn_unrecorded(&error);
         }
     }
+}
+
+/// Runs a command without the lock, and adds it to the history if it has noted a change.
+fn recorded(claim: Claim, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
+    let claim = claim.share();
+    let result = work();
+    let mut claim = claim::locked(&claim);
+    let entry = claim.entry(outcome(&result), super::history::take_notes());
+    if !entry.changes.is_empty()
+        && let Err(error) = claim.append(&entry)
+    {
+        warn_unrecorded(&error);
+    }
+    result
+}
+
+fn warn_unrecorded(error: &CommandError) {
+    output::warn(&format!(
+        "this command is missing from `hive history`: {}",
+        error.last_cause()
+    ));
 }
 
 fn outcome(result: &Result<ExitCode>) -> Outcome {

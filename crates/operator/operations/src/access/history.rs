@@ -21,6 +21,19 @@ pub(crate) fn note(change: String) {
         .push(change);
 }
 
+/// Notes the `changes` that a recovery is about to make. It has no lock, so nothing else would show that it was killed.
+pub fn announce(changes: impl IntoIterator<Item = String>) {
+    changes.into_iter().for_each(note);
+    super::claim::announce(notes());
+}
+
+fn notes() -> Vec<String> {
+    CHANGES
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone()
+}
+
 /// Notes a step of a deployment, with the names of the attributes that it changed.
 pub(crate) fn note_step(ended: &Ended) {
     let step = &ended.step;

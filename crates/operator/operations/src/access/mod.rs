@@ -3,11 +3,14 @@
 mod checkout;
 pub(crate) mod claim;
 pub mod credentials;
+mod edits;
 pub mod guard;
 pub mod history;
+pub(crate) mod host_copy;
 pub mod keys;
 mod manager;
 mod numbers;
+pub(crate) mod operator_changes;
 pub mod operators;
 pub mod release;
 mod stage_lock;

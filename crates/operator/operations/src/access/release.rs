@@ -1,21 +1,23 @@
 //! `hive deploy`, and the inventory's `keep_running_tag`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Stdio;
+use std::io;
 
 use anyhow::{Context as _, anyhow};
 use bollard::models::ServiceSpec;
 use hive_access::history::Outcome;
+use hive_access::lock::RENEWAL;
 use hive_access::release::{self, Released, Target, repository};
 use hive_access::{Engine, gate};
+use hive_context::terminal;
 use hive_deploy::convergence::{Goal, Phase};
 use hive_deploy::desired::DesiredService;
 use hive_deploy::managers::Swarm;
 use hive_deploy::split_image;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::{ChildStderr, ChildStdin, Command};
 
-use super::{checkout, history};
+use super::{checkout, claim, history};
 use crate::cluster::{Cluster, session};
 use crate::deployment::account::Account;
 use crate::deployment::connected::{Connected, told};
@@ -44,6 +46,7 @@ pub fn deploy(
             for job in release::prepare(&Engine(link.socket().to_owned()), &targets)? {
                 follow::pre_deploy(&cluster, job).await?;
             }
+            claim::before_change()?;
             let link = cluster.manager().await;
             let mut done = Vec::new();
             let result = release::run(&Engine(link.socket().to_owned()), &targets, &mut done);
@@ -53,37 +56,12 @@ pub fn deploy(
             result?;
             return wait(context, &cluster, &done, timeout).await;
         }
-        let ssh = remote::on_host(&config, link.host(), CONNECT_TIMEOUT, &[gate::RELEASE]);
-        let child = Command::from(remote::kept(&ssh))
-            .stderr(Stdio::inherit())
-            .spawn();
-        let mut child = child.map_err(|error| ssh.start_error(error))?;
-        let commit = checkout::commit(&context.folder.root);
-        send(
-            &mut child,
-            &gate::Release {
-                targets,
-                commit,
-                lock_timeout,
-            },
-        )
-        .await?;
-        let stdout = child.stdout.take().context("ssh has no output")?;
-        let Some(line) = BufReader::new(stdout).lines().next_line().await? else {
-            child.wait().await?;
-            return Err(anyhow!("{} did not complete the release", link.host()).into());
+        let request = gate::Release {
+            targets,
+            commit: checkout::commit(&context.folder.root),
+            lock_timeout,
         };
-        let done: Vec<Released> = serde_json::from_str(&line)?;
-        let result = wait(context, &cluster, &done, timeout).await;
-        let outcome = if result.is_ok() {
-            Outcome::Succeeded
-        } else {
-            Outcome::Failed
-        };
-        if send(&mut child, &outcome).await.is_err() || !child.wait().await?.success() {
-            output::warn("this release may be missing from `hive history`");
-        }
-        result
+        through_gate(context, &cluster, link.host(), &request, timeout).await
     };
     session::run_part(work, || {
         "interrupted; a job or an update that has started continues, and the same command waits for it"
@@ -91,11 +69,69 @@ pub fn deploy(
     })
 }
 
-async fn send(child: &mut Child, message: &impl serde::Serialize) -> Result<()> {
-    let stdin = child.stdin.as_mut().context("ssh has no input")?;
-    Ok(stdin
-        .write_all((serde_json::to_string(message)? + "\n").as_bytes())
-        .await?)
+/// A deployer's release, which `host` carries out.
+async fn through_gate(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    host: &str,
+    request: &gate::Release,
+    timeout: u64,
+) -> Result<()> {
+    let config = ssh_files::config_file(&context.private);
+    let ssh = remote::on_host(&config, host, CONNECT_TIMEOUT, &[gate::RELEASE]);
+    let child = Command::from(remote::kept(&ssh)).spawn();
+    let mut child = child.map_err(|error| ssh.start_error(error))?;
+    let mut stdin = child.stdin.take().context("ssh has no input")?;
+    let stdout = child.stdout.take().context("ssh has no output")?;
+    let messages = tokio::spawn(show(child.stderr.take().context("ssh has no output")?));
+    send(&mut stdin, request).await?;
+    let release = async {
+        let Some(line) = BufReader::new(stdout).lines().next_line().await? else {
+            return Ok(None);
+        };
+        let done: Vec<Released> = serde_json::from_str(&line)?;
+        Result::<_>::Ok(Some(wait(context, cluster, &done, timeout).await))
+    };
+    let result = tokio::select! {
+        biased;
+        never = heartbeat(&mut stdin) => match never {},
+        result = release => result?,
+    };
+    let outcome = match result {
+        Some(Ok(())) => Outcome::Succeeded,
+        _ => Outcome::Failed,
+    };
+    let is_sent = send(&mut stdin, &outcome).await.is_ok();
+    let is_recorded = child.wait().await?.success() && is_sent;
+    messages.await??;
+    let result = result.with_context(|| format!("{host} did not complete the release"))?;
+    if !is_recorded {
+        output::warn("this release may be missing from `hive history`");
+    }
+    result
+}
+
+/// Keeps the host from releasing the stage lock.
+async fn heartbeat(stdin: &mut ChildStdin) -> std::convert::Infallible {
+    loop {
+        // The release reports a lost connection.
+        drop(stdin.write_all(gate::HEARTBEAT).await);
+        tokio::time::sleep(RENEWAL).await;
+    }
+}
+
+/// Prints the host's messages, which include the output of jobs.
+async fn show(stderr: ChildStderr) -> io::Result<()> {
+    let (mut stderr, mut line) = (BufReader::new(stderr), Vec::new());
+    while stderr.read_until(b'\n', &mut line).await? > 0 {
+        terminal::write(io::stderr(), &std::mem::take(&mut line))?;
+    }
+    Ok(())
+}
+
+async fn send(stdin: &mut ChildStdin, message: &impl serde::Serialize) -> Result<()> {
+    let line = serde_json::to_string(message)? + "\n";
+    Ok(stdin.write_all(line.as_bytes()).await?)
 }
 
 async fn wait(

@@ -7,15 +7,31 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use hive_access::lock::{Attempt, EXPIRY, Lock, POLL, RENEWAL};
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 
-use super::claim::{Claim, locked};
+use super::claim::{Claim, locked, stopped};
 use super::manager::Manager;
 use crate::error::{Bug, CommandError, Result};
 use crate::{calendar, output};
 
 /// The pause between attempts to reach a swarm that does not exist yet or has no quorum.
 const RETRY: Duration = Duration::from_secs(30);
+/// How long the first attempt is repeated, since the managers may be electing a leader.
+const ELECTION: Duration = Duration::from_secs(5);
+/// How soon the [`Keeper`] notices that the machine has woken up.
+const TICK: Duration = Duration::from_millis(200);
+
+/// The time since the boot. Unlike [`Instant`], it advances while the machine is suspended.
+pub(super) fn uptime() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
+}
+
+/// Ends the process at once, so that it writes nothing more.
+pub(super) fn exit(error: CommandError) -> ! {
+    error.report();
+    std::process::exit(1);
+}
 
 /// How [`acquire`] ended.
 pub(super) enum Acquired {
@@ -26,11 +42,12 @@ pub(super) enum Acquired {
     NoSwarm(CommandError),
 }
 
-/// Waits up to `timeout` for the lock.
+/// Waits up to `timeout` for the lock. With `retries`, one error does not mean that there is no swarm.
 pub(super) fn acquire(
     manager: &mut Manager,
     lock: &mut Lock,
     timeout: Duration,
+    retries: bool,
 ) -> Result<Acquired> {
     let (start, mut other) = (Instant::now(), None);
     loop {
@@ -48,6 +65,7 @@ pub(super) fn acquire(
                 }
                 other = Some(text);
             }
+            Err(_) if retries && start.elapsed() < ELECTION => {}
             Err(error) if other.is_none() => return Ok(Acquired::NoSwarm(error)),
             // The holder may be rebooting the manager.
             Err(_) => {}
@@ -56,10 +74,31 @@ pub(super) fn acquire(
             return Err(CommandError::from(anyhow!("{text}; nothing was changed")).hint(format!(
                 "run the command again with a longer --lock-timeout; the lock of a dead process expires after {} s of waiting",
                 EXPIRY.as_secs()
-            )));
+            )).hint("an administrator can take it from its holder with --break-lock"));
         }
         thread::sleep(POLL);
     }
+}
+
+/// Renews the lock, or tries to take it. Returns the time until the next call.
+fn keep(claim: &mut Claim) -> Result<Duration> {
+    if claim.lock.is_held() || !claim.is_wanted {
+        return claim.renew().map(|_| RENEWAL);
+    }
+    let (lock, start) = (&mut claim.lock, uptime());
+    match claim.manager.call(|engine| lock.attempt(engine)) {
+        Ok(Attempt::Held) => {
+            claim.renewed = start;
+            claim.check_checkout().inspect_err(|_| claim.release())?;
+        }
+        Ok(Attempt::Active(holder)) => {
+            let reason = format!("the swarm is reachable now, and is locked by {holder}");
+            return Err(stopped(&reason));
+        }
+        Ok(_) => {}
+        Err(_) => return Ok(RETRY),
+    }
+    Ok(RENEWAL)
 }
 
 /// A thread that renews the lock, or takes it once there is a swarm.
@@ -71,38 +110,15 @@ pub(super) struct Keeper {
 
 impl Keeper {
     pub fn start(claim: Arc<Mutex<Claim>>) -> Self {
-        let (stop, stopped) = mpsc::channel();
+        let (stop, is_stopped) = mpsc::channel();
         let cancel = locked(&claim).manager.cancel.clone();
         let thread = thread::spawn(move || {
-            let mut failed_at = Instant::now();
-            while stopped.recv_timeout(RENEWAL) == Err(RecvTimeoutError::Timeout) {
-                let Claim {
-                    manager,
-                    lock,
-                    is_wanted,
-                    ..
-                } = &mut *locked(&claim);
-                if !lock.is_held() && (!*is_wanted || failed_at.elapsed() < RETRY) {
-                    continue;
+            let mut due = uptime() + RENEWAL;
+            while is_stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
+                if uptime() >= due {
+                    let pause = keep(&mut locked(&claim)).unwrap_or_else(|error| exit(error));
+                    due = uptime() + pause;
                 }
-                let reason = match manager.call(|engine| lock.attempt(engine)) {
-                    Ok(Attempt::Lost) => {
-                        "the stage lock expired, and another command took it".to_owned()
-                    }
-                    Ok(Attempt::Active(holder)) => {
-                        format!("the swarm is reachable now, and is locked by {holder}")
-                    }
-                    Ok(_) => continue,
-                    Err(_) => {
-                        failed_at = Instant::now();
-                        continue;
-                    }
-                };
-                // Every command that takes the lock can be resumed after a kill.
-                CommandError::from(anyhow!(reason))
-                    .hint("run the command again to finish")
-                    .report();
-                std::process::exit(1);
             }
         });
         Self {

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, anyhow};
 use hive_access::operators::Role;
-use hive_seeds::first_keys;
 use hive_seeds::personal_key::PersonalKey;
 use hive_seeds::roster::Roster;
 use hive_seeds::shared_state::{self, SharedState, Synced};
+use hive_seeds::{first_keys, rotated_host_key};
+use hive_site::Stage;
 use serde_json::Value;
 
 use super::guard::Need;
@@ -16,6 +19,7 @@ use crate::args::Global;
 use crate::context_folder::write;
 use crate::dry_run::Network;
 use crate::error::{CommandError, Result};
+use crate::phase_context::Context;
 use crate::site_folder::{self, SiteFolder};
 use crate::variables::GLOBAL;
 use crate::variables::store::Store;
@@ -36,6 +40,9 @@ const VARIABLES: [&str; 10] = [
     "zabbix",
     "zabbix_backup_cleanup_days_before",
 ];
+
+/// Whether the running command has written the committed file, and has not reported that yet.
+static IS_EXPORTED: AtomicBool = AtomicBool::new(false);
 
 /// A checkout of a stage that has operators.
 pub(super) struct Team<'a> {
@@ -91,7 +98,9 @@ impl<'a> Team<'a> {
             }
             Err(error) => return Err(error),
         }
+        team.report_export();
         team.authorize(need)?;
+        rotated_host_key::take_failure(&team.folder.context());
         Ok(Some(team))
     }
 
@@ -134,69 +143,136 @@ impl<'a> Team<'a> {
     }
 
     fn sync(&self, exports_all: bool) -> Result<Synced> {
-        let (root, stage) = (&self.folder.root, self.folder.stage(self.global)?);
-        let (context, name) = (self.folder.context(), stage.name.name());
-        let (path, store) = (context.path(FILE), Store::load(root)?);
-        let stored = |variable| {
-            store
-                .get(variable, name)
-                .or_else(|| store.get(variable, GLOBAL))
-        };
-        let values = BTreeMap::from_iter(
-            VARIABLES
-                .into_iter()
-                .filter_map(|variable| Some((variable, stored(variable)?.0))),
-        );
-        let text = serde_json::to_vec(&values)?;
-        let is_clone = first_keys::are_missing(&context);
-        if !is_clone && fs::read(&path).unwrap_or(b"{}".into()) != text {
-            write(&path, 0o600, &text)?;
-        }
-        let state = SharedState {
-            context: &context,
-            stage,
-            file: shared_state::path(root, name),
-        };
-        let synced = state.sync(self.key.as_ref(), exports_all)?;
-        if synced.imported.iter().any(|file| file == FILE) {
-            let values: BTreeMap<String, Value> = serde_json::from_slice(&fs::read(&path)?)
-                .context("reading the shared variables")?;
-            Store::update(root, |store| {
-                VARIABLES
-                    .into_iter()
-                    .try_for_each(|variable| match values.get(variable) {
-                        Some(value) => store.set(variable, name, value),
-                        None => store.unset(variable, name).map(drop),
-                    })
-            })?;
-        }
-        // Otherwise a plan would take the stage for one whose creation was interrupted.
-        if synced.has_keys
-            && store.get("start_phase", name).is_none()
-            && !synced.imported.is_empty()
-            && known_swarm::load(&context)?.is_some()
-        {
-            self.folder
-                .variables
-                .save_start_phase(Phase::BuildImages.name())?;
-        }
-        if synced.exported {
-            output::say(&format!(
-                "operators/{name}.json was updated; commit and push it"
-            ));
-        }
-        Ok(synced)
+        let stage = self.folder.stage(self.global)?;
+        sync(&self.folder, stage, self.key.as_ref(), exports_all)
     }
 
-    /// Shares what the command has changed, also if it failed.
-    pub fn finish(&self) -> Result<()> {
-        let context = self.folder.context();
+    fn report_export(&self) {
+        if IS_EXPORTED.swap(false, Ordering::Relaxed) {
+            let stage = self.folder.variables.stage();
+            output::say(&format!(
+                "operators/{stage}.json was updated; commit and push it"
+            ));
+        }
+    }
+
+    /// Shares what the command has changed, also if it `has_failed`.
+    pub fn finish(&self, has_failed: bool) -> Result<()> {
+        let (context, stage) = (self.folder.context(), self.folder.stage(self.global)?);
+        let name = stage.name;
+        if rotated_host_key::take_failure(&context) && has_failed {
+            output::warn(&format!(
+                "a host has an ssh key that this checkout could not verify. If keys were rotated, take the current \
+                 operators/{name}.json, such as with `git pull`, and check that `operators` still lists you"
+            ));
+        }
         if !self.has_keys || first_keys::are_missing(&context) {
             return Ok(());
         }
         if self.is_new {
-            Roster::accept(&context, self.folder.stage(self.global)?)?;
+            Roster::accept(&context, stage)?;
         }
-        self.sync(false).map(drop)
+        self.sync(false)?;
+        self.report_export();
+        if Roster::load(&context)?.is_some_and(|roster| roster.may_be_shared()) {
+            output::warn(&format!(
+                "anybody who has ever had a copy of .hive/{name} may still be root on the hosts, whatever `operators` says. \
+                 Run `hive -s {name} operators sync` to replace the keys, or add --no-rotate if only the current administrators had one"
+            ));
+        }
+        Ok(())
     }
+}
+
+/// Whether the context's stage is shared through a committed file.
+pub(super) fn is_shared(context: &Context<'_>) -> Result<bool> {
+    Ok(!context.stage.operators.is_empty() && context.folder.test_copy()?.is_none())
+}
+
+/// Fails unless an administrator whom the inventory lists runs the command. Whoever rotates keeps the new keys.
+pub(super) fn require_staying_admin(context: &Context<'_>) -> Result<()> {
+    if !is_shared(context)? {
+        return Ok(());
+    }
+    match PersonalKey::find(&context.stage.operators)? {
+        Some(key) if key.operator.role == Role::Admin => key.require_private_half(),
+        _ => {
+            let error = anyhow!(
+                "only an administrator who stays can remove an administrator or replace the keys, and none of your \
+                 ssh keys has that role in `operators`; nothing was changed"
+            );
+            Err(CommandError::from(error).hint(
+                "have one of them run `hive operators sync`; if you are one, name your key file in HIVE_IDENTITY",
+            ))
+        }
+    }
+}
+
+/// [`sync_with`] the committed file.
+pub(super) fn sync(
+    folder: &SiteFolder,
+    stage: &Stage,
+    key: Option<&PersonalKey>,
+    exports_all: bool,
+) -> Result<Synced> {
+    let file = shared_state::path(&folder.root, stage.name);
+    let synced = sync_with(folder, stage, key, file, exports_all)?;
+    IS_EXPORTED.fetch_or(synced.exported, Ordering::Relaxed);
+    Ok(synced)
+}
+
+/// Brings the stage directory and its variables in step with `file`. See [`SharedState::sync`].
+pub(super) fn sync_with(
+    folder: &SiteFolder,
+    stage: &Stage,
+    key: Option<&PersonalKey>,
+    file: PathBuf,
+    exports_all: bool,
+) -> Result<Synced> {
+    let (root, context, name) = (&folder.root, folder.context(), stage.name.name());
+    let (path, store) = (context.path(FILE), Store::load(root)?);
+    let stored = |variable| {
+        store
+            .get(variable, name)
+            .or_else(|| store.get(variable, GLOBAL))
+    };
+    let values = BTreeMap::from_iter(
+        VARIABLES
+            .into_iter()
+            .filter_map(|variable| Some((variable, stored(variable)?.0))),
+    );
+    let text = serde_json::to_vec(&values)?;
+    let is_clone = first_keys::are_missing(&context);
+    if !is_clone && fs::read(&path).unwrap_or(b"{}".into()) != text {
+        write(&path, 0o600, &text)?;
+    }
+    let state = SharedState {
+        context: &context,
+        stage,
+        file,
+    };
+    let synced = state.sync(key, exports_all)?;
+    if synced.imported.iter().any(|file| file == FILE) {
+        let values: BTreeMap<String, Value> =
+            serde_json::from_slice(&fs::read(&path)?).context("reading the shared variables")?;
+        Store::update(root, |store| {
+            VARIABLES
+                .into_iter()
+                .try_for_each(|variable| match values.get(variable) {
+                    Some(value) => store.set(variable, name, value),
+                    None => store.unset(variable, name).map(drop),
+                })
+        })?;
+    }
+    // Otherwise a plan would take the stage for one whose creation was interrupted.
+    if synced.has_keys
+        && store.get("start_phase", name).is_none()
+        && !synced.imported.is_empty()
+        && known_swarm::load(&context)?.is_some()
+    {
+        folder
+            .variables
+            .save_start_phase(Phase::BuildImages.name())?;
+    }
+    Ok(synced)
 }

@@ -25,7 +25,8 @@ pub fn ask(consequence: &str, word: &str, yes: bool) -> Result<()> {
     let mut typed = String::new();
     io::stdin().lock().read_line(&mut typed)?;
     if typed.trim() == word {
-        return Ok(());
+        // The machine may have slept at the prompt.
+        return crate::access::claim::before_change();
     }
     Err(Usage("not confirmed, and nothing was done".into()).into())
 }

@@ -58,6 +58,7 @@ impl Apply<'_> {
         let mut _lock = None;
         if plan.changes.iter().any(|change| is_applied(change.kind)) {
             confirm()?;
+            crate::access::claim::before_change()?;
             let lock = File::create(private.made()?.path("apply.lock"))?;
             lock.try_lock()
                 .context("another `hive apply` is running for this stage")?;
@@ -193,7 +194,7 @@ impl Apply<'_> {
                 setup::phase,
             )
         };
-        let mut sets_up = plan.has(&[Kind::Seed, Kind::HostSettings]);
+        let mut sets_up = plan.has(&[Kind::Operator, Kind::Seed, Kind::HostSettings]);
         if sets_up {
             set_up()?;
         }

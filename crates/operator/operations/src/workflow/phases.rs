@@ -47,7 +47,9 @@ pub fn run_in(
     let context = Context::for_phase(global, folder, name, options)?;
     // An earlier phase may have created or started the swarm.
     if name as usize > Phase::SetupHosts as usize {
-        crate::access::claim::complete(&context, Some(name))?;
+        crate::access::claim::complete(&context)?;
+    } else {
+        crate::access::claim::require_not_lost()?;
     }
     output::say(&format!(
         "=== PHASE {name} START at {} ===",

@@ -42,8 +42,12 @@ impl<'a> Seeder<'a> {
         let comment = format!("{}@{}", stage.settings.admin, stage.site);
         // Machines on this computer that stand in for others are a swarm of their own.
         let stand_in = machines == Machines::Here && stage.provider != Provider::Qemu;
+        let admin = AdminKey::find_or_make(context, &comment)?;
+        if stage.operators.is_empty() && !context.is_preview() {
+            crate::first_keys::note_use_without_operators(context)?;
+        }
         Ok(Self {
-            admin: AdminKey::find_or_make(context, &comment)?,
+            admin,
             context,
             stage,
             machines,

@@ -6,9 +6,9 @@ use hive_site::Stage;
 
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
-use crate::roster;
 use crate::rotation::{self, Key, Rotation, Step};
 use crate::site_keys::{SiteKeys, host_certificate, recovery_keys, wireguard};
+use crate::{roster, rotated_host_key};
 
 /// Adds the current keys, and both keys of each unfinished rotation.
 pub(super) fn add(
@@ -54,7 +54,11 @@ pub(super) fn add(
     if let Some(rotation) = overlapping(Key::Admin)? {
         seed.admin_keys = vec![rotation.old, rotation.new];
     }
-    let operators = roster::authorized_keys(context, stage, &seed.admin_keys, &keys.seed)?;
+    let proof = match stage.host(&seed.host) {
+        Some(host) => rotated_host_key::proof(context, host, &keys.seed)?,
+        None => None,
+    };
+    let operators = roster::authorized_keys(context, stage, &seed.admin_keys, proof, &keys.seed)?;
     seed.admin_keys.extend(operators);
     if let Some(rotation) = overlapping(Key::Ca)? {
         // Running containers trust only the CA that they started with.

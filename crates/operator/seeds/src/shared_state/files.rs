@@ -93,7 +93,9 @@ pub(super) fn is_shared(name: &str) -> bool {
 }
 
 pub(super) fn is_public(name: &str) -> bool {
-    PUBLIC.contains(&name) || name.starts_with("hosts/") && name.ends_with("/public_address")
+    PUBLIC.contains(&name)
+        || name.starts_with("hosts/")
+            && ["public_address", "ssh_host_keys"].contains(&file_name(name))
 }
 
 pub(super) fn is_essential(name: &str) -> bool {

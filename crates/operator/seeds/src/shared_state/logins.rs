@@ -4,14 +4,16 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow};
-use hive_site::Stage;
+use hive_access::operators::public_key;
+use hive_site::{Stage, is_ssh_destination};
 use serde::{Deserialize, Serialize};
 
+use super::Document;
 use crate::context_folder::{ContextFolder, write};
 use crate::error::Result;
-use crate::machines;
 use crate::personal_key::PersonalKey;
 use crate::ssh_files::{self, Login};
+use crate::{machines, rotated_host_key};
 
 const FILE: &str = "logins.json";
 
@@ -27,6 +29,30 @@ struct Host {
     address: String,
     port: u16,
     key: String,
+}
+
+impl Logins {
+    /// Whether each value is safe to write into ssh's files.
+    fn is_valid(&self) -> bool {
+        let words = (self.hosts.iter()).flat_map(|host| [&host.name, &host.address]);
+        let mut characters = words.chain([&self.user]).flat_map(|word| word.chars());
+        characters.all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c))
+            && self
+                .hosts
+                .iter()
+                .all(|host| public_key(&host.key).is_some())
+    }
+}
+
+/// The name of a public file that must not reach `ssh_config`.
+pub(super) fn invalid_file(document: &Document) -> Option<&'static str> {
+    let are_logins =
+        |text: &str| serde_json::from_str(text).is_ok_and(|all: Logins| all.is_valid());
+    if !document.text(FILE).is_none_or(are_logins) {
+        return Some(FILE);
+    }
+    let jump_host = document.text("jump_host")?;
+    (!is_ssh_destination(jump_host.trim())).then_some("jump_host")
 }
 
 /// Whether `ssh_config` is hand-written, or leads to local VMs that stand in for the stage's hosts.
@@ -73,26 +99,23 @@ pub(super) fn generate(
     context: &ContextFolder,
     stage: &Stage,
     identity: PathBuf,
+    fallback: Option<PathBuf>,
     is_outdated: bool,
 ) -> Result<()> {
+    let mut options = rotated_host_key::install(context)?;
+    options.extend(fallback.map(|file| format!("IdentityFile {}", ssh_files::quoted(&file))));
+    let is_outdated = ssh_files::set_own_options(context, &options)? || is_outdated;
     let config = fs::read_to_string(ssh_files::config_file(context)).unwrap_or_default();
     let is_current = !is_outdated && config.contains(&ssh_files::quoted(&identity));
     let text = fs::read(context.path(FILE)).ok();
     let Some(text) = text.filter(|_| !is_current && !is_personal(context, stage)) else {
         return Ok(());
     };
-    let Logins { user, hosts } =
-        serde_json::from_slice(&text).context("reading the shared logins")?;
-    let words = hosts
-        .iter()
-        .flat_map(|host| [&host.name, &host.address])
-        .chain([&user]);
-    if words
-        .flat_map(|word| word.chars())
-        .any(|c| !c.is_ascii_alphanumeric() && !"._-:".contains(c))
-    {
-        return Err(anyhow!("the shared logins have an invalid name or address").into());
+    let logins: Logins = serde_json::from_slice(&text).context("reading the shared logins")?;
+    if !logins.is_valid() {
+        return Err(anyhow!("the shared logins have an invalid name, address or key").into());
     }
+    let Logins { user, hosts } = logins;
     let logins = hosts.into_iter().map(|host| Login {
         short_name: host.name.split('.').next().unwrap_or_default().to_owned(),
         host: host.name,

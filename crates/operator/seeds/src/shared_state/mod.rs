@@ -1,14 +1,17 @@
 //! Keeps a stage directory and its committed copy, `operators/STAGE.json`, in step.
 //!
 //! Each file has a version, which a local change raises, and the higher version wins. An old commit or a discarded
-//! update therefore cannot bring back old keys. A deleted file keeps its entry, without content.
+//! update therefore cannot bring back old keys. A deleted file keeps its entry, without content. Only a file with
+//! the stage's signature is imported, or an unsigned one until the directory has seen a signature.
 
 mod files;
 mod logins;
+mod signature;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -27,13 +30,15 @@ use crate::admin_key::AdminKey;
 use crate::context_folder::{ContextFolder, write};
 use crate::error::{CommandError, Result};
 use crate::personal_key::{self, PersonalKey};
-use crate::roster::Roster;
-use crate::ssh_files;
+use crate::roster::{self, Roster};
+use crate::site_keys::seed_key;
+use crate::{rotation, ssh_files};
+use signature::{Origin, Signature};
 
 const VERSION: u32 = 1;
 /// In the stage directory: its [`Base`].
 const BASE: &str = "shared.json";
-/// In the stage directory: private files that the committed copy has replaced.
+/// In the stage directory: files that the committed copy has replaced.
 const REPLACED: &str = "replaced";
 
 /// A version of a file.
@@ -44,15 +49,41 @@ struct Entry {
     content: Option<String>,
 }
 
+impl Entry {
+    /// A file that has never existed.
+    const ABSENT: Self = Self {
+        version: 0,
+        content: None,
+    };
+}
+
 type Entries = BTreeMap<String, Entry>;
 
 /// The committed file.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Document {
     version: u32,
     public: Entries,
     /// Base64 of an age file, which holds [`Entries`].
     private: String,
+    /// Release 0.3.0 neither reads nor writes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signature: Option<Signature>,
+}
+
+impl Document {
+    /// The content of a public file.
+    fn text(&self, name: &str) -> Option<&str> {
+        self.public.get(name)?.content.as_deref()
+    }
+
+    fn decrypt(&self, key: &PersonalKey) -> Result<(Entries, Vec<u8>)> {
+        let plaintext = key.decrypt(&STANDARD.decode(&self.private).unwrap_or_default())?;
+        let mut entries = serde_json::from_slice::<Entries>(&plaintext)
+            .map_err(|_| anyhow!("the decrypted keys do not parse"))?;
+        entries.retain(|name, _| !files::is_public(name));
+        Ok((entries, plaintext))
+    }
 }
 
 /// What the stage directory had when it was last in step.
@@ -63,6 +94,12 @@ struct Base {
     ciphertext: String,
     /// The digest of its plaintext.
     plaintext: String,
+    /// Whether a signed file has been read or written.
+    #[serde(default)]
+    is_signed: bool,
+    /// The files that came from an unsigned file. The first signed one replaces them, whatever their versions.
+    #[serde(default)]
+    unverified: BTreeSet<String>,
 }
 
 /// The committed file of a stage.
@@ -92,11 +129,27 @@ pub struct Synced {
     pub exported: bool,
 }
 
+/// The committed file, as far as it may be imported.
+enum Trusted {
+    Missing,
+    /// It is of an earlier commit, and is ignored.
+    Outdated,
+    Current(Document),
+}
+
+fn number(text: &[u8]) -> u64 {
+    String::from_utf8_lossy(text).trim().parse().unwrap_or(0)
+}
+
 fn load<T: DeserializeOwned>(path: &Path) -> anyhow::Result<Option<T>> {
     let reading = || format!("reading {}", path.display());
     match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        text => serde_json::from_slice(&text.with_context(reading)?).with_context(reading),
+        text => {
+            let text = text.with_context(reading)?;
+            let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+            serde_json::from_slice(text).with_context(reading)
+        }
     }
 }
 
@@ -114,13 +167,56 @@ impl SharedState<'_> {
         }
     }
 
+    /// The committed file, unless it is from before what the stage directory trusts.
+    fn trusted_document(&self, base: &Base, key: Option<&PersonalKey>) -> Result<Trusted> {
+        let Some(document) = self.document()? else {
+            return Ok(Trusted::Missing);
+        };
+        let file = self.file.display();
+        match document.origin(self.context, self.stage, &self.file)? {
+            Origin::Outdated => Ok(Trusted::Outdated),
+            Origin::Unsigned if base.is_signed => {
+                // It may not be encrypted to an administrator who joined later.
+                let private = key.and_then(|key| document.decrypt(key).ok());
+                let private = private.map(|(entries, _)| entries).unwrap_or_default();
+                let is_new = |(name, entry): (&String, &Entry)| {
+                    let known = base.files.get(name);
+                    known.is_none_or(|known| entry.version > known.version)
+                };
+                if !document.public.iter().chain(&private).any(is_new) {
+                    return Ok(Trusted::Outdated);
+                }
+                let error = anyhow!("{file} has changes that are not signed");
+                Err(CommandError::from(error).hint(signature::RESTORE).hint(
+                    "if hive 0.3.0 wrote it, that administrator has to upgrade hive, run `hive operators sync` and commit",
+                ))
+            }
+            _ => {
+                if let Some(name) = logins::invalid_file(&document) {
+                    let error = anyhow!("{file} has an invalid {name}");
+                    return Err(CommandError::from(error).hint(signature::RESTORE));
+                }
+                Ok(Trusted::Current(document))
+            }
+        }
+    }
+
+    /// Whether the file is signed, and not from before the stage directory's key revision.
+    pub fn may_be_newer(&self) -> Result<bool> {
+        let signed = self.document()?.filter(|file| file.signature.is_some());
+        let Some(document) = signed else {
+            return Ok(false);
+        };
+        let text = document.text(rotation::REVISION).unwrap_or_default();
+        Ok(number(text.as_bytes()) >= rotation::revision(self.context)?)
+    }
+
     /// Imports what `key` can read, and generates `ssh_config`. With the private keys, it also exports new local
     /// changes, and with `exports_all` everything else that the committed copy lacks.
     pub fn sync(&self, key: Option<&PersonalKey>, exports_all: bool) -> Result<Synced> {
         let context = &self.context.clone().made()?;
         let lock = File::create(context.path("shared.lock"))?;
         lock.lock()?;
-        let document = self.document()?;
         let stored: Base = load(&context.path(BASE))?.unwrap_or_default();
         let mut base = stored.clone();
         let is_lost = |name: &String, entry: &Entry| {
@@ -139,56 +235,79 @@ impl SharedState<'_> {
             has_keys: is_admin,
             ..Synced::default()
         };
-        let mut committed = Entries::new();
+        let decrypting = key.filter(|key| is_admin && key.can_decrypt());
+        let document = match self.trusted_document(&stored, decrypting)? {
+            Trusted::Missing => None,
+            Trusted::Outdated => {
+                synced.has_keys &=
+                    seed_key::public(context).is_ok() && seed_key::private(context)?.is_some();
+                None
+            }
+            Trusted::Current(document) => Some(document),
+        };
+        let (mut committed, mut is_decrypted) = (Entries::new(), false);
         if let Some(document) = &document {
-            committed.extend(
-                document
-                    .public
-                    .clone()
-                    .into_iter()
-                    .filter(|(name, _)| files::is_public(name)),
-            );
+            committed.clone_from(&document.public);
+            committed.retain(|name, _| files::is_public(name));
             let ciphertext = sha256_hex(document.private.as_bytes());
-            match key.filter(|key| is_admin && key.can_decrypt()) {
+            match decrypting {
                 _ if ciphertext == base.ciphertext => {}
                 None => synced.has_keys = false,
                 Some(key) => {
-                    let plaintext =
-                        key.decrypt(&STANDARD.decode(&document.private).unwrap_or_default())?;
-                    let private = serde_json::from_slice::<Entries>(&plaintext)
-                        .map_err(|_| anyhow!("the decrypted keys do not parse"))?;
-                    committed.extend(
-                        private
-                            .into_iter()
-                            .filter(|(name, _)| !files::is_public(name)),
-                    );
+                    let (private, plaintext) = document.decrypt(key)?;
+                    committed.extend(private);
                     (base.ciphertext, base.plaintext) = (ciphertext, sha256_hex(&plaintext));
+                    is_decrypted = true;
                 }
             }
         }
+        committed.retain(|name, _| files::is_shared(name));
         let mut has_news = false;
         if synced.has_keys {
             logins::capture(context, self.stage)?;
             has_news = note_changes(&mut base.files, &files::read(context)?);
         }
-        for (name, entry) in committed
-            .into_iter()
-            .filter(|(name, _)| files::is_shared(name))
-        {
+        let rosters = [Roster::load(context)?, committed_roster(&committed)];
+        let mut rosters = Vec::from_iter(rosters.into_iter().flatten());
+        let is_signed = document
+            .as_ref()
+            .is_some_and(|file| file.signature.is_some());
+        if is_signed {
+            base.is_signed = true;
+            for name in std::mem::take(&mut base.unverified) {
+                let is_unchanged = base.files.get(&name) == stored.files.get(&name);
+                if is_unchanged && (is_decrypted || files::is_public(&name)) {
+                    if name == roster::FILE {
+                        rosters.clear();
+                    }
+                    base.files.remove(&name);
+                    committed.entry(name).or_insert(Entry::ABSENT);
+                }
+            }
+        }
+        for (name, entry) in committed {
             let before = stored
                 .files
                 .get(&name)
                 .filter(|_| base.files.contains_key(&name));
             if self.import(&mut base.files, before, &name, entry)? {
+                base.unverified.extend((!is_signed).then(|| name.clone()));
                 synced.imported.push(name);
             }
         }
-        let identity = match key {
-            _ if synced.has_keys => AdminKey::find(context).ok().flatten().map(|key| key.file),
-            key => key.map(|key| logins::identity(context, key)).transpose()?,
+        if is_decrypted {
+            has_news |= Roster::merge(context, self.stage, &rosters)?;
+        }
+        let personal = key.map(|key| logins::identity(context, key)).transpose()?;
+        let shared = AdminKey::find(context).ok().flatten().map(|key| key.file);
+        // The personal key still logs in after another administrator has replaced the shared one.
+        let (identity, fallback) = match synced.has_keys {
+            true => (shared, personal),
+            false => (personal, None),
         };
         if let Some(identity) = identity {
-            logins::generate(context, self.stage, identity, !synced.imported.is_empty())?;
+            let has_imported = !synced.imported.is_empty();
+            logins::generate(context, self.stage, identity, fallback, has_imported)?;
         }
         ssh_files::set_restricted(context, !is_admin)?;
         if synced.has_keys && (has_news || exports_all) {
@@ -220,10 +339,19 @@ impl SharedState<'_> {
             ),
             text => text.map(String::into_bytes),
         };
-        let (version, digest) = (entry.version, content.as_deref().map(sha256_hex));
+        let (mut version, digest) = (entry.version, content.as_deref().map(sha256_hex));
         let local = base.get(name).cloned();
-        if local.as_ref().is_some_and(|local| local.version > version) {
-            return Ok(false);
+        if let Some(local) = &local {
+            // The key revision only rises, also if the branch with the lower one changed it more often.
+            let order = match name == rotation::REVISION {
+                true => rotation::revision(self.context)?
+                    .cmp(&number(content.as_deref().unwrap_or_default())),
+                false => Ordering::Equal,
+            };
+            if order.then(local.version.cmp(&version)).is_gt() {
+                return Ok(false);
+            }
+            version = version.max(local.version);
         }
         base.insert(
             name.to_owned(),
@@ -237,7 +365,7 @@ impl SharedState<'_> {
         if old == content {
             return Ok(false);
         }
-        if let Some(old) = old.filter(|_| !is_public) {
+        if let Some(old) = old {
             let copy = self
                 .context
                 .path(REPLACED)
@@ -276,18 +404,28 @@ impl SharedState<'_> {
         }
         // The roster is among the private files, so a change of recipients changes the plaintext.
         let plaintext = serde_json::to_vec(&private)?;
-        let private = match old.filter(|_| sha256_hex(&plaintext) == base.plaintext) {
-            Some(old) if old.public == public => return Ok(false),
-            Some(old) => old.private,
+        let private = match old
+            .as_ref()
+            .filter(|_| sha256_hex(&plaintext) == base.plaintext)
+        {
+            Some(old) => old.private.clone(),
             None => STANDARD.encode(personal_key::encrypt(&roster.admin_keys(), &plaintext)?),
         };
         (base.ciphertext, base.plaintext) =
             (sha256_hex(private.as_bytes()), sha256_hex(&plaintext));
-        let document = Document {
+        let mut document = Document {
             version: VERSION,
             public,
             private,
+            signature: None,
         };
+        document.sign(self.context, self.stage)?;
+        if document.signature.is_some() {
+            (base.is_signed, base.unverified) = (true, BTreeSet::new());
+        }
+        if old.as_ref() == Some(&document) {
+            return Ok(false);
+        }
         write(
             &self.file,
             0o644,
@@ -297,13 +435,15 @@ impl SharedState<'_> {
     }
 }
 
+fn committed_roster(committed: &Entries) -> Option<Roster> {
+    let text = STANDARD.decode(committed.get(roster::FILE)?.content.as_ref()?);
+    serde_json::from_slice(&text.ok()?).ok()
+}
+
 /// Raises the version of each file that differs from `base`. Returns whether there is one.
 fn note_changes(base: &mut Entries, local: &BTreeMap<String, Vec<u8>>) -> bool {
     for name in local.keys() {
-        base.entry(name.clone()).or_insert(Entry {
-            version: 0,
-            content: None,
-        });
+        base.entry(name.clone()).or_insert(Entry::ABSENT);
     }
     let mut has_changes = false;
     for (name, entry) in base {

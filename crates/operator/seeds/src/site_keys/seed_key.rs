@@ -14,7 +14,7 @@ use crate::error::{CommandError, Result};
 /// The private key, PKCS #8.
 const PRIVATE: &str = "seed-key.pk8";
 /// The public half, a line of base64.
-const PUBLIC: &str = "seed-key.pub";
+pub(crate) const PUBLIC: &str = "seed-key.pub";
 
 /// The public half if there is one.
 ///
@@ -45,7 +45,13 @@ pub fn public(context: &ContextFolder) -> Result<Option<VerifyingKey>> {
     }
 }
 
-fn private(context: &ContextFolder) -> Result<Option<SigningKey>> {
+/// The text of the public half as it is stored, which identifies the stage to this directory.
+pub(crate) fn trusted(context: &ContextFolder) -> Option<String> {
+    let text = fs::read_to_string(context.path(PUBLIC)).ok()?;
+    Some(text.trim().to_owned())
+}
+
+pub(crate) fn private(context: &ContextFolder) -> Result<Option<SigningKey>> {
     let file = context.path(PRIVATE);
     let Some(document) = private_file::read(&file)? else {
         return Ok(None);

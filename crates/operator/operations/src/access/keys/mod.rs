@@ -12,11 +12,13 @@ use std::fs::File;
 use anyhow::anyhow;
 use hive_seeds::roster::Roster;
 use hive_seeds::rotation::{self, Key, Rotation};
-use hive_site::Provider;
+use hive_site::{Host, Provider};
 
+use super::{claim, host_copy, operators, team};
 use crate::context_folder::make_folder;
 use crate::error::{CommandError, Result};
 use crate::phase_context::Context;
+use crate::repository::kit;
 use crate::vault::Vault;
 use crate::{machines, output};
 use fleet::Fleet;
@@ -47,21 +49,74 @@ fn has_stand_ins(context: &Context<'_>) -> bool {
 
 /// Starts or continues the rotations.
 pub fn rotate(context: &Context<'_>, request: &Request) -> Result<()> {
-    replace(context, request)?;
-    Roster::settle(&context.private, context.stage)
+    resume(context)?;
+    replace_and_settle(context, request)
 }
 
-fn replace(context: &Context<'_>, request: &Request) -> Result<()> {
+/// Takes over what other administrators have rotated and not pushed, and completes half-written steps.
+pub(super) fn resume(context: &Context<'_>) -> Result<()> {
+    let (private, stage) = (&context.private, context.stage);
+    let complete_steps = || {
+        let hosts = stage.hosts().iter();
+        let hosts = hosts.map(|host| Key::Host(host.short_name().to_owned()));
+        for key in hosts.chain([Key::Ca, Key::Seed, Key::Admin]) {
+            if let Some(mut rotation) = Rotation::load(private, &key)? {
+                rotation.enter(private, stage, rotation.step)?;
+            }
+        }
+        Result::<()>::Ok(())
+    };
+    if private.path(rotation::DIRECTORY).exists() {
+        let _lock = lock(context)?;
+        complete_steps()?;
+    }
+    host_copy::fetch(context)?;
+    complete_steps()
+}
+
+fn lock(context: &Context<'_>) -> Result<File> {
+    let directory = context.private.path(rotation::DIRECTORY);
+    make_folder(&directory)?;
+    let lock = File::open(directory)?;
+    lock.try_lock()
+        .map_err(|_| anyhow!("another `hive keys rotate` is running for this stage"))?;
+    Ok(lock)
+}
+
+/// [`rotate`] after [`resume`].
+pub(super) fn replace_and_settle(context: &Context<'_>, request: &Request) -> Result<()> {
+    let hosts = replace(context, request)?;
+    Roster::settle(&context.private, context.stage)?;
+    host_copy::store(context, &hosts)
+}
+
+/// Records the operators, so that no new key reaches one who has left.
+fn exclude_former_admins(context: &Context<'_>) -> Result<()> {
+    let (private, stage) = (&context.private, context.stage);
+    if !Roster::next(private, stage, &[])?.is_settled() {
+        team::require_staying_admin(context)?;
+    }
+    operators::accept(context, &[])
+}
+
+/// The next off-site copy holds the new keys, so call this before generating any.
+fn replace_exposed_recovery_secret(context: &Context<'_>) -> Result<()> {
+    let roster = Roster::load(&context.private)?.unwrap_or_default();
+    let exposure = roster.exposure(&context.private, context.stage)?;
+    match exposure.is_some_and(|exposure| exposure.recovery_secret) {
+        true => kit::replace_secret(&context.private),
+        false => Ok(()),
+    }
+}
+
+/// Returns the hosts that took part.
+fn replace<'a>(context: &'a Context<'a>, request: &Request) -> Result<Vec<&'a Host>> {
     let (private, stage) = (&context.private, context.stage);
     if !private.path("").exists() {
         return Err(anyhow!("stage {} has no keys yet", stage.name).into());
     }
-    make_folder(&private.path(rotation::DIRECTORY))?;
-    let lock = File::open(private.path(rotation::DIRECTORY))?;
-    lock.try_lock()
-        .map_err(|_| anyhow!("another `hive keys rotate` is running for this stage"))?;
-    // New keys must not be encrypted to an administrator whom the inventory has removed.
-    Roster::accept(private, stage)?;
+    let _lock = lock(context)?;
+    exclude_former_admins(context)?;
     let mut rotations = Vec::new();
     if !request.keys.is_empty() || request.drbd || request.join_tokens {
         if has_stand_ins(context) {
@@ -71,14 +126,12 @@ fn replace(context: &Context<'_>, request: &Request) -> Result<()> {
             );
             return Err(CommandError::from(error).hint("stop them with `hive run --stop`"));
         }
-        // The last run may have stopped with the ssh files half changed.
         for key in &request.keys {
-            if let Some(mut rotation) = Rotation::load(private, key)? {
-                rotation.enter(private, stage, rotation.step)?;
-                rotations.push(rotation);
-            }
+            rotations.extend(Rotation::load(private, key)?);
         }
         let mut fleet = Fleet::connect(context, &request.without, &request.keys)?;
+        claim::before_change()?;
+        replace_exposed_recovery_secret(context)?;
         for key in &request.keys {
             if rotations.iter().all(|rotation| rotation.key != *key) {
                 rotations.push(Rotation::start(private, stage, key.clone())?);
@@ -100,9 +153,11 @@ fn replace(context: &Context<'_>, request: &Request) -> Result<()> {
         }
         rotate_secrets(context, request)?;
         advise(context, request);
-        return waiting.map_or(Ok(()), Err);
+        let hosts = Vec::from_iter(fleet.hosts.iter().map(|(host, _)| *host));
+        return waiting.map_or(Ok(hosts), Err);
     }
-    rotate_secrets(context, request)
+    replace_exposed_recovery_secret(context)?;
+    rotate_secrets(context, request).map(|()| Vec::new())
 }
 
 fn rotate_secrets(context: &Context<'_>, request: &Request) -> Result<()> {

@@ -7,6 +7,7 @@ use hive_seeds::rotation::{self, Key, Rotation, Step};
 use hive_upgrade::changes;
 
 use super::fleet::Fleet;
+use crate::access::{claim, host_copy};
 use crate::admin_key::AdminKey;
 use crate::context_folder::write;
 use crate::error::{CommandError, Result};
@@ -37,6 +38,9 @@ pub fn run(
         }
         let names = Vec::from_iter(due.iter().map(|rotation| rotation.key.to_string()));
         output::say(&format!("{}: {action}", names.join(", ")));
+        claim::before_change()?;
+        let hosts = Vec::from_iter(fleet.hosts.iter().map(|(host, _)| *host));
+        host_copy::store(fleet.context, &hosts)?;
         update_hosts(fleet, due.iter().find(|rotation| rotation.key == Key::Seed))?;
         if step == Step::Switch
             && due
@@ -77,6 +81,7 @@ pub fn run(
 fn update_hosts(fleet: &mut Fleet<'_>, seed_key: Option<&Rotation>) -> Result<()> {
     let context = fleet.context;
     for (host, agent) in &mut fleet.hosts {
+        claim::before_step();
         let mut update = || -> Result<()> {
             let (new, text) = seeds::wanted(context, host)?
                 .context("its private keys are not in the stage directory")?;

@@ -9,6 +9,7 @@ use hive_upgrade::changes;
 use hive_upgrade::client::in_parallel;
 
 use super::wireguard::Transition;
+use crate::access::{claim, host_copy};
 use crate::error::Result;
 use crate::phase_context::Context;
 use crate::seeds::Seeder;
@@ -108,6 +109,11 @@ impl Delivery {
             }
         }
         let delivers = !outdated.is_empty() && !context.options.check;
+        if delivers {
+            claim::before_change()?;
+            let hosts = Vec::from_iter(outdated.iter().map(|(host, ..)| *host));
+            host_copy::store_if_rotating(context, &hosts)?;
+        }
         for (host, mut agent, text, parts, old, new) in outdated {
             let name = &host.name;
             if context.options.check {

@@ -5,7 +5,6 @@ mod wireguard;
 
 use std::time::{Duration, Instant};
 
-use hive_seeds::roster::Roster;
 use hive_site::Host;
 use hive_upgrade::client::Reported;
 
@@ -36,7 +35,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         }
     }
     if !context.options.check {
-        Roster::accept(&context.private, stage)?;
+        crate::access::operators::accept(context, &[])?;
     }
     let since = Instant::now();
     let mut reported = Reported::default();

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
+use hive_access::key_list::List;
 use hive_builder::cache::sha256_hex;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Seed;
@@ -45,6 +46,16 @@ pub fn check_revert(
     running: &Seed,
     new: &Seed,
 ) -> Result<()> {
+    let operators = |seed: &Seed| Some(List::of_seed(seed)?.operators());
+    if running.key_policy().revision == new.key_policy().revision
+        && operators(running).is_some_and(|running| Some(running) != operators(new))
+    {
+        let error = anyhow!(
+            "{} has a list of operators from another checkout, and this one would replace it",
+            host.name
+        );
+        return Err(CommandError::from(error).hint(format!("run `git pull`; {OVERWRITE}")));
+    }
     let known = fs::read_to_string(record_file(context, host)).ok();
     if known == Some(digest(running)?) {
         return Ok(());

@@ -151,6 +151,18 @@ pub fn show_secret(private: &ContextFolder) -> Result<()> {
     context_folder::write(&private.path(SHOWN), 0o600, b"")
 }
 
+/// Replaces the recovery secret, and warns until the new one has been printed.
+pub(crate) fn replace_secret(private: &ContextFolder) -> Result<()> {
+    if private.path(SHOWN).exists() {
+        fs::remove_file(private.path(SHOWN))?;
+    }
+    Secret::generate(private)?;
+    output::warn(
+        "the recovery secret was replaced; print it with `hive backup secret` and store it. Keep the old one for earlier snapshots",
+    );
+    Ok(())
+}
+
 /// The newest kit that the secret opens. Several stages may share a repository.
 fn download(
     restic: &Program,

@@ -35,11 +35,16 @@ impl Secret {
     pub fn of(private: &ContextFolder) -> Result<Self> {
         let (_guard, path) = (private.clone().made()?.lock()?, private.path(FILE));
         if !path.exists() {
-            let text = [PREFIX.as_bytes(), &random::letters(LETTERS)?, b"\n"].concat();
-            context_folder::write(&path, 0o600, &text)?;
+            Self::generate(private)?;
         }
         let read = || Self::parse(&fs::read_to_string(&path)?);
         Ok(read().with_context(|| format!("reading {}", path.display()))?)
+    }
+
+    /// Stores a new secret in place of the stage's.
+    pub(super) fn generate(private: &ContextFolder) -> Result<()> {
+        let text = [PREFIX.as_bytes(), &random::letters(LETTERS)?, b"\n"].concat();
+        context_folder::write(&private.path(FILE), 0o600, &text)
     }
 
     /// The secret as text.

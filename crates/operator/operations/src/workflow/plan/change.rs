@@ -15,6 +15,7 @@ use crate::deployment::plan_text::change_text;
 pub enum Kind {
     HostImage,
     Machine,
+    Operator,
     Seed,
     HostSettings,
     ContainerImage,
@@ -131,6 +132,7 @@ impl fmt::Display for Change {
         let kind = match self.kind {
             Kind::HostImage => "host image of",
             Kind::Machine => "machines of",
+            Kind::Operator => "operator",
             Kind::Seed => "seed of",
             Kind::HostSettings => "host setup of",
             Kind::ContainerImage => "container image of",

@@ -267,12 +267,13 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
             seeded.push((&host.name, seed, upgrade::agent(context, host)));
         }
     }
+    let mut running = Vec::new();
     for (name, new, probe) in in_parallel(seeded, |(name, new, agent)| (name, new, agent.probe())) {
         match probe.map(|probe| probe.seed) {
             Ok(old) => {
-                let parts = old
-                    .map(|old| changes::of_seed(&old, &new))
-                    .unwrap_or_default();
+                let parts = old.as_ref().map(|old| changes::of_seed(old, &new));
+                let parts = parts.unwrap_or_default();
+                running.extend(old);
                 if !parts.is_empty() {
                     plan.changes
                         .push(Change::new(Action::Update, Kind::Seed, name).with(parts));
@@ -283,6 +284,7 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
                 .push(format!("the seed of {name} was not compared: {error:#}")),
         }
     }
+    super::operators::compare(plan, context, &running)?;
     if !details.is_empty() {
         plan.changes
             .push(Change::new(Action::Update, Kind::HostSettings, stage.name.name()).with(details));

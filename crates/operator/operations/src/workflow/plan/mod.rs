@@ -2,6 +2,7 @@
 
 mod change;
 mod hosts;
+mod operators;
 mod swarm;
 
 use std::collections::BTreeSet;

@@ -8,6 +8,7 @@ use hive_deploy::plan::{Action, Plan, Step};
 use super::account::{Account, State};
 use super::connected::told;
 use super::plan_text::step_words;
+use crate::access::claim;
 use crate::error::{CommandError, Result};
 use crate::output;
 
@@ -41,13 +42,19 @@ pub(crate) async fn carry_out_part<M: Managers>(
     ended: &mut Vec<Ended>,
 ) -> Result<()> {
     refuse_blocked(plan)?;
+    if count(plan) > 0 {
+        claim::before_change()?;
+    }
     account.is(State::CarryingOut {
         done: earlier,
         all,
         now: None,
     });
     let mut report = |progress: Progress<'_>| match progress {
-        Progress::Begins(step) => account.begins(step_words(step)),
+        Progress::Begins(step) => {
+            claim::before_step();
+            account.begins(step_words(step));
+        }
         Progress::Ended(step) => {
             account.ended();
             tell(step);

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hive_access::Engine;
 use hive_access::jobs::{Event, Execution, Outcome, POLL, Progress};
+use hive_context::terminal;
 use hive_deploy::managers::Managers as _;
 use tokio::task::spawn_blocking;
 
-use crate::access::history;
+use crate::access::{claim, history};
 use crate::cluster::Cluster;
 use crate::error::Result;
 
@@ -61,8 +62,10 @@ impl Follower {
             let progress = call(cluster, move |engine| shared.execution().step(engine)).await;
             for event in self.execution().take_events() {
                 match (&event, streams) {
-                    (Event::Stdout(bytes), Streams::Separate) => io::stdout().write_all(bytes)?,
-                    _ => io::stderr().write_all(event.bytes())?,
+                    (Event::Stdout(bytes), Streams::Separate) => {
+                        terminal::write(io::stdout(), bytes)?
+                    }
+                    _ => terminal::write(io::stderr(), event.bytes())?,
                 }
             }
             io::stdout().flush()?;
@@ -83,6 +86,7 @@ impl Follower {
 
 /// Runs a `pre_deploy` job, and fails unless it succeeds. An interruption leaves it running.
 pub(crate) async fn pre_deploy(cluster: &Cluster, execution: Execution) -> Result<()> {
+    claim::before_change()?;
     history::note(execution.note());
     let follower = Follower::new(execution);
     let outcome = follower.wait(cluster, Streams::Stderr).await?;

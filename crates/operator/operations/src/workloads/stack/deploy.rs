@@ -126,7 +126,7 @@ impl Deployment {
             true => logins(&context)?,
             false => BTreeMap::new(),
         };
-        crate::access::claim::complete(&context, None)?;
+        crate::access::claim::complete(&context)?;
         credentials::label(&context, &mut stack.desired.services, &logins, !self.plan);
         let account = Account::default();
         let work = self.in_swarm(&context, stack, &logins, &account, &mut report);
