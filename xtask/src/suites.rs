@@ -238,7 +238,7 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["crates/operator/seeds", "crates/operator/operations/src/access/keys", "appliance/src/peers",
             "appliance/tests/access/keys.rs"]),
-    suite("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock and removals", &[
+    suite("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock, removals, and a model of joining and leaving", &[
         all("appliance access").only("team::"),
         all("tests rollout").only("team::"),
     ])
