@@ -161,6 +161,8 @@ async fn rounds(
     let clock = crate::time_sync::start(paths.clone());
     let heartbeat = crate::failover::watch_heartbeat(paths);
     let interfaces = crate::interfaces::start(paths.clone());
+    let certificates = crate::https::certificates::start(paths.clone());
+    crate::https::ipv6::start(paths.clone());
     let tunnels = crate::wireguard::start(paths.clone());
     loop {
         let for_this = paths.clone();
@@ -196,6 +198,7 @@ async fn rounds(
             status.notices.extend_from_slice(&layers);
             status.notices.extend_from_slice(&backups);
             status.notices.extend_from_slice(&disks);
+            status.notices.extend(certificates.borrow().clone());
             status.notices.extend(guard.map(str::to_owned));
             let network = interfaces.borrow().clone();
             status.notices.extend(network.notices);

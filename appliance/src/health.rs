@@ -1,6 +1,7 @@
 //! The HTTP health check of a cloud's load balancer (hive-health.service).
 //!
-//! It succeeds while this node is an active member of the swarm and is not shutting down.
+//! It succeeds while this node is an active member of the swarm and is not shutting down, and while its HTTPS
+//! proxy, if it has one, takes connections.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -13,6 +14,7 @@ use futures_util::{StreamExt as _, stream};
 use hive_inventory::cloud::{ETC_PLATFORM, GCE_BALANCER_SET, HEALTH_PORT, Platform};
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::Member;
+use hive_repository::https;
 use hive_system::Program;
 use hive_upgrade::protocol::HANDOVER;
 use hive_upgrade::swarm::{self, Availability, Swarm};
@@ -128,6 +130,19 @@ async fn work(paths: &Paths) -> Result<()> {
             sleep(POLL).await;
         }
     };
+    let lacks_proxy = Cell::new(false);
+    let follow_proxy = async {
+        loop {
+            let socket = paths.docker.clone();
+            // A slow Docker does not stop the proxy, so the last result stays valid.
+            if is_checked(paths)
+                && let Ok(Ok(result)) = spawn_blocking(move || https::is_unavailable(&socket)).await
+            {
+                lacks_proxy.set(result);
+            }
+            sleep(POLL).await;
+        }
+    };
     let handover = paths.root().join(HANDOVER.trim_start_matches('/'));
     let failure = || {
         drop(fs::write(paths.run(CHECKED), "\n"));
@@ -135,8 +150,10 @@ async fn work(paths: &Paths) -> Result<()> {
             Some("shutting down")
         } else if !is_member.get() {
             Some("not in the swarm")
+        } else if is_drained.get() || handover.exists() {
+            Some("drained")
         } else {
-            (is_drained.get() || handover.exists()).then_some("drained")
+            lacks_proxy.get().then_some("hive-proxy is not serving")
         }
     };
     let connections = stream::repeat(()).then(|()| listener.accept());
@@ -150,6 +167,7 @@ async fn work(paths: &Paths) -> Result<()> {
         respond,
         follow_availability,
         follow_docker,
+        follow_proxy,
         follow_addresses(paths)
     );
     Ok(())

@@ -31,6 +31,7 @@ pub mod guard;
 pub mod handover;
 pub mod health;
 mod host_ports;
+mod https;
 mod image_cleanup;
 mod interfaces;
 pub mod layers;

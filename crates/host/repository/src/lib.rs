@@ -13,6 +13,7 @@ mod error;
 mod files;
 mod firewall;
 mod host;
+pub mod https;
 pub mod logs;
 mod machine;
 mod metrics;

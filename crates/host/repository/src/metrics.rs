@@ -8,6 +8,7 @@ use hive_inventory::usage::HostUsage;
 use hive_inventory::volumes::VolumesReport;
 
 use crate::host::{Host, short_name};
+use crate::https::Certificate;
 use crate::machine::{Machine, max_image_age};
 use crate::report::Stage;
 
@@ -68,6 +69,8 @@ metrics! {
     IMAGE_AGE "hive_image_age_seconds" ["host"] "Age of the newest package in the host image";
     IMAGE_OUTDATED "hive_image_outdated" ["host"] "Whether that age exceeds max_image_age_days";
     CERTIFICATE_EXPIRY "hive_certificate_expiry_seconds" ["host", "certificate"] "Time until the certificate expires";
+    HTTPS_EXPIRY "hive_https_certificate_expiry_seconds" ["domain", "host"] "Time until the certificate of the HTTPS proxy expires";
+    HTTPS_PROBLEM "hive_https_certificate_problem" ["domain", "host"] "Whether that certificate is missing, overdue or about to expire";
     LOG_ERRORS "hive_log_errors" ["service"] "Log lines that matched monitor_error in the last 8 hours";
 }
 
@@ -91,24 +94,32 @@ impl Metric {
     }
 }
 
-/// Values by metric and the values of its labels.
 #[derive(Default)]
-pub struct Samples(BTreeMap<Metric, BTreeMap<Vec<String>, f64>>);
+pub struct Samples {
+    /// By metric and the values of its labels.
+    values: BTreeMap<Metric, BTreeMap<Vec<String>, f64>>,
+    /// The problem of each domain's certificate. The CA's errors vary too much to be a label.
+    pub certificate_problems: BTreeMap<String, String>,
+}
 
 impl Samples {
     fn at(&mut self, metric: Metric, values: &[&str]) -> &mut f64 {
         let labels = values.iter().map(|&value| value.to_owned()).collect();
-        self.0.entry(metric).or_default().entry(labels).or_default()
+        self.values
+            .entry(metric)
+            .or_default()
+            .entry(labels)
+            .or_default()
     }
 
     pub fn of(&self, metric: &Metric) -> impl Iterator<Item = (&Vec<String>, f64)> {
-        let samples = self.0.get(metric).into_iter().flatten();
+        let samples = self.values.get(metric).into_iter().flatten();
         samples.map(|(labels, value)| (labels, *value))
     }
 
     /// The names and labels of all samples.
     pub fn series(&self) -> BTreeSet<String> {
-        let all = self.0.iter();
+        let all = self.values.iter();
         all.flat_map(|(metric, samples)| samples.keys().map(|labels| metric.series(labels)))
             .collect()
     }
@@ -128,6 +139,18 @@ impl Samples {
         }
         for (name, expiry) in &machine.certificates {
             *self.at(CERTIFICATE_EXPIRY, &[host, name]) = (expiry - now.as_second()) as f64;
+        }
+    }
+
+    fn add_certificate(&mut self, host: &str, certificate: &Certificate, now: jiff::Timestamp) {
+        let name = &certificate.name;
+        if let Some(expires) = certificate.expires {
+            *self.at(HTTPS_EXPIRY, &[name, host]) = (expires.as_second() - now.as_second()) as f64;
+        }
+        *self.at(HTTPS_PROBLEM, &[name, host]) = certificate.problem.is_some().into();
+        if certificate.problem.is_some() {
+            self.certificate_problems
+                .insert(name.clone(), certificate.to_string());
         }
     }
 
@@ -179,7 +202,7 @@ impl Samples {
 
     fn render(&self) -> String {
         let mut text = String::new();
-        for (metric @ Metric { name, help, .. }, samples) in &self.0 {
+        for (metric @ Metric { name, help, .. }, samples) in &self.values {
             text += &format!("# HELP {name} {help}.\n# TYPE {name} gauge\n");
             for (labels, value) in samples {
                 text += &format!("{} {value}\n", metric.series(labels));
@@ -248,6 +271,9 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         if let Some(usage) = &report.usage {
             samples.add_usage(host, usage);
         }
+        for certificate in &report.certificates {
+            samples.add_certificate(host, certificate, now);
+        }
         for (name, found) in &report.volume_findings {
             *samples.at(DISK_FAILURES, &[name, host]) = found.disk_failures as f64;
             *samples.at(DIVERGED, &[name, host]) = found.diverged.len() as f64;
@@ -290,6 +316,27 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
 mod tests {
     use super::*;
     use crate::alerts::rules::evaluate;
+
+    #[test]
+    fn a_missing_certificate_raises_one_alert_with_the_error_of_the_ca() {
+        let status = "domain a.example.com\nerror {\"identifier\":\"a.example.com\",\"error\":\"HTTP 429\"}\n";
+        let now = jiff::Timestamp::UNIX_EPOCH;
+        let mut samples = Samples::default();
+        for host in ["h0", "h1"] {
+            samples.add_certificate(host, &crate::https::assess(status, now)[0], now);
+        }
+        let problems = evaluate(&samples);
+        assert_eq!(
+            Vec::from_iter(problems.keys()),
+            ["HiveHttpsCertificateProblem a.example.com"]
+        );
+        let summary = &problems["HiveHttpsCertificateProblem a.example.com"].summary;
+        assert!(
+            summary.starts_with("a.example.com has no certificate")
+                && summary.ends_with("HTTP 429")
+        );
+        assert!(!samples.render().contains("429"));
+    }
 
     #[test]
     fn kills_are_counted_and_raise_an_alert_for_an_hour() {

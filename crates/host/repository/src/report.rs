@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Result, fail};
 use crate::host::{DOCKER_SOCKET, Host, is_repository, short_name};
 use crate::machine::Machine;
-use crate::{agent, backup, files, logs};
+use crate::{agent, backup, files, https, logs};
 
 /// A manager without quorum blocks requests for much longer.
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(8);
@@ -49,6 +49,8 @@ pub struct Report {
     pub jobs: Option<Vec<jobs::Overview>>,
     /// `None` without a recent measurement.
     pub usage: Option<HostUsage>,
+    /// Those of the host's HTTPS proxy.
+    pub certificates: Vec<https::Certificate>,
 }
 
 /// A running container of a service.
@@ -84,6 +86,9 @@ impl Report {
                     jobs::overview(&Engine(host.path(DOCKER_SOCKET)), jiff::Timestamp::now()).ok();
             }
             report.images = images(host).ok();
+            report.certificates =
+                https::certificates(&host.path(DOCKER_SOCKET), jiff::Timestamp::now())
+                    .unwrap_or_default();
             let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
             report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
             report.failover = report.services.as_ref().and_then(|_| failover(host));

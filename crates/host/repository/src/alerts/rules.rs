@@ -59,6 +59,7 @@ const RULES: &[Rule] = rules! {
     HiveUpgradeRolledBack ROLLED_BACK Is(1.0), Some("host"), "the upgrade of {} was rolled back";
     HiveImageOutdated IMAGE_OUTDATED Is(1.0), None, "a host image is due for an update";
     HiveCertificateExpiring CERTIFICATE_EXPIRY Below(30.0 * 24.0 * HOUR), Some("certificate"), "a {} certificate expires within 30 days";
+    HiveHttpsCertificateProblem HTTPS_PROBLEM Is(1.0), Some("domain"), "the certificate of {} is missing, overdue or about to expire";
 };
 
 /// A condition that holds now.
@@ -102,6 +103,11 @@ pub fn evaluate(samples: &Samples) -> BTreeMap<String, Problem> {
             && let Some(problem) = problems.get_mut(&format!("HiveServiceCannotFailOver {service}"))
         {
             problem.summary += &format!("; {host}: {}", cause.replace('_', " "));
+        }
+    }
+    for (domain, description) in &samples.certificate_problems {
+        if let Some(problem) = problems.get_mut(&format!("HiveHttpsCertificateProblem {domain}")) {
+            problem.summary.clone_from(description);
         }
     }
     problems

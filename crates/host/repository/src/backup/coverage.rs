@@ -93,6 +93,8 @@ fn without_script(
             covered.extend(mounts.into_iter().map(|mount| mount.source));
         }
     }
+    // It holds only copies of what the issuer of the HTTPS proxy has.
+    all.remove("hive_proxy_cache");
     &all - &covered
 }
 

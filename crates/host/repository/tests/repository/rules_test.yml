@@ -48,6 +48,8 @@ tests:
       - {series: 'hive_upgrade_rolled_back{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_image_outdated{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_image_outdated{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_https_certificate_problem{job="j", instance="1", domain="a", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_https_certificate_problem{job="j", instance="2", domain="a", host="b"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="1", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
       - {series: 'hive_certificate_expiry_seconds{job="j", instance="2", certificate="host"}', values: 2592000+0x4 2591999+0x4 2592000+0x4}
       - {series: 'hive_container_kills{job="j", instance="1", service="a", host="a", cause="memory"}', values: _x5 1+0x4 stale}
@@ -139,5 +141,8 @@ tests:
       - {alertname: HiveCertificateExpiring, eval_time: 6m}
       - {alertname: HiveCertificateExpiring, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, certificate: host}, exp_annotations: {summary: 'a host certificate expires within 30 days'}}]}
       - {alertname: HiveCertificateExpiring, eval_time: 13m}
+      - {alertname: HiveHttpsCertificateProblem, eval_time: 6m}
+      - {alertname: HiveHttpsCertificateProblem, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, domain: a}, exp_annotations: {summary: 'the certificate of a is missing, overdue or about to expire'}}]}
+      - {alertname: HiveHttpsCertificateProblem, eval_time: 13m}
       - {alertname: HiveMetricsAbsent, eval_time: 13m}
       - {alertname: HiveMetricsAbsent, eval_time: 25m, exp_alerts: [{exp_annotations: {summary: no host serves metrics}}]}
