@@ -94,6 +94,8 @@ pub enum Command {
     Keys(commands::keys::Keys),
     /// Show which hosts hold virtual IPs and HIVE_MARK labels
     Vips(commands::vips::Vips),
+    /// Print the generated configuration of the HTTPS proxy
+    Caddyfile(commands::caddyfile::Caddyfile),
     /// List or revert the changes of addon roles to /etc
     #[command(subcommand)]
     Addons(commands::addons::Addons),

@@ -54,6 +54,7 @@ fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode>
         Command::Support(support) => support.run(&global),
         Command::Reboot(reboot) => reboot.run(&global),
         Command::Retire(retire) => retire.run(&global),
+        Command::Caddyfile(caddyfile) => caddyfile.run(&global),
         Command::Vips(vips) => vips.run(&global),
         Command::Addons(addons) => addons.run(&global),
         Command::Proxy => proxy::run(&global),

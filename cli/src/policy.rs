@@ -57,9 +57,10 @@ impl Subcommand {
                 "secret list" | "operators list" | "alerts rules" | "stack config"
                 | "backup recover",
             ) => Need::Nothing,
-            ("bake" | "bundle" | "inventory" | "set" | "get" | "unset" | "list", _) => {
-                Need::PublicState
-            }
+            (
+                "bake" | "bundle" | "caddyfile" | "inventory" | "set" | "get" | "unset" | "list",
+                _,
+            ) => Need::PublicState,
             (
                 _,
                 "status" | "ps" | "top" | "logs" | "ui" | "vips" | "volumes" | "history"

@@ -216,6 +216,10 @@ pub(crate) fn container_images(
     Ok(relock.lock)
 }
 
+fn backports_suite(image: &ImageSettings) -> String {
+    format!("{}-backports", image.suite)
+}
+
 fn left_out(packages: &[String], next: &str) -> String {
     format!(
         "hive.lock predates the packages {}, so features that need them are unavailable; {next}",
@@ -283,8 +287,24 @@ impl<'a> Relock<'a> {
             .into_iter()
             .cloned()
             .collect();
-        let resolver = self.resolver(&wanted.image, &wanted.debs)?;
-        let packages = resolver.resolve(&wanted.request, &keep)?;
+        let mut backports = wanted.backports;
+        if !backports.is_empty()
+            && let Err(error) = self.resolver_with(&wanted.image, &wanted.debs, true)
+        {
+            // A mirror that is merely unreachable must not move the packages back.
+            if !crate::lock::apt::lacks_backports(&error) {
+                return Err(error);
+            }
+            self.progress.warn(&format!(
+                "the mirror has no suite {}, so {} gets an older {}; add that suite to the mirror, and run `hive lock --update {2}`",
+                backports_suite(&wanted.image),
+                wanted.set.name,
+                backports.join(" ")
+            ));
+            backports = &[];
+        }
+        let resolver = self.resolver_with(&wanted.image, &wanted.debs, !backports.is_empty())?;
+        let packages = resolver.resolve_with_backports(&wanted.request, &keep, backports)?;
         for release in resolver.releases()? {
             self.lock
                 .archives
@@ -297,7 +317,20 @@ impl<'a> Relock<'a> {
 
     /// The private apt root for these archives, updated once.
     pub fn resolver(&mut self, image: &ImageSettings, debs: &[String]) -> Result<&Resolver> {
-        let archives = archives(&self.request.site, image)?;
+        self.resolver_with(image, debs, false)
+    }
+
+    fn resolver_with(
+        &mut self,
+        image: &ImageSettings,
+        debs: &[String],
+        backports: bool,
+    ) -> Result<&Resolver> {
+        let mut archives = archives(&self.request.site, image)?;
+        // Backports are in the pool of Debian's own archive, which comes first.
+        if let Some(debian) = archives.first_mut().filter(|_| backports) {
+            debian.suites.push(backports_suite(image));
+        }
         let snapshots = crate::lock::archive::snapshots(image);
         let key = format!("{archives:?} {snapshots:?} {debs:?}");
         let at = match self.resolvers.iter().position(|(k, _)| *k == key) {

@@ -16,6 +16,9 @@ use crate::{recipe, tools};
 /// What builds kernel modules, beside their source and the kernel's headers.
 const MODULE_BUILDERS: [&str; 5] = ["dkms", "gcc", "make", "binutils", "kmod"];
 
+/// The image of the HTTPS proxy. Debian 13 has Caddy 2.6, and Debian 12 has no backport of it.
+const HTTPS_PROXY: &str = "hive-proxy";
+
 /// A set, and how it is resolved.
 #[derive(Debug)]
 pub(super) struct Wanted {
@@ -27,6 +30,8 @@ pub(super) struct Wanted {
     pub image: ImageSettings,
     /// Package files that apt may take beside the archives, relative to the site.
     pub debs: Vec<String>,
+    /// Packages that come from Debian's backports whenever they are not kept at their locked version.
+    pub backports: &'static [&'static str],
 }
 
 impl Wanted {
@@ -137,6 +142,7 @@ fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
             ..ImageSettings::default()
         },
         debs: Vec::new(),
+        backports: &[],
     }
 }
 
@@ -177,6 +183,10 @@ pub(super) fn container(request: &BakeRequest, spec: &crate::oci::ImageSpec) -> 
     let mut wanted = of_stage(request, "", names, &[])?;
     wanted.set.name = crate::oci::set_name(&request.stage, &spec.name);
     wanted.request.essential = true;
+    // The request stays the same, so that a lock with the release's own Caddy remains valid.
+    if spec.name == HTTPS_PROXY && request.image.suite == "trixie" {
+        wanted.backports = &["caddy"];
+    }
     Ok(wanted)
 }
 
@@ -226,6 +236,7 @@ fn of_stage(
             .chain(&request.drbd.debs)
             .cloned()
             .collect(),
+        backports: &[],
     })
 }
 

@@ -181,6 +181,11 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
     ))
 }
 
+/// Whether an error of [`update_error`] means that the mirror responded, and has no backports.
+pub(crate) fn lacks_backports(error: &anyhow::Error) -> bool {
+    format!("{error:#}").contains("-backports Release' does not have")
+}
+
 /// What is said when packages don't go together, or don't exist.
 pub(super) fn resolve_error(failure: Failure, archives: &[Archive]) -> anyhow::Error {
     let said = failure.to_string();

@@ -9,7 +9,10 @@ use hive_system::Program;
 
 use super::resolve::{Request, Resolver, kept};
 use super::{Lock, LockedSet, apt, archive};
+use crate::bake::BakeRequest;
 use crate::cache::Cache;
+use crate::oci;
+use crate::progress::Silent;
 
 /// An expired snapshot without `-updates`. `server` needs the `client` of its own version.
 const SNAPSHOT: &str = r#"
@@ -124,6 +127,85 @@ fn a_snapshot_resolves_and_an_update_moves_the_whole_source_package() {
         .collect();
     versions.sort();
     assert_eq!(versions, ["client=2", "other=1", "server=2"]);
+}
+
+/// Adds a suite to a mirror. Its arguments are the suite, the version of its packages, and further fields of its Release.
+const PROXY_MIRROR: &str = r#"
+set -e
+export GNUPGHOME="$PWD/gpg"
+trap 'gpgconf --kill gpg-agent' EXIT
+if mkdir -m 700 gpg; then
+    gpg -q --batch --passphrase '' --quick-gen-key test ed25519 sign never
+    gpg --export >key.gpg
+fi
+mkdir -p dists/$0/main/binary-amd64
+cd dists/$0
+index=main/binary-amd64/Packages
+for name in caddy mawk; do
+    printf 'Package: %s\nVersion: %s\nEssential: yes\nArchitecture: amd64\nFilename: pool/%s_%s_amd64.deb\nSize: 1\nSHA256: %.64s\n\n' \
+        $name $1 $name $1 "$(echo $name$1 | sha256sum)"
+done >$index
+printf 'Codename: %s\n%bDate: %s\nSHA256:\n %.64s %s %s\n' $0 "$2" "$(date -Ru)" "$(sha256sum $index)" "$(stat -c %s $index)" $index |
+    gpg --clearsign >InRelease
+"#;
+
+#[test]
+fn only_the_proxy_gets_a_backport_and_only_when_its_caddy_is_updated() {
+    if let Some(reason) = hive_testkit::missing(&["apt-get", "gpg"]) {
+        return hive_testkit::skip(reason);
+    }
+    let site = tempfile::tempdir().unwrap();
+    let publish = |arguments: [&str; 3]| {
+        let script = Program::new("sh")
+            .args(["-c", PROXY_MIRROR])
+            .args(arguments);
+        script.dir(site.path()).output().unwrap();
+    };
+    let mirror = Mirror {
+        url: &format!("file://{}", site.path().display()),
+        check_valid_until: true,
+        updates: false,
+    };
+    let request = BakeRequest {
+        site: site.path().into(),
+        name: "test".into(),
+        stage: "private".into(),
+        image: ImageSettings {
+            mirror: Some(mirror.to_string()),
+            keyring: Some("key.gpg".into()),
+            ..ImageSettings::default()
+        },
+        drbd: Default::default(),
+        settings: Default::default(),
+        keys: None,
+        out: site.path().into(),
+        formats: Vec::new(),
+        locked: false,
+        offline: false,
+    };
+    let cache = Cache::open(Some(&site.path().join("cache"))).unwrap();
+    let specs = ["hive-proxy", "web"].map(|name| oci::ImageSpec::new(name, vec!["caddy".into()]));
+    let versions = |update: Option<&[String]>| {
+        let lock = oci::lock(&request, &specs, &cache, update, &Silent).unwrap();
+        let sets = specs
+            .iter()
+            .map(|spec| lock.set(&oci::set_name("private", &spec.name)));
+        Vec::from_iter(sets.flatten().map(|package| package.version.clone())).join(" ")
+    };
+    publish(["trixie", "2.6.2", ""]);
+    assert_eq!(versions(None), "2.6.2 2.6.2 2.6.2 2.6.2");
+    publish([
+        "trixie-backports",
+        "2.11~bpo13",
+        "NotAutomatic: yes\\nButAutomaticUpgrades: yes\\n",
+    ]);
+    assert_eq!(versions(None), "2.6.2 2.6.2 2.6.2 2.6.2");
+    assert_eq!(versions(Some(&["mawk".into()])), "2.6.2 2.6.2 2.6.2 2.6.2");
+    assert_eq!(
+        versions(Some(&["caddy".into()])),
+        "2.11~bpo13 2.6.2 2.6.2 2.6.2"
+    );
+    assert_eq!(versions(Some(&[])), "2.11~bpo13 2.6.2 2.6.2 2.6.2");
 }
 
 #[test]

@@ -195,8 +195,21 @@ impl Resolver {
     /// # Errors
     /// A package does not exist, or the set can't be installed together.
     pub fn resolve(&self, request: &Request, keep: &[LockedPackage]) -> Result<Vec<LockedPackage>> {
+        self.resolve_with_backports(request, keep, &[])
+    }
+
+    /// Like [`Self::resolve`], but prefers the backports of the named packages, unless they are kept.
+    pub(crate) fn resolve_with_backports(
+        &self,
+        request: &Request,
+        keep: &[LockedPackage],
+        backports: &[&str],
+    ) -> Result<Vec<LockedPackage>> {
         let _turn = apt::turn(&self.root)?;
-        let pins = pins(&self.local_names, keep);
+        let mut pins = pins(&self.local_names, keep);
+        for name in backports {
+            pins += &format!("Package: {name}\nPin: release n=*-backports\nPin-Priority: 990\n\n");
+        }
         let preferences = self.root.join("preferences");
         fs::write(&preferences, pins)
             .with_context(|| format!("writing {}", preferences.display()))?;

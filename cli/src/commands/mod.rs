@@ -13,6 +13,7 @@ pub mod build_networks;
 pub mod build_volumes;
 pub mod bundle;
 pub mod cache;
+pub mod caddyfile;
 pub mod check;
 pub mod completion;
 pub mod cp;

@@ -1,4 +1,4 @@
-"""Records each visit in PostgreSQL, and greets the client by its address."""
+"""Records each visit in PostgreSQL, and greets the client by its address. /ping needs no database."""
 
 import signal
 import sys
@@ -25,6 +25,10 @@ def commit(statement: str, *values: str) -> int:
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
+        if self.path == "/ping":
+            self.send_response(204)
+            self.end_headers()
+            return
         client = self.headers.get("X-Forwarded-For", self.client_address[0])
         try:
             visit = commit("INSERT INTO visits (client) VALUES (%s)", client)

@@ -1,5 +1,6 @@
-"""Runs a script under requests that are never retried, and fails if one does: load.py ADDRESS CLIENTS SCRIPT."""
+"""Runs a script under requests that are never retried, and fails if one does: load.py ADDRESSES CLIENTS SCRIPT."""
 
+import contextlib
 import http.client
 import socket
 import ssl
@@ -8,16 +9,25 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-ADDRESS, CLIENTS, SCRIPT = sys.argv[1:]
+ADDRESSES, CLIENTS, SCRIPT = sys.argv[1:]
 HOST = "www.example.com"
 TLS = ssl.create_default_context(cafile="root.pem")
 done = threading.Event()
 
 
+def open_socket():
+    """Like a browser, tries the next address of a name if one refuses the connection."""
+    *others, last = ADDRESSES.split(",")
+    for address in others:
+        with contextlib.suppress(ConnectionRefusedError):
+            return socket.create_connection((address, 443), 60)
+    return socket.create_connection((last, 443), 60)
+
+
 def connect():
     connection = http.client.HTTPConnection(HOST)
     connection.auto_open = False
-    connection.sock = TLS.wrap_socket(socket.create_connection((ADDRESS, 443), 60), server_hostname=HOST)
+    connection.sock = TLS.wrap_socket(open_socket(), server_hostname=HOST)
     return connection
 
 
@@ -37,7 +47,7 @@ def requests(kind):
     kept = connect() if kind == "kept" else None
     while True:
         connection = kept or connect()
-        # Caddy does not repeat a POST request.
+        # Nothing repeats a POST request.
         connection.request("POST", f"/{kind}", "data")
         response = connection.getresponse()
         assert response.status == 200, f"{kind}: {response.status}"

@@ -43,8 +43,10 @@ pub fn check(service: &DesiredService, stage: &Stage) -> Result<Vec<String>, Str
     }
     for port in ports {
         // Unless the gateway bridge has IPv6, such connections go to a proxy on the host.
-        let is_proxied =
-            port.publish_mode == Some(PublishMode::HOST) && stage.internal_cidr_v6.is_none();
+        // The HTTPS proxy has such ports without the operator's asking, so its guide covers this.
+        let is_proxied = port.publish_mode == Some(PublishMode::HOST)
+            && stage.internal_cidr_v6.is_none()
+            && name != hive_site::service::https::SERVICE;
         let (number, path) = match (is_on_host, is_proxied) {
             (true, _) => (port.target_port, "on the host network"),
             (false, true) => (port.published_port, "over IPv6"),

@@ -1,3 +1,3 @@
-# Local VMs get their certificates from the proxy's own CA.
+# Local VMs get their certificates from the issuer's own CA.
 site_domain: www.https.example
 hive_https: {address: 192.168.81.100}

@@ -13,3 +13,11 @@ page() {
 
 # visit HOST: prints the number of a new visit.
 visit() { page "$1" | sed -n 's/.*This is visit \([0-9]*\)\./\1/p' | grep .; }
+
+# holder: prints the host that has the site's address.
+holder() {
+    for host in $HIVE_TEST_HOSTS; do
+        if hive ssh -t "$host" -- ip -o address </dev/null | grep -qF " $address/"; then echo "$host"; return; fi
+    done
+    return 1
+}

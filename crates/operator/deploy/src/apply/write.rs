@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bollard::models::{ConfigSpec, SecretSpec, ServiceSpec, VolumeCreateRequest};
+use bollard::models::{ConfigSpec, SecretSpec, ServiceSpec, Task, TaskState, VolumeCreateRequest};
 use bollard::query_parameters::{InspectNetworkOptions, UpdateServiceOptions};
 
 use super::{Cause, Inputs, Outcome};
@@ -92,7 +92,10 @@ async fn service<M: Managers>(
     let image = spec.task_template.as_ref();
     let image = image.and_then(|task| task.container_spec.as_ref()?.image.as_deref());
     let credentials = logins::for_image(inputs.credentials, image.unwrap_or_default());
-    let warnings = if let Action::Create { .. } = step.action {
+    if let Action::Recreate { .. } = step.action {
+        remove_service_and_wait(swarm, &step.target.id, doing).await?;
+    }
+    let warnings = if let Action::Create { .. } | Action::Recreate { .. } = step.action {
         let ask = swarm.ask(doing, |docker| {
             let (spec, credentials) = (spec.clone(), credentials.cloned());
             async move { docker.create_service(spec, credentials).await }
@@ -114,6 +117,31 @@ async fn service<M: Managers>(
     Ok(Outcome::Done {
         warnings: warnings.unwrap_or_default(),
     })
+}
+
+/// Removes a service, and waits until its tasks have released their ports and volumes.
+async fn remove_service_and_wait<M: Managers>(
+    swarm: &mut Swarm<M>,
+    id: &str,
+    doing: &str,
+) -> Result<(), Cause> {
+    let start = Instant::now();
+    swarm
+        .ask(doing, |d| async move { d.delete_service(id).await })
+        .await?;
+    while start.elapsed() < LAST_TASKS {
+        let tasks = swarm.ask(doing, |d| async move { d.list_tasks(None).await });
+        let is_running = |task: &Task| {
+            let state = task.status.as_ref().and_then(|status| status.state);
+            task.service_id.as_deref() == Some(id) && state == Some(TaskState::RUNNING)
+        };
+        // The successor is created even if the tasks cannot be listed.
+        if !tasks.await.is_ok_and(|tasks| tasks.iter().any(is_running)) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+    Ok(())
 }
 
 /// The specification that a step writes to its service. Its secrets and configs must exist.

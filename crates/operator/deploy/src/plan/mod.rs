@@ -213,7 +213,12 @@ impl Plan {
         let steps = self.steps.iter();
         steps
             .filter(|step| step.kind == Kind::Service)
-            .filter(|step| matches!(step.action, Action::Create { .. } | Action::Update { .. }))
+            .filter(|step| {
+                matches!(
+                    step.action,
+                    Action::Create { .. } | Action::Update { .. } | Action::Recreate { .. }
+                )
+            })
             .map(|step| step.name.clone())
             .collect()
     }
@@ -235,6 +240,11 @@ impl Action {
 }
 
 impl Step {
+    /// The specification that the step gives a service, if it writes one.
+    pub fn spec(&self) -> Option<&ServiceSpec> {
+        self.target.spec.as_deref()
+    }
+
     fn new(kind: Kind, name: &str, action: Action) -> Self {
         Self {
             kind,

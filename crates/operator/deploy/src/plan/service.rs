@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{EndpointPortConfigPublishModeEnum, ServiceSpec, TaskSpecContainerSpec};
+use hive_site::service::https;
 
 use super::image::{Images, settle};
 use super::material::granted;
@@ -42,7 +43,9 @@ pub fn steps(
             {
                 Some((why, way_out)) => {
                     let changes = match step.action {
-                        Action::Create { changes } | Action::Update { changes, .. } => changes,
+                        Action::Create { changes }
+                        | Action::Update { changes, .. }
+                        | Action::Recreate { changes } => changes,
                         _ => Vec::new(),
                     };
                     let blocked = Action::Blocked {
@@ -55,6 +58,13 @@ pub fn steps(
                 None => step,
             },
         );
+    }
+    // The proxy that is replaced holds the volume of the issuer, and the site is down until both run.
+    if steps
+        .iter()
+        .any(|step| matches!(step.action, Action::Recreate { .. }))
+    {
+        steps.sort_by_key(|step| (step.name != https::SERVICE, step.name != https::ISSUER));
     }
     for (name, found) in &actual.services {
         let wanted = defined.contains(name.as_str());
@@ -140,6 +150,10 @@ pub fn change(
     }
     let old = shape::service(&found.spec, names);
     let mut changes = differences(&old, &shape::service(&spec, names));
+    if mode(&found.spec) != mode(&spec) && is_built_in(&found.spec) {
+        let step = Step::new(Kind::Service, &service.name, Action::Recreate { changes });
+        return step.with(spec).at(&found.id, found.version);
+    }
     for change in &mut changes {
         if let (None, Some(new)) = (&change.old, &mut change.new)
             && defaults.contains(&change.path.as_str())
@@ -203,6 +217,7 @@ fn obstacle(
     }
     if let Some(found) = found
         && mode(&found.spec) != mode(&service.spec)
+        && !is_built_in(&found.spec)
     {
         let (old, new) = (mode(&found.spec), mode(&service.spec));
         let name = &service.name;
@@ -212,6 +227,12 @@ fn obstacle(
         ));
     }
     None
+}
+
+/// Whether it is the HTTPS proxy. hive chooses its mode, so hive also recreates it when that changes.
+fn is_built_in(spec: &ServiceSpec) -> bool {
+    let mut labels = spec.labels.iter();
+    labels.any(|labels| labels.contains_key(https::CADDYFILE_LABEL))
 }
 
 fn names(desired: &Desired) -> BTreeSet<&str> {

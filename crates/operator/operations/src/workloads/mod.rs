@@ -3,6 +3,7 @@
 pub mod cluster;
 pub mod deployment;
 pub mod desired;
+pub mod https;
 pub mod images;
 pub mod jobs;
 pub mod rebalance;

@@ -23,6 +23,7 @@ service:
   ports: [string or list of string/port, "Published ports, such as 8080:80 or 53:53/udp"]
   domain: [string or list of string, "Names to serve over HTTPS, each with an optional path, such as example.com/api"]
   http_port: [integer, "The container's port for `domain`; default 80"]
+  http_protocol: ["'http1' or 'http1-keepalive' or 'h2c'", "How the proxy connects to `http_port`; `h2c` is for gRPC"]
   caddy: [string, "Caddy directives for the requests to `domain`"]
   endpoint_mode: [string, "Service discovery, `vip` or `dnsrr`"]
   networks: [string or list of string/attachment, Networks to join]

@@ -67,6 +67,7 @@ const OTHERS: &[&str] = &[
     "caddy",
     "domain",
     "http_port",
+    "http_protocol",
     "jobs",
     "ports",
     "pre_deploy",
@@ -242,8 +243,12 @@ pub(crate) fn read(
         validate::sysctls(&entry.node, report);
     }
     let needs = jobs::read(&fields, name, &mut service.labels, report);
-    let routes = routes::read(&fields, &mut service, report);
-    service.image = image?;
+    let has_image = image.is_some();
+    service.image = image.unwrap_or(service.image);
+    let routes = routes::read(&fields, &mut service, &ports, report);
+    if !has_image {
+        return None;
+    }
     if standalone {
         standalone::complete(&mut service);
     }

@@ -36,7 +36,13 @@ pub(crate) fn judge(
             place_of(first.place)
         );
         let on_hosts = one.port.mode == PublishMode::Host && first.port.mode == PublishMode::Host;
-        if on_hosts {
+        if first.service == super::https::SERVICE && !on_hosts {
+            report.error(
+                one.place,
+                message,
+                "remove it from `ports`; the proxy reaches a service with a `domain` at its `http_port`",
+            );
+        } else if on_hosts {
             report.warn(
                 one.place,
                 message,

@@ -55,7 +55,7 @@ pub(crate) fn networks(
         let shared = known
             .networks
             .iter()
-            .filter(|name| **name != super::https::NETWORK);
+            .filter(|name| ![super::https::NETWORK, super::https::ISSUER_NETWORK].contains(name));
         names.extend(shared.map(|name| (*name).to_owned()));
         return (names, aliases);
     };

@@ -128,10 +128,7 @@ pub(crate) fn read(
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
 ) -> (Services, Kept, BTreeMap<String, (String, usize)>) {
-    let (proxy, adapted) = trees
-        .last()
-        .and_then(|tree| https::Proxy::read(tree, around, evaluate, report))
-        .unzip();
+    let (proxy, adapted) = https::Proxy::read(trees, around, evaluate, report).unzip();
     let mut all = Definitions::default();
     // The proxy comes first, so that a conflict with it is reported in the site's file.
     for tree in adapted

@@ -27,6 +27,9 @@ pub(super) fn report(error: &ScanError, file: usize, text: &str, report: &mut Re
         None if cause.contains("tab") && text.contains('\t') => {
             "indent this line and the next with spaces instead of tabs".into()
         }
+        None if cause.contains("anchor") || cause.contains("alias") => {
+            "put a value that starts with `*` or `&` in quotes, or define the anchor first".into()
+        }
         None => "check the colons, quotes and indentation here".into(),
     };
     report.error(place, format!("not valid YAML: {cause}"), help);

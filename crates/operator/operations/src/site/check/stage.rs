@@ -22,6 +22,7 @@ use crate::error::{CommandError, Result};
 use crate::hive_variables::Variables;
 use crate::phase_context::{Context, Options};
 use crate::site_folder::{self, SiteFolder};
+use crate::workloads::https;
 use crate::{baking, outside, repository, roles, service_names, zabbix};
 
 const DEPLOY: Phase = Phase::DeployServices;
@@ -173,11 +174,22 @@ impl Checker {
             return;
         };
         // Not everyone who edits the site has the key of its secrets.
-        if has_contents && let Err(error) = convert(Purpose::Look) {
-            for mut finding in self.describe(&error) {
-                finding.diagnostic.severity = hive_site::Severity::Warning;
-                self.findings.push(finding.stops(DEPLOY));
+        match has_contents.then(|| convert(Purpose::Look)) {
+            Some(Err(error)) => {
+                for mut finding in self.describe(&error) {
+                    finding.diagnostic.severity = hive_site::Severity::Warning;
+                    self.findings.push(finding.stops(DEPLOY));
+                }
             }
+            Some(Ok(complete)) => {
+                let warnings = self.run(
+                    Some(DEPLOY),
+                    https::checks::own_certificate(&complete.desired),
+                );
+                self.findings
+                    .extend(warnings.into_iter().flatten().map(Finding::warning));
+            }
+            None => {}
         }
         for service in &wanted.desired.services {
             let findings = match reachability::check(service, context.stage) {
@@ -343,6 +355,12 @@ impl Checker {
                     .help("run `hive lock`")
                     .at("hive.lock", 1),
             );
+        }
+        if let Some((message, advice)) =
+            lock.and_then(|lock| https::checks::old_caddy(&lock, context.stage))
+        {
+            self.findings
+                .push(Finding::warning(message).help(advice).at("hive.lock", 1));
         }
         // Planning reads all files of the image. Empty directories keep it from reading baked images.
         let scratch = tempfile::tempdir()?;

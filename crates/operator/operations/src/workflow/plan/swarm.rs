@@ -13,7 +13,7 @@ use crate::cluster::tasks::Running;
 use crate::cluster::{Cluster, session};
 use crate::deployment::connected::Connected;
 use crate::deployment::missing::{self, Needs};
-use crate::deployment::{local_data, missing_images, pulls, routes, waiting};
+use crate::deployment::{local_data, missing_images, pulls, waiting};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::mirrored::build::Mirrored;
@@ -21,6 +21,7 @@ use crate::mirrored::sets::{self, Inventory, Sets};
 use crate::pending::Pending;
 use crate::phase_context::Context;
 use crate::volumes::nfs;
+use crate::workloads::https::{Proxy, action};
 use crate::workloads::jobs;
 use crate::{repository, site_status};
 
@@ -71,8 +72,11 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             }
         }
         let services = add_services(plan, context, wanted, &actual, &images, options)?;
-        if routes::action(&services) == Some(&plan::Action::Unchanged) {
-            add_routes(plan, &routes::Proxy::find(&mut connected, &services).await?).await;
+        let touched = services.touched_services();
+        if action(&services, https::SERVICE) == Some(&plan::Action::Unchanged)
+            && !touched.iter().any(|name| name == https::ISSUER)
+        {
+            add_routes(plan, &Proxy::find(&mut connected, &services).await?).await;
         }
 
         let mut awaited = waiting::awaited(&services, &actual);
@@ -171,25 +175,21 @@ fn add_steps(
     Ok(steps)
 }
 
-/// Finds the routes that an interrupted deployment did not load.
-async fn add_routes(plan: &mut Plan, proxy: &routes::Proxy) {
-    let details = match proxy.compare().await {
-        Ok((hosts, warnings)) => {
-            plan.notes.extend(warnings);
-            Vec::from_iter(
-                hosts
-                    .iter()
-                    .map(|host| format!("its task on {host} has outdated routes")),
-            )
+/// Finds the routes that an interrupted deployment did not load, and the certificates to request again.
+async fn add_routes(plan: &mut Plan, proxy: &Proxy) {
+    let changes = match proxy.compare().await {
+        Ok(pending) => {
+            plan.notes.extend(pending.warnings);
+            pending.changes
         }
-        Err(error) => vec![format!(
-            "its routes were not compared: {}",
-            error.last_cause()
-        )],
+        Err(error) => {
+            let detail = format!("its routes were not compared: {}", error.last_cause());
+            [(https::SERVICE, vec![detail])].into()
+        }
     };
-    if !details.is_empty() {
+    for (service, details) in changes {
         plan.changes
-            .push(Change::new(Action::Update, Kind::Service, https::SERVICE).with(details));
+            .push(Change::new(Action::Update, Kind::Service, service).with(details));
     }
 }
 
@@ -294,7 +294,10 @@ fn add_services(
     {
         let (name, is_new) = (
             &step.name,
-            matches!(step.action, plan::Action::Create { .. }),
+            matches!(
+                step.action,
+                plan::Action::Create { .. } | plan::Action::Recreate { .. }
+            ),
         );
         let has_new_image = matches!(&step.action, plan::Action::Update { changes, .. } if changes.iter().any(|change| change.path == "image"));
         if is_new || has_new_image {

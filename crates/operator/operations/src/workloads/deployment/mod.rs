@@ -24,6 +24,5 @@ pub mod plan_text;
 pub mod pulls;
 pub mod reachability;
 pub mod reveal;
-pub(crate) mod routes;
 pub mod services;
 pub mod waiting;

@@ -7,6 +7,7 @@ use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::convergence::ServiceState;
 use hive_deploy::desired::DesiredService;
 use hive_deploy::plan::{self, Images, Kind, Plan, Request};
+use hive_site::service::https::{ISSUER, SERVICE};
 use serde::Serialize;
 
 use super::account::{Account, State};
@@ -14,12 +15,13 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, local_data, plan_text, pulls, routes};
+use super::{carrying_out, local_data, plan_text, pulls};
 use crate::cluster::{Cluster, session};
 use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::pending::Pending;
 use crate::phase_context::Context;
+use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
 use crate::{confirmation, output, repository};
 
@@ -117,9 +119,15 @@ async fn in_swarm(
     let start = Instant::now();
     let mut all = std::mem::take(&mut wanted.desired.services);
     crate::access::release::keep_tags(context, &mut connected.swarm, &mut all).await?;
-    let is_picked = |service: &&DesiredService| {
-        options.limit.is_empty() || options.limit.contains(&service.name)
-    };
+    let mut limit = options.limit.clone();
+    // The proxy does not start without the certificates of its issuer.
+    if !options.destroy
+        && limit.iter().any(|name| name == SERVICE)
+        && wanted.services.services.contains_key(ISSUER)
+    {
+        limit.push(ISSUER.into());
+    }
+    let is_picked = |service: &&DesiredService| limit.is_empty() || limit.contains(&service.name);
     let mut picked: Vec<&DesiredService> = all.iter().filter(is_picked).collect();
     let needs = Needs::of(&picked);
     let rebuilt = Pending::load(&context.private)?.deploy;
@@ -151,8 +159,8 @@ async fn in_swarm(
     let has_volumes = !options.destroy && needs.has_volumes(&wanted.desired);
     let actual = connected.actual(has_volumes).await?;
     let mut request = Request::services();
-    if !options.limit.is_empty() {
-        request = request.only(options.limit.iter().cloned());
+    if !limit.is_empty() {
+        request = request.only(limit.iter().cloned());
     }
     request = match options.destroy {
         true => request.removing(),
@@ -180,7 +188,14 @@ async fn in_swarm(
         needs.check_volumes(&wanted.services, &actual)?;
     }
     carrying_out::refuse_blocked(&plan)?;
-    routes::validate(&mut connected, &plan, &wanted.desired).await?;
+    if !options.destroy {
+        https::checks::refuse_shared_names(&plan, &actual)?;
+        if plan.touched_services().iter().any(|name| name == SERVICE) {
+            // The running proxy reports the warnings afterwards.
+            https::checks::own_certificate(&wanted.desired)?;
+        }
+        https::validate(&connected, &plan, &wanted.desired).await?;
+    }
     let inputs = Inputs {
         desired: &wanted.desired,
         images: &images,
@@ -220,9 +235,8 @@ async fn in_swarm(
     }
     let done = &mut report.steps;
     deployment.apply(&mut connected.swarm, done).await?;
-    let deployed = |name: &String| {
-        rebuilt.contains(name) && (options.limit.is_empty() || options.limit.contains(name))
-    };
+    let deployed =
+        |name: &String| rebuilt.contains(name) && (limit.is_empty() || limit.contains(name));
     Pending::update(&context.private, |pending| {
         pending.deploy.retain(|name| !deployed(name))
     })?;
@@ -231,7 +245,7 @@ async fn in_swarm(
         if !awaited.is_empty() {
             output::say("not waiting; `hive ps` shows progress");
         }
-        return routes::Proxy::find(&mut connected, &plan)
+        return https::Proxy::find(&mut connected, &plan)
             .await?
             .load(false)
             .await;
@@ -241,11 +255,10 @@ async fn in_swarm(
     let new = waiting::new_services(&plan, &actual);
     report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
     // A route changes once its service runs.
-    let is_new = routes::action(&plan) != Some(&plan::Action::Unchanged);
     let loaded = async {
-        routes::Proxy::find(&mut connected, &plan)
+        https::Proxy::find(&mut connected, &plan)
             .await?
-            .load(is_new)
+            .load(true)
             .await
     }
     .await;

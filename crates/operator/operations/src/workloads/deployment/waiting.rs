@@ -70,6 +70,7 @@ pub fn awaited(plan: &Plan, actual: &Actual) -> Vec<(String, Goal)> {
 pub fn new_services(plan: &Plan, actual: &Actual) -> BTreeSet<String> {
     let is_new = |step: &&Step| match actual.services.get(&step.name) {
         None => true,
+        Some(_) if matches!(step.action, Action::Recreate { .. }) => true,
         Some(found) => {
             step.action == Action::Unchanged
                 && found.update.is_none()

@@ -209,6 +209,7 @@ impl Deployment {
             show(shown)?;
         }
         carrying_out::refuse_blocked(&plan)?;
+        crate::workloads::https::checks::refuse_shared_names(&plan, &actual)?;
         if self.plan {
             return Ok(());
         }

@@ -1,74 +1,33 @@
-//! Reads `domain`, `http_port` and `caddy` of a service.
+//! Reads `domain`, `http_port`, `http_protocol` and `caddy` of a service.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
-use super::NETWORK;
+use super::domain::{self, Route};
 use super::settings::{Certificates, Settings};
+use super::{DOMAIN_LABEL, NETWORK, syntax};
 use crate::service::attributes::Draft;
 use crate::service::model::{
-    FailureAction, MountKind, PublishMode, Service, UpdateOrder, Volume, VolumeKind,
+    FailureAction, Image, MountKind, PublishMode, Service, UpdateOrder, Volume, VolumeKind,
 };
+use crate::service::ports::Wanted;
 use crate::service::values;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::{Place, Report};
 
-/// Shows a service's routes in plans and in `docker service inspect`.
-const LABEL: &str = "hive.domain";
 /// For a stopping task to finish its requests.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// A host name and a path prefix. Both are lowercase, and contain nothing that the Caddyfile interprets.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Route {
-    pub host: String,
-    /// Empty, or with a leading and no trailing slash.
-    pub path: String,
-}
+/// Directives that apply to a whole site, and that Caddy rejects among a service's request handlers.
+const SITE_DIRECTIVES: [&str; 4] = ["bind", "handle_errors", "log", "tls"];
 
-impl Route {
-    /// Fails with the reason.
-    fn parse(text: &str) -> Result<Self, &'static str> {
-        let text = text.trim().trim_end_matches('/').to_ascii_lowercase();
-        let (host, path) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let host = host.strip_suffix('.').unwrap_or(host);
-        let has_only = |text: &str, others: &[u8]| {
-            text.bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte))
-        };
-        let is_label = |label: &str| {
-            (1..=63).contains(&label.len())
-                && has_only(label, b"-")
-                && label.trim_matches('-') == label
-        };
-        let is_segment =
-            |segment: &str| !["", ".", ".."].contains(&segment) && has_only(segment, b"-._~@");
-        let name = host.strip_prefix("*.").unwrap_or(host);
-        if host.contains(':') {
-            Err("it has a scheme or a port")
-        } else if !host.is_ascii() {
-            Err("an international name must be in its `xn--` form")
-        } else if host.len() > 253
-            || !name.split('.').all(is_label)
-            || !name.contains(char::is_alphabetic)
-        {
-            Err("it does not start with a host name")
-        } else if !path.split('/').skip(1).all(is_segment) {
-            Err("a path's segments may have only letters, digits and `-._~@`")
-        } else {
-            Ok(Self {
-                host: host.into(),
-                path: path.into(),
-            })
-        }
-    }
-}
-
-impl fmt::Display for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.host, self.path)
-    }
+/// How the proxy talks to a service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Protocol {
+    #[default]
+    Http1,
+    Http1KeepAlive,
+    H2c,
 }
 
 /// What the proxy forwards to one service.
@@ -77,6 +36,7 @@ pub(crate) struct Routes {
     pub(super) place: Place,
     pub(super) routes: Vec<(Route, Place)>,
     pub(super) port: u64,
+    pub(super) protocol: Protocol,
     /// Raw Caddy directives.
     pub(super) directives: String,
 }
@@ -85,10 +45,11 @@ pub(crate) struct Routes {
 pub(crate) fn read(
     fields: &Fields<'_>,
     service: &mut Service,
+    ports: &[Wanted],
     report: &mut Report<'_>,
 ) -> Option<Routes> {
     if !fields.entries().iter().any(|entry| entry.key == "domain") {
-        for entry in ["http_port", "caddy"]
+        for entry in ["http_port", "http_protocol", "caddy"]
             .into_iter()
             .filter_map(|key| fields.entry(key))
         {
@@ -110,13 +71,31 @@ pub(crate) fn read(
             Err(reason) => report.error(
                 item.place,
                 format!("invalid `domain`: {reason}"),
-                "write `www.example.com`, `example.com/api`, or a list of such names",
+                reason.help(),
             ),
         }
     }
     let port = fields.whole("http_port", 1..=65535, report).unwrap_or(80);
-    let directives = fields.text("caddy", report).unwrap_or_default();
+    let protocols = [
+        ("http1", Protocol::Http1),
+        ("http1-keepalive", Protocol::Http1KeepAlive),
+        ("h2c", Protocol::H2c),
+    ];
+    let protocol = values::choice(fields, "http_protocol", &protocols, report).unwrap_or_default();
+    let directives = directives(fields, report);
     routes.first()?;
+    if fields.entry("http_port").is_none()
+        && let Some(port) = other_port(service, ports)
+    {
+        report.warn(
+            entry.place,
+            format!(
+                "the proxy forwards to port 80 of service `{}`, whose definition names only other ports, such as {port}",
+                service.name
+            ),
+            format!("add `http_port: {port}`, or `http_port: 80` if that is right"),
+        );
+    }
     if service
         .healthcheck
         .as_ref()
@@ -135,14 +114,68 @@ pub(crate) fn read(
         service.stop_grace_period = STOP_GRACE_PERIOD;
     }
     let names = Vec::from_iter(routes.iter().map(|(route, _)| route.to_string()));
-    service.labels.insert(LABEL.into(), names.join(" "));
+    service.labels.insert(DOMAIN_LABEL.into(), names.join(" "));
     Some(Routes {
         service: service.name.clone(),
         place: entry.place,
         routes,
         port,
+        protocol,
         directives,
     })
+}
+
+fn directives(fields: &Fields<'_>, report: &mut Report<'_>) -> String {
+    let Some((entry, text)) = fields.entry("caddy").zip(fields.text("caddy", report)) else {
+        return String::new();
+    };
+    match syntax::statements(&text) {
+        Err(cause) => report.error(
+            entry.place,
+            format!("invalid `caddy`: {cause}"),
+            syntax::HELP,
+        ),
+        Ok(statements) => {
+            let names = statements.iter().map(syntax::Statement::name);
+            for name in names.filter(|name| SITE_DIRECTIVES.contains(name)) {
+                report.error(
+                    entry.place,
+                    format!(
+                        "`caddy` takes only request handlers, and `{name}` applies to a whole site"
+                    ),
+                    "remove it, or write the site in `sites` of `hive_https` instead of `domain`",
+                );
+            }
+        }
+    }
+    text
+}
+
+/// A port that the definition names in `expose`, `ports` or the health check, unless it also names port 80.
+fn other_port(service: &Service, ports: &[Wanted]) -> Option<u16> {
+    let mut named = Vec::new();
+    let leading_number = |text: &str| {
+        text.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse::<u16>()
+            .ok()
+    };
+    for word in service.healthcheck.iter().flat_map(|check| &check.test) {
+        for host in ["localhost", "127.0.0.1"] {
+            // A URL without a port means port 80.
+            let port = |rest: &str| {
+                rest.strip_prefix([':', '/'])
+                    .and_then(leading_number)
+                    .unwrap_or(80)
+            };
+            named.extend(word.split(host).skip(1).map(port));
+        }
+    }
+    if let Image::Built { build, .. } = &service.image {
+        named.extend(build.expose.iter().filter_map(|port| leading_number(port)));
+    }
+    named.extend(ports.iter().map(|port| port.target));
+    named.first().copied().filter(|_| !named.contains(&80))
 }
 
 /// Reports routes that are taken, and names for which ACME cannot issue a certificate.
@@ -168,6 +201,22 @@ pub(super) fn check(all: &[&Routes], settings: &Settings, report: &mut Report<'_
                         route.host
                     ),
                     "list the names, or set `certificates: secret` in `hive_https`",
+                );
+            } else if settings.uses_lets_encrypt() && !domain::is_public(&route.host) {
+                report.warn(
+                    *place,
+                    format!(
+                        "Let's Encrypt issues no certificate for `{}`, which is not a public name",
+                        route.host
+                    ),
+                    "set `certificates: local` or `acme_directory` in `hive_https` for this stage",
+                );
+            }
+            if settings.has_site(&[&route.host, &format!("https://{}", route.host)]) {
+                report.error(
+                    *place,
+                    format!("`{}` is also a site in `sites` of `hive_https`", route.host),
+                    "remove one of them",
                 );
             }
         }

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::service::model::{FailureAction, UpdateOrder, VolumeKind};
+use crate::service::model::{FailureAction, Mode, PublishMode, Services, UpdateOrder, VolumeKind};
 use crate::service::{HiveWide, Reading};
-use crate::{InMemory, Injected};
+use crate::{InMemory, Injected, SourceFile, StageName};
 
 const METAL: &str = "provider: prepared";
 const CLOUD: &str = "provider: gcp, region: asia-northeast1, instance_type: a, repository_instance_type: a, \
@@ -69,69 +69,257 @@ fn read(stage: &str, settings: &str, services: &str) -> Result<Reading, String> 
     Ok(reading)
 }
 
+fn caddyfile(settings: &str, services: &str, service: &str) -> String {
+    read(METAL, settings, services).unwrap().services.services[service].labels[CADDYFILE_LABEL]
+        .clone()
+}
+
+fn warnings(settings: &str, services: &str) -> String {
+    let all = read(METAL, settings, services).unwrap().warnings;
+    all.iter().map(ToString::to_string).collect()
+}
+
 #[test]
-fn the_stage_decides_the_certificates_their_storage_and_the_ports() {
-    use PublishMode::{Host, Ingress};
+fn the_proxy_runs_on_every_node_and_the_stage_decides_the_rest() {
     let single = "provider: qemu, number_of_hosts: 1, separate_repository: false";
-    for (stage, settings, source, is_mirrored, ports, warnings) in [
-        (METAL, "address: 10.0.0.99", "acme_ca https", true, None, 0),
+    // The issuer's configuration, whether its volume is mirrored, the seconds of draining, and the number of warnings.
+    for (stage, settings, source, is_mirrored, drain, warnings) in [
+        (
+            METAL,
+            "address: 10.0.0.99",
+            Some(" acme-v02.api.letsencrypt.org-directory\n"),
+            true,
+            "10",
+            0,
+        ),
         (
             METAL,
             "certificates: local",
-            "local_certs",
+            Some("local_certs"),
             true,
-            Some(Ingress),
+            "0",
             0,
         ),
         (
             CLOUD,
             "email: a@example.com",
-            "email a@",
+            Some("email a@"),
             true,
-            Some(Ingress),
+            "20",
             0,
         ),
-        (
-            CLOUD,
-            "certificates: secret",
-            "/run/secrets",
-            false,
-            Some(Host),
-            0,
-        ),
-        (single, "", "local_certs", false, Some(Host), 0),
+        (CLOUD, "certificates: secret", None, false, "20", 0),
+        (single, "", Some("local_certs"), false, "0", 0),
         (
             "provider: qemu",
             "acme_directory: 'https://a/b'",
-            "local_certs",
+            Some("local_certs"),
             false,
-            Some(Host),
+            "0",
             2,
         ),
     ] {
         let reading = read(stage, settings, WEB).unwrap();
-        let (proxy, volume) = (
-            &reading.services.services[SERVICE],
-            reading.services.volumes.get("hive_proxy_data"),
+        let Services {
+            services,
+            volumes,
+            secrets,
+            ..
+        } = &reading.services;
+        let (proxy, issuer) = (&services[SERVICE], services.get(ISSUER));
+        assert_eq!(proxy.mode, Mode::Global);
+        assert_eq!(proxy.environment["DRAIN_SECONDS"], drain);
+        assert!(
+            proxy
+                .ports
+                .iter()
+                .all(|port| port.mode == PublishMode::Host)
         );
-        assert!(proxy.labels[CADDYFILE_LABEL].contains(source), "{settings}");
+        assert_eq!(
+            proxy.labels.contains_key("HIVE_VIP"),
+            proxy.ports.is_empty()
+        );
+        let order = proxy.update.as_ref().unwrap().order;
+        assert_eq!(
+            order == Some(UpdateOrder::StartFirst),
+            proxy.ports.is_empty()
+        );
+        assert_eq!(
+            (issuer.is_some(), secrets.is_empty()),
+            (source.is_some(), source.is_some())
+        );
+        if let Some((issuer, source)) = issuer.zip(source) {
+            assert!(
+                issuer.labels[CADDYFILE_LABEL].contains(source),
+                "{settings}"
+            );
+            assert_eq!(issuer.image.reference(), proxy.image.reference());
+        }
+        let volume = volumes.get("hive_proxy_data");
         assert_eq!(
             volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. })),
-            is_mirrored,
-            "{settings}"
+            is_mirrored
         );
-        assert_eq!(
-            proxy.ports.first().map(|port| port.mode),
-            ports,
-            "{settings}"
-        );
-        assert_eq!(proxy.labels.contains_key("HIVE_VIP"), ports.is_none());
-        assert_eq!(
-            proxy.mode == Mode::Global,
-            !reading.services.secrets.is_empty()
+        assert!(
+            !services["web"]
+                .networks
+                .iter()
+                .any(|name| name == ISSUER_NETWORK)
         );
         assert_eq!(reading.warnings.len(), warnings, "{:?}", reading.warnings);
     }
+}
+
+#[test]
+fn a_virtual_ip_may_have_both_families() {
+    let stage = format!("{METAL}, internal_cidr: 172.31.0.0/22, internal_cidr_v6: 'fd00::/64'");
+    let reading = read(&stage, "address: [10.0.0.99, '2001:db8::9']", WEB).unwrap();
+    let labels = &reading.services.services[SERVICE].labels;
+    assert_eq!(
+        [&labels["HIVE_VIP"], &labels["HIVE_VIP_V6"]],
+        ["10.0.0.99", "2001:db8::9"]
+    );
+    assert_eq!(labels["HIVE_DNAT_PORTS_V6"], "80,443");
+}
+
+#[test]
+fn a_name_with_a_path_keeps_the_other_paths_of_its_wildcard() {
+    let services =
+        "web: {image: a, domain: '*.example.com'}, api: {image: a, domain: a.example.com/api}";
+    let text = caddyfile("certificates: local", services, SERVICE);
+    let site = text.split_once("https://a.example.com {").unwrap().1;
+    assert!(site.find("upstream api.").unwrap() < site.find("upstream web.").unwrap());
+    let text = caddyfile("certificates: local", services, ISSUER);
+    assert_eq!(Vec::from_iter(certificate_names(&text)), ["*.example.com"]);
+}
+
+#[test]
+fn international_names_are_converted() {
+    for (name, ascii) in [
+        ("日本語.example.com", "xn--wgv71a119e.example.com"),
+        ("XN--WGV71A119E.example.com.", "xn--wgv71a119e.example.com"),
+        ("*.Bücher.example/API/", "*.xn--bcher-kva.example/api"),
+        ("ｗｗｗ。example.com", "www.example.com"),
+    ] {
+        assert_eq!(domain::Route::parse(name).unwrap().to_string(), ascii);
+    }
+}
+
+#[test]
+fn an_invalid_name_is_refused_with_its_cause() {
+    use domain::Invalid::*;
+    for (name, cause) in [
+        ("a.example.com,b.example.com", Several),
+        ("a.example.com b.example.com", Several),
+        ("my_app.example.com", Underscore),
+        ("192.0.2.10", Address),
+        ("[2001:db8::1]", Address),
+        ("shop.example.com\u{200b}", Invisible('\u{200b}')),
+        ("xn--wgv71a119.example.com", International),
+        ("https://example.com", Scheme),
+        ("example.com:8080", Port),
+        ("a.*.example.com", Wildcard),
+        ("*.com", Wildcard),
+        ("a..com", Host),
+        (&format!("{}.com", "a".repeat(64)), Length),
+        ("example.com/é", Path),
+    ] {
+        assert_eq!(domain::Route::parse(name), Err(cause), "{name}");
+    }
+}
+
+#[test]
+fn braces_in_quotations_and_comments_open_no_block() {
+    let text = "respond \"{ \\\" }\" # {\nrespond `{`\nrespond <<END\n  {\n  END 200\nheader {\n  A {b}\n}\n";
+    let statements = syntax::statements(text).unwrap();
+    let names = Vec::from_iter(statements.iter().map(syntax::Statement::name));
+    assert_eq!(names, ["respond", "respond", "respond", "header"]);
+    assert_eq!(statements[3].children, ["A"]);
+}
+
+proptest::proptest! {
+    #[test]
+    fn any_text_is_read_without_a_panic(text in r#"([a{}"`#\\<, \n\ré]|<<A\n){0,30}"#) {
+        syntax::extend_blocks(&text, |_| Some("a".into()));
+        drop(domain::Route::parse(&text));
+    }
+}
+
+#[test]
+fn a_servers_block_of_the_operator_keeps_the_defaults() {
+    for (options, blocks) in [("servers {\\n}", 1), ("servers :443 {\\n}", 2), ("", 1)] {
+        let text = caddyfile(&format!("options: \"{options}\""), WEB, SERVICE);
+        for line in ["servers ", "protocols h1 h2", "read_header"] {
+            assert_eq!(text.matches(line).count(), blocks, "{text}");
+        }
+    }
+    let text = caddyfile("options: \"servers {\\nprotocols h1\\n}\"", WEB, SERVICE);
+    assert_eq!(text.matches("protocols").count(), 1);
+}
+
+#[test]
+fn likely_mistakes_are_warned_of() {
+    let with = |keys: &str| format!("web: {{domain: www.example.com, {keys}}}");
+    let check = "image: a, healthcheck: {test: 'curl localhost:3000/'}";
+    for (settings, service, expected) in [
+        ("", with(check), "add `http_port: 3000`"),
+        (
+            "",
+            with("image: {packages: [aa], expose: [3001]}, healthcheck: {}"),
+            "add `http_port: 3001`",
+        ),
+        (
+            "",
+            with("image: a, ports: ['8080:3002'], healthcheck: {}"),
+            "add `http_port: 3002`",
+        ),
+        ("", with(&format!("{check}, http_port: 80")), ""),
+        (
+            "",
+            with("image: a, ports: ['9000:9000'], healthcheck: {test: 'curl localhost/'}"),
+            "",
+        ),
+        (
+            "",
+            with("image: a, healthcheck: {}, replicas: 250"),
+            "has 253 addresses",
+        ),
+        (
+            "",
+            "web: {image: a, healthcheck: {}, domain: wiki.internal}".into(),
+            "not a public name",
+        ),
+        (
+            "options: on_demand_tls",
+            WEB.into(),
+            "on-demand TLS is not supported",
+        ),
+        (
+            "options: admin off",
+            WEB.into(),
+            "`admin` in `options` is ignored",
+        ),
+        (
+            "sites: \"http://a.example {\\n}\"",
+            WEB.into(),
+            "import hive_challenges",
+        ),
+    ] {
+        let text = warnings(settings, &service);
+        assert!(
+            text.contains(expected) && text.is_empty() == expected.is_empty(),
+            "{service}: {text}"
+        );
+    }
+}
+
+#[test]
+fn the_site_can_enlarge_the_network() {
+    let services = format!(
+        "web: {{image: a, domain: a.example.com, healthcheck: {{}}, replicas: 250}}}}\n\
+         networks: {{{NETWORK}: {{ipam: {{config: [{{subnet: 10.200.0.0/20}}]}}}}"
+    );
+    assert_eq!(warnings("", &services), "");
 }
 
 #[test]
@@ -163,7 +351,7 @@ fn a_domain_changes_no_other_service_and_only_a_label_of_the_proxy() {
             .unwrap()
     });
     assert_eq!(one, two);
-    assert!(caddyfile.find("api:80").unwrap() < caddyfile.find("web:80").unwrap());
+    assert!(caddyfile.find("upstream api.").unwrap() < caddyfile.find("upstream web.").unwrap());
 }
 
 #[test]
@@ -218,7 +406,6 @@ fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
         "http://a",
         "a:81",
         "10.0.0.1",
-        "é.example",
     ];
     for domain in domains {
         let error = read(
@@ -234,7 +421,7 @@ fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
     }
     let large = format!(
         "api: {{image: a, domain: b, caddy: {}}}",
-        "a".repeat(MAX_CADDYFILE)
+        "a".repeat(120 << 10)
     );
     for (stage, settings, service, expected) in [
         (
@@ -256,6 +443,52 @@ fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
             "services.yml:2",
         ),
         (METAL, "", "hive-proxy: {image: a}", "services.yml:2"),
+        (METAL, "", "hive-issuer: {image: a}", "services.yml:2"),
+        (
+            METAL,
+            "",
+            "api: {image: a, ports: ['80:80']}",
+            "remove it from `ports`",
+        ),
+        (
+            METAL,
+            "",
+            "api: {image: a, domain: b, caddy: 'header {'}",
+            "is never closed",
+        ),
+        (
+            METAL,
+            "",
+            "api: {image: a, domain: b, caddy: '}'}",
+            "closes nothing",
+        ),
+        (
+            METAL,
+            "",
+            "api: {image: a, domain: b, caddy: 'respond \"a'}",
+            "never ends",
+        ),
+        (
+            METAL,
+            "",
+            "api: {image: a, domain: b, caddy: log}",
+            "only request handlers",
+        ),
+        (
+            METAL,
+            "",
+            "api: {image: a, domain: *.example.com}",
+            "in quotes",
+        ),
+        (METAL, "sites: 'a {'", "", "private.yml:1"),
+        (METAL, "sites: \"www.example.com {\\n}\"", "", "also a site"),
+        (METAL, "address: '2001:db8::9'", "", "internal_cidr_v6"),
+        (
+            METAL,
+            "address: [10.0.0.98, 10.0.0.99]",
+            "",
+            "private.yml:1",
+        ),
         (METAL, "", &large, "the limit is"),
         (METAL, "email: 'a@b }'", "", "private.yml:1"),
         (METAL, "acme_directory: 'https://{$A}'", "", "private.yml:1"),

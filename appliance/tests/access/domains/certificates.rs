@@ -1,0 +1,101 @@
+//! Certificates when the CA fails, when DNS is wrong, and when the issuer is down.
+
+use super::{ACME, Site};
+use crate::team::desk::assert_has;
+
+const MISSING: &str = "elsewhere.example.com has no certificate yet";
+
+#[test]
+#[ignore = "suite domains"]
+fn a_missing_certificate_is_reported_and_requested_again() {
+    let Some(site) = Site::new(ACME) else { return };
+    // Twelve domains start at once, with no account.
+    let names = Vec::from_iter((1..=11).map(|number| format!("n{number}.example.com")));
+    let hosts = String::from_iter(names.iter().map(|name| format!("{name}: 10.77.0.4, ")));
+    site.run(&format!(
+        "sed -i 's/hosts: {{/&{hosts}/; s/domain: www.example.com/domain: [www.example.com, {}]/' inventory/services.yml",
+        names.join(", ")
+    ));
+    site.deploy();
+    site.run(
+        "for address in 10.77.0.4 10.77.0.5; do get 'n[1-11].example.com' -f; done; hive plan",
+    );
+    assert_eq!(site.exec("acme", "cat /accounts"), "new");
+
+    let output = site.run(
+        "sed -i 's/domain: ./&elsewhere.example.com, /' inventory/services.yml; hive apply --yes",
+    );
+    assert_has(
+        &output,
+        &[MISSING, "The CA's last error: ", "`hive apply` tries again"],
+    );
+    let status = site.run(&format!(
+        "eventually 'hive status | grep \"{MISSING}.*last error\"'"
+    ));
+    assert_has(&status, &["urn:ietf:params:acme:error"]);
+    let problem =
+        r#"hive_https_certificate_problem{domain="elsewhere.example.com",host="p-hive1"}"#;
+    let metrics = || site.0.stage.sh(2, "hived repository metrics");
+    let expiry =
+        r#"hive_https_certificate_expiry_seconds{domain="www.example.com",host="p-hive0"} 8"#;
+    assert_has(&metrics(), &[&format!("{problem} 1"), expiry]);
+
+    // DNS is switched. Caddy would wait for minutes by now, and for hours after a day.
+    site.exec("acme", "echo 10.77.0.4 elsewhere.example.com >>/etc/hosts");
+    let output = site.run("hive apply --yes; get elsewhere.example.com -f; hive plan");
+    assert_has(
+        &output,
+        &["requests the certificate of elsewhere.example.com again"],
+    );
+    assert_has(&metrics(), &[&format!("{problem} 0")]);
+    site.run("eventually '! hive status | grep certificate'");
+
+    serve_without_the_issuer(&site);
+}
+
+fn serve_without_the_issuer(site: &Site) {
+    let serial = site.run("serial www.example.com");
+    site.0.stage.sh(
+        0,
+        "docker service scale hive-issuer=0; docker service update -q --force hive-proxy",
+    );
+    assert_eq!(
+        site.run("address=10.77.0.5; serial www.example.com"),
+        serial
+    );
+
+    // An issuer that has lost its data, and gets no new certificates, takes none away.
+    site.exec("acme", "touch /refuse");
+    site.0.stage.sh(
+        0,
+        "rm -r $(docker volume inspect -f '{{.Mountpoint}}' hive_proxy_data)/caddy",
+    );
+    assert_has(
+        &site.run("hive apply --yes"),
+        &["www.example.com has no certificate", "the relay refuses"],
+    );
+    assert_eq!(site.run("serial www.example.com"), serial);
+}
+
+#[test]
+#[ignore = "suite domains"]
+fn renewals_survive_errors_of_the_ca_and_fail_no_request() {
+    let Some(site) = Site::new(&format!("{ACME}, options: renew_interval 2s")) else {
+        return;
+    };
+    // Renewal is due after 160 s, and overdue after 180 s.
+    site.run("sed -i 's/LIFETIME: 86400/LIFETIME: 240/' inventory/services.yml");
+    site.deploy();
+    site.write("renewed.sh", r#"serial() { openssl s_client -connect $1:443 -servername www.example.com </dev/null 2>&1 | openssl x509 -noout -serial; }
+        old=$(serial 10.77.0.4)
+        for _ in $(seq 300); do [ $(serial 10.77.0.4) = $old ] || [ $(serial 10.77.0.5) = $old ] || exit 0; sleep 1; done
+        exit 1"#);
+    // Caddy tries again after a minute, which is still in time.
+    site.exec("acme", "touch /refuse-once");
+    site.run("under new,kept,slow,websocket 'sh renewed.sh'");
+    site.exec("acme", "test ! -e /refuse-once; touch /refuse");
+
+    site.run("eventually 'hive status | grep \"www.example.com is overdue.*the relay refuses\"'");
+    site.exec("acme", "rm /refuse");
+    site.run("old=$(serial www.example.com); hive apply --yes; [ \"$(serial www.example.com)\" != \"$old\" ]");
+}

@@ -1,0 +1,126 @@
+//! Mistakes around the proxy that show without running Caddy.
+
+use std::collections::BTreeMap;
+
+use anyhow::anyhow;
+use bollard::models::ServiceSpec;
+use hive_builder::lock::Lock;
+use hive_builder::oci;
+use hive_deploy::actual::Actual;
+use hive_deploy::desired::{Content, Desired};
+use hive_deploy::plan::{Action, Kind, Plan};
+use hive_repository::https::check_own;
+use hive_site::Stage;
+use hive_site::service::https::{DOMAIN_LABEL, NETWORK, SERVICE, certificate_names};
+
+use super::caddyfile_of;
+use crate::error::{CommandError, Result};
+
+/// Checks the operator's own certificate, if the stage uses one and its secrets are known. Returns warnings.
+pub(crate) fn own_certificate(desired: &Desired) -> Result<Vec<String>> {
+    let secret = |name: &str| match &desired
+        .secrets
+        .iter()
+        .find(|secret| secret.source == name)?
+        .content
+    {
+        Content::Bytes(bytes) => Some(bytes),
+        Content::External => None,
+    };
+    let proxy = desired
+        .services
+        .iter()
+        .find(|service| service.name == SERVICE);
+    let caddyfile = proxy.and_then(|proxy| caddyfile_of(&proxy.spec));
+    let caddyfile = caddyfile.filter(|text| text.contains("/run/secrets/https_certificate"));
+    let (Some(caddyfile), Some(chain), Some(key)) =
+        (caddyfile, secret("https_certificate"), secret("https_key"))
+    else {
+        return Ok(Vec::new());
+    };
+    let all = check_own(chain, key, certificate_names(caddyfile), jiff::Timestamp::now()).map_err(|cause| {
+        CommandError::from(anyhow!(cause))
+            .hint("run `hive secret set https_certificate <fullchain.pem` and `hive secret set https_key <key.pem`")
+    })?;
+    let problems = all
+        .iter()
+        .filter(|certificate| certificate.problem.is_some());
+    Ok(problems.map(ToString::to_string).collect())
+}
+
+/// A warning and its advice, if the lock gives the proxy the Caddy 2.6 of Debian 12 and 13.
+pub(crate) fn old_caddy(lock: &Lock, stage: &Stage) -> Option<(String, &'static str)> {
+    let packages = lock.set(&oci::set_name(stage.name.name(), SERVICE));
+    let caddy = packages
+        .iter()
+        .find(|package| package.name == "caddy" && package.version.starts_with("2.6."))?;
+    let message = format!(
+        "hive.lock gives {SERVICE} Caddy {}, which ends a broken response as if it were complete, and closes WebSockets when routes change",
+        caddy.version
+    );
+    let advice = match stage.image.suite.as_str() {
+        "bookworm" => "Debian 12 has no newer one; move the stage to `suite: trixie`",
+        _ => {
+            "run `hive lock --update caddy` to get the one in Debian's backports, then `hive apply`"
+        }
+    };
+    Some((message, advice))
+}
+
+/// Refuses a plan after which another service has the name of a routed one on the proxy's network, since it would get
+/// a share of that service's requests. A Compose stack's short service names are such aliases.
+pub(crate) fn refuse_shared_names(plan: &Plan, actual: &Actual) -> Result<()> {
+    let mut specs = BTreeMap::from_iter(
+        actual
+            .services
+            .iter()
+            .map(|(name, found)| (name, &found.spec)),
+    );
+    for step in plan.steps.iter().filter(|step| step.kind == Kind::Service) {
+        if let Action::Remove { .. } = step.action {
+            specs.remove(&step.name);
+        } else if let Some(spec) = step.spec() {
+            specs.insert(&step.name, spec);
+        }
+    }
+    let touched = plan.touched_services();
+    let is_routed = |spec: &ServiceSpec| {
+        spec.labels
+            .iter()
+            .any(|labels| labels.contains_key(DOMAIN_LABEL))
+    };
+    let routed = Vec::from_iter(
+        specs
+            .iter()
+            .filter(|(_, spec)| is_routed(spec))
+            .map(|(name, _)| *name),
+    );
+    for (other, spec) in &specs {
+        let attachments = spec
+            .task_template
+            .iter()
+            .flat_map(|task| task.networks.iter().flatten());
+        let on_network = attachments.filter(|attachment| {
+            let target = attachment.target.as_deref().unwrap_or_default();
+            actual
+                .network_names
+                .get(target)
+                .map_or(target, String::as_str)
+                == NETWORK
+        });
+        for alias in on_network.flat_map(|attachment| attachment.aliases.iter().flatten()) {
+            if let Some(name) = routed
+                .iter()
+                .find(|name| name.eq_ignore_ascii_case(alias) && *name != other)
+                && (touched.contains(name) || touched.contains(other))
+            {
+                let error = anyhow!(
+                    "service {other} has the alias `{alias}` on {NETWORK}, so it would get requests for service {name}"
+                );
+                return Err(CommandError::from(error)
+                    .hint("rename one of them or remove the alias; in a Compose file, a service's key is an alias"));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,236 @@
+//! The running tasks of the proxy and the issuer. New tasks get their configuration from the service's label.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use anyhow::anyhow;
+use bollard::models::{TaskSpec, TaskState};
+use bollard::query_parameters::ListTasksOptions;
+use hive_deploy::plan::{Action, Plan};
+use hive_repository::https::{self, Certificate, Problem};
+use hive_site::service::https::{ISSUER, SERVICE};
+
+use super::container::Container;
+use super::{action, caddyfile_of};
+use crate::deployment::connected::{Connected, told};
+use crate::error::{CommandError, Result};
+use crate::output;
+
+/// How long a deployment waits for certificates after the issuer has started to request them.
+const CERTIFICATE_WAIT: Duration = Duration::from_secs(60);
+/// By then the proxies no longer report the errors of an earlier attempt.
+const PROPAGATION: Duration = Duration::from_secs(8);
+const POLL: Duration = Duration::from_secs(1);
+
+/// The running tasks of one service.
+#[derive(Default)]
+struct Tasks {
+    /// From the service's label.
+    caddyfile: String,
+    containers: Vec<Container>,
+    /// The hosts of further running tasks.
+    unreachable: Vec<String>,
+}
+
+impl Tasks {
+    /// Finds none unless `plan` keeps the service.
+    async fn find(connected: &mut Connected<'_>, plan: &Plan, name: &'static str) -> Result<Self> {
+        let mut found = Self::default();
+        if matches!(
+            action(plan, name),
+            None | Some(Action::Remove { .. } | Action::Blocked { .. })
+        ) {
+            return Ok(found);
+        }
+        let filters = [("service", name), ("desired-state", "running")];
+        let filters =
+            HashMap::from(filters.map(|(key, value)| (key.to_owned(), vec![value.to_owned()])));
+        let options = &ListTasksOptions {
+            filters: Some(filters),
+        };
+        let read = connected
+            .swarm
+            .ask("reading the proxy", |docker| async move {
+                tokio::try_join!(
+                    docker.inspect_service(name, None),
+                    docker.list_tasks(Some(options.clone())),
+                    docker.list_nodes(None)
+                )
+            });
+        let (service, tasks, nodes) = read.await.map_err(told)?;
+        let spec = service.spec.unwrap_or_default();
+        let Some(caddyfile) = caddyfile_of(&spec) else {
+            return Ok(found);
+        };
+        found.caddyfile = caddyfile.into();
+        let configs =
+            |task: &Option<TaskSpec>| task.as_ref()?.container_spec.as_ref()?.configs.clone();
+        // A task with other files may not understand the configuration, and is about to be replaced.
+        let current = tasks
+            .into_iter()
+            .filter(|task| configs(&task.spec) == configs(&spec.task_template));
+        let running = current.filter_map(|task| {
+            let status = task
+                .status
+                .filter(|status| status.state == Some(TaskState::RUNNING))?;
+            let node = nodes.iter().find(|node| node.id == task.node_id)?;
+            Some((
+                node.description.as_ref()?.hostname.clone()?,
+                status.container_status?.container_id?,
+            ))
+        });
+        for (host, id) in running {
+            match connected.engines.get(&host).cloned() {
+                Some(docker) => found.containers.push(Container {
+                    service: name,
+                    host,
+                    id,
+                    docker,
+                }),
+                None => found.unreachable.push(host),
+            }
+        }
+        Ok(found)
+    }
+
+    /// The containers that have another configuration.
+    async fn outdated(&self) -> Result<Vec<&Container>> {
+        let mut outdated = Vec::new();
+        for container in &self.containers {
+            if !container
+                .script("compare", &self.caddyfile)
+                .await?
+                .is_success
+            {
+                outdated.push(container);
+            }
+        }
+        Ok(outdated)
+    }
+
+    /// Returns whether any task lacked the configuration.
+    async fn load(&self) -> Result<bool> {
+        let outdated = self.outdated().await?;
+        for container @ Container { service, host, .. } in &outdated {
+            let outcome = container.script("load", &self.caddyfile).await?;
+            if !outcome.is_success {
+                let error = anyhow!(outcome.output).context(format!(
+                    "{service} on {host} did not load its configuration"
+                ));
+                return Err(CommandError::from(error).hint(format!(
+                    "it keeps the previous one; see `hive logs {service}`"
+                )));
+            }
+        }
+        Ok(!outdated.is_empty())
+    }
+}
+
+/// The proxy and the issuer as they run.
+pub(crate) struct Proxy {
+    proxy: Tasks,
+    issuer: Tasks,
+}
+
+/// What a deployment would do although the services' specifications are current.
+#[derive(Default)]
+pub(crate) struct Pending {
+    /// Descriptions by service.
+    pub changes: BTreeMap<&'static str, Vec<String>>,
+    pub warnings: Vec<String>,
+}
+
+impl Proxy {
+    pub async fn find(connected: &mut Connected<'_>, plan: &Plan) -> Result<Self> {
+        Ok(Self {
+            proxy: Tasks::find(connected, plan, SERVICE).await?,
+            issuer: Tasks::find(connected, plan, ISSUER).await?,
+        })
+    }
+
+    pub async fn compare(&self) -> Result<Pending> {
+        let mut pending = Pending::default();
+        for tasks in [&self.proxy, &self.issuer] {
+            for Container { service, host, .. } in tasks.outdated().await? {
+                let details = pending.changes.entry(service).or_default();
+                details.push(format!("its task on {host} has outdated routes"));
+            }
+        }
+        for certificate in self.problems().await? {
+            if !self.issuer.containers.is_empty() {
+                let details = pending.changes.entry(ISSUER).or_default();
+                details.push(format!(
+                    "requests the certificate of {} again",
+                    certificate.name
+                ));
+            }
+            pending.warnings.push(certificate.to_string());
+        }
+        Ok(pending)
+    }
+
+    /// Loads the configuration in every task that lacks it, and warns about certificates.
+    pub async fn load(&self, waits: bool) -> Result<()> {
+        self.proxy.load().await?;
+        let has_restarted = self.issuer.load().await?;
+        let problems = match self.issuer.containers.first() {
+            Some(issuer) if waits => self.await_certificates(issuer, has_restarted).await?,
+            _ => self.problems().await?,
+        };
+        for certificate in problems {
+            output::warn(&certificate.to_string());
+        }
+        match self
+            .proxy
+            .unreachable
+            .iter()
+            .chain(&self.issuer.unreachable)
+            .next()
+        {
+            None => Ok(()),
+            Some(host) => Err(CommandError::from(anyhow!(
+                "{SERVICE} on {host} may have outdated routes, because that host is unreachable"
+            ))
+            .hint("run the command again once it responds, or once Swarm has replaced its task")),
+        }
+    }
+
+    /// Returns the problems that remain. After a failure Caddy pauses for up to hours, so the issuer is restarted once.
+    async fn await_certificates(
+        &self,
+        issuer: &Container,
+        mut has_restarted: bool,
+    ) -> Result<Vec<Certificate>> {
+        let mut start = Instant::now();
+        loop {
+            let problems = self.problems().await?;
+            let has_failed = |certificate: &Certificate| certificate.error.is_some();
+            let is_stalled = |certificate| {
+                has_failed(certificate) || certificate.problem != Some(Problem::Missing)
+            };
+            let is_final =
+                has_restarted && start.elapsed() > PROPAGATION && problems.iter().all(has_failed);
+            if problems.is_empty() || is_final || start.elapsed() > CERTIFICATE_WAIT {
+                return Ok(problems);
+            }
+            if !has_restarted && problems.iter().any(is_stalled) {
+                issuer.script("retry", "").await?;
+                has_restarted = true;
+                start = Instant::now();
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// The certificates that have a problem on any node.
+    async fn problems(&self) -> Result<Vec<Certificate>> {
+        let mut problems = BTreeMap::new();
+        for container in &self.proxy.containers {
+            let status = container.script("status", "").await?.output;
+            let all = https::assess(&status, jiff::Timestamp::now()).into_iter();
+            let failing = all.filter(|certificate| certificate.problem.is_some());
+            problems.extend(failing.map(|certificate| (certificate.name.clone(), certificate)));
+        }
+        Ok(problems.into_values().collect())
+    }
+}
