@@ -147,6 +147,20 @@ fn settings_are_checked_where_they_are_written() {
             "error:3:1023 bits",
         ),
         (
+            "hive_domain: a.example.com".into(),
+            "warning:1:only a service's definition can set `domain`",
+        ),
+        (
+            "hive_http_port: 8000".into(),
+            "warning:1:can set `http_port`",
+        ),
+        (
+            "hive_pre_deploy: a".into(),
+            "warning:1:can set `pre_deploy`",
+        ),
+        ("hive_ports: []".into(), "warning:1:can set `ports`"),
+        ("hive_domain: a\nown: '{{ hive_domain }}'".into(), ""),
+        (
             "hive_alert: x".into(),
             "warning:1:did you mean `hive_alerts`",
         ),

@@ -62,7 +62,7 @@ pub(crate) const VARIABLES: &[&str] = &[
     "working_dir",
 ];
 /// Attributes that only a definition can give.
-const OTHERS: &[&str] = &[
+pub(crate) const OTHERS: &[&str] = &[
     "available_on",
     "caddy",
     "domain",

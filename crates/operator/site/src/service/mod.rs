@@ -53,7 +53,7 @@ mod values;
 mod volumes;
 mod words;
 
-pub(crate) use attributes::VARIABLES as ATTRIBUTE_VARIABLES;
+pub(crate) use attributes::{OTHERS as DEFINITION_ATTRIBUTES, VARIABLES as ATTRIBUTE_VARIABLES};
 pub(crate) use definitions::KEYS as TOP_LEVEL_KEYS;
 pub use image::built_name;
 pub use image_base::ImageBase;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::layers::{GROUPS, Scope};
 use super::world::World;
 use super::{host_settings, without_effect};
-use crate::service::{ATTRIBUTE_VARIABLES, https};
+use crate::service::{ATTRIBUTE_VARIABLES, DEFINITION_ATTRIBUTES, https};
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
 use crate::{Host, Stage};
@@ -77,7 +77,9 @@ pub(crate) fn warn<'s>(
                 Some((_, Reader::Proxy)) if is_used => None,
                 Some((_, Reader::Proxy)) => unread_by_proxy(world, scope),
                 Some((_, reader)) => unread(world, &stages, scope, reader, is_used),
-                None if is_used || others.contains(key) => None,
+                None if is_used => None,
+                None if only_in_definition(key).is_some() => only_in_definition(key),
+                None if others.contains(key) => None,
                 None => meant(key).map(|name| {
                     (
                         "there is no such setting".into(),
@@ -90,6 +92,17 @@ pub(crate) fn warn<'s>(
             }
         }
     }
+}
+
+/// If `key` is named after an attribute that no variable can set, why it has no effect and what to do.
+fn only_in_definition(key: &str) -> Option<(String, String)> {
+    let name = key.strip_prefix("hive_")?;
+    DEFINITION_ATTRIBUTES.contains(&name).then(|| {
+        (
+            format!("only a service's definition can set `{name}`"),
+            format!("move it there, or write `{name}: \"{{{{ {key} }}}}\"` there"),
+        )
+    })
 }
 
 /// Why the HTTPS proxy does not see a variable of this scope, and what to do.
