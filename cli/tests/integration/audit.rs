@@ -32,6 +32,7 @@ private.host debian-security libssl3 3.5.4-1~deb13u2 openssl
 private.kernel debian linux-image-6.12 6.12.57-1 linux-signed-amd64 (6.12.57+1)
 private.host docker docker-ce 29.0 docker.io
 web debian nginx 1.26.3-3+b1 nginx (1.26.3-3)
+web debian caddy 2.11.2-1~bpo13+1 caddy
 tools debian qemu-utils 10.0 qemu
 ";
 const RELEASE: &str = "NAME=Debian\nVERSION_CODENAME=trixie\n";
@@ -133,6 +134,8 @@ fn findings_are_separated_by_their_fix_and_can_be_ignored_for_a_time() {
         "Fixed by `hive lock --update` (2):\n  lvm2 2.03.31-2 in host\n    CVE-2026-1, fixed in 2.03.31-3\n",
         "Not covered: container images that are not built from hive.lock",
         "not Debian's (docker-ce)",
+        "backports in container:web (caddy)",
+        "linked statically into Go programs",
     ] {
         assert!(text.contains(part), "{text}");
     }

@@ -60,7 +60,13 @@ pub fn run(context: &Context<'_>, options: &Options) -> Result<Report> {
     let mut not_covered = vec![
         "container images that are not built from hive.lock".to_owned(),
         "whatever roles and addons install".to_owned(),
+        "libraries that are linked statically into Go programs, such as Docker and Caddy"
+            .to_owned(),
     ];
+    for image in images.iter().filter(|image| !image.backports.is_empty()) {
+        let names = Vec::from_iter(image.backports.iter().cloned()).join(", ");
+        not_covered.push(format!("backports in {} ({names})", image.name));
+    }
     if !foreign.is_empty() {
         let names = Vec::from_iter(foreign.iter().cloned()).join(", ");
         not_covered.push(format!("packages that are not Debian's ({names})"));

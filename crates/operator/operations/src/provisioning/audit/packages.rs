@@ -50,6 +50,8 @@ pub struct Image {
     pub sources: BTreeSet<Source>,
     /// Those that are known to come from Debian's security archive.
     pub security_updates: BTreeSet<Source>,
+    /// The names of packages from Debian's backports, for which the tracker has no data. They are not in `sources`.
+    pub backports: BTreeSet<String>,
 }
 
 impl Image {
@@ -120,11 +122,17 @@ pub fn locked(
         let updates = packages
             .iter()
             .filter(|package| package.archive == SECURITY);
+        let (backports, released): (Vec<_>, Vec<_>) = (packages.iter().copied())
+            .partition(|package| is_debian(package) && package.version.contains("~bpo"));
         Image {
             name: name.clone(),
             is_running: false,
             suite: (*suite).clone(),
-            sources: packages.iter().filter_map(source).collect(),
+            sources: released.iter().filter_map(source).collect(),
+            backports: backports
+                .iter()
+                .map(|package| package.name.clone())
+                .collect(),
             security_updates: updates.filter_map(source).collect(),
         }
     });
