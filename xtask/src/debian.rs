@@ -113,6 +113,9 @@ pub const FOR_PREPARED: &[Need] = &[
     program_of("socat", "socat", "connects to it in its namespace"),
 ];
 
+/// For `cargo xtask bench proxy`.
+pub const FOR_PROXY_BENCHMARK: &[Need] = &[program_of("wrk", "wrk", "sends the requests")];
+
 /// For the suites `repository` and `tutorial`.
 pub const FOR_REPOSITORY: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to back up"),

@@ -43,6 +43,7 @@ cargo xtask bench failover  PostgreSQL outage after a power failure (beside the 
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
+cargo xtask bench proxy     requests per second through the HTTPS proxy, beside the same Caddy set up by hand
 cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
 cargo xtask bench scale [hosts|volumes]  20 hosts in namespaces; 50 volumes and 100 services on three VMs
 cargo xtask bench upgrade   bytes sent for one added package, beside the full image
@@ -82,6 +83,7 @@ fn main() -> ExitCode {
             test::run_selections(suites::SCALE, part)
         }
         ["bench", "upgrade"] => bench::upgrade::run(),
+        ["bench", "proxy"] => bench::proxy::run(),
         ["bench", "publish"] => bench::publish::run(),
         ["bench", "vip"] => bench::vip::run(),
         ["bench", "volumes"] => bench::volumes::run(),

@@ -56,6 +56,8 @@ impl Selection {
 
 /// The program with the three-host checklists and benchmarks.
 pub const SERVICES: Selection = all("tests services").cluster();
+/// The measurement of `cargo xtask bench proxy`.
+pub const PROXY_BENCHMARK: Selection = all("appliance access").only("proxy_benchmark::");
 const SMOKE: Selection = SERVICES.only("smoke_test");
 const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
 
@@ -113,7 +115,7 @@ const SUITES: &[(&str, &str, &[Selection])] = &[
         all("tests failover").only("sick::").cluster(),
     ]),
     ("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL", &[all("tests failover").only("chaos::").cluster()]),
-    ("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()]),
+    ("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()]),
     ("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]),
     ("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")]),
     ("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[

@@ -8,6 +8,7 @@ pub mod deploy;
 pub mod join;
 mod lock;
 pub mod plan;
+pub mod proxy;
 pub mod publish;
 mod release;
 mod site;
