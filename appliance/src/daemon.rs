@@ -172,6 +172,8 @@ async fn rounds(
     let clock = crate::network::time_sync::start(paths.clone());
     let heartbeat = eviction::timers::watch_heartbeat(paths);
     let interfaces = crate::network::interfaces::start(paths.clone());
+    let certificates = crate::network::https::certificates::start(paths.clone());
+    crate::network::https::ipv6::start(paths.clone());
     let tunnels = crate::network::wireguard::start(paths.clone());
     loop {
         let for_this = paths.clone();
@@ -211,6 +213,7 @@ async fn rounds(
             status.notices.extend_from_slice(&layers);
             status.notices.extend_from_slice(&backups);
             status.notices.extend_from_slice(&disks);
+            status.notices.extend(certificates.borrow().clone());
             status.notices.extend(guard.map(str::to_owned));
             let network = interfaces.borrow().clone();
             status.notices.extend(network.notices);

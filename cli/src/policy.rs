@@ -96,6 +96,7 @@ fn policy(command: &Command) -> (Need, Effect) {
         | C::Alerts(Alerts::Rules) => (Nothing, Unlocked),
         C::Bake(_)
         | C::Bundle(_)
+        | C::Caddyfile(_)
         | C::Inventory(_)
         | C::Set(_)
         | C::Get(_)

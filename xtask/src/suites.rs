@@ -59,6 +59,8 @@ impl Selection {
 
 /// The program with the three-host checklists and benchmarks.
 pub const SERVICES: Selection = all("tests services").cluster();
+/// The measurement of `cargo xtask bench proxy`.
+pub const PROXY_BENCHMARK: Selection = all("appliance access").only("proxy_benchmark::");
 const SMOKE: Selection = SERVICES.only("smoke_test");
 const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
 
@@ -209,8 +211,9 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
-    suite("https", "three VMs with no route out: `hive test` on examples/https", &[all("tests failover").only("https::").cluster()])
-        .covers(&["examples/https", "crates/operator/site/src/service/https", "tests/tests/failover/https.rs"]),
+    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()])
+        .covers(&["examples/https", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
+            "tests/tests/failover/https.rs"]),
     suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]).minutes(66).needs(debian::FOR_REPOSITORY)
         .covers(&["examples/https", "tests/tests/tutorial"]),
     suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
@@ -265,7 +268,8 @@ pub const SUITES: &[Suite] = &[
     suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
         all("appliance access").only("domains::"),
     ])
-        .covers(&["crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/deployment",
+        .covers(&["crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
+            "crates/operator/operations/src/workloads/deployment",
             "appliance/tests/access/domains"]),
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance access").only("usage::"),

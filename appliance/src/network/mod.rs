@@ -2,6 +2,7 @@
 
 pub mod health;
 pub(crate) mod host_ports;
+pub(crate) mod https;
 pub(crate) mod interfaces;
 pub(crate) mod time_sync;
 pub mod wireguard;

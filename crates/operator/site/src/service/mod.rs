@@ -53,7 +53,7 @@ mod values;
 mod volumes;
 mod words;
 
-pub(crate) use attributes::VARIABLES as ATTRIBUTE_VARIABLES;
+pub(crate) use attributes::{OTHERS as DEFINITION_ATTRIBUTES, VARIABLES as ATTRIBUTE_VARIABLES};
 pub(crate) use definitions::KEYS as TOP_LEVEL_KEYS;
 pub use image::built_name;
 pub use image_base::ImageBase;
@@ -128,10 +128,7 @@ pub(crate) fn read(
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
 ) -> (Services, Kept, BTreeMap<String, (String, usize)>) {
-    let (proxy, adapted) = trees
-        .last()
-        .and_then(|tree| https::Proxy::read(tree, around, evaluate, report))
-        .unzip();
+    let (proxy, adapted) = https::Proxy::read(trees, around, evaluate, report).unzip();
     let mut all = Definitions::default();
     // The proxy comes first, so that a conflict with it is reported in the site's file.
     for tree in adapted
