@@ -5,8 +5,6 @@
 
 mod certificates;
 mod nodes;
-#[path = "../../../../tests/src/released.rs"]
-mod released;
 mod requests;
 mod routes;
 mod upgrade;

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::released::released_cli;
+use hive_testkit::released::released_cli;
+
 use super::{ACME, Site};
 use crate::team::desk::assert_has;
 
