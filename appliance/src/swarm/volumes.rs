@@ -154,7 +154,8 @@ fn is_maintenance(nodes: &[Node], lock: Option<&Config>, now: Timestamp) -> bool
     let is_drained = |node: &Node| {
         let spec = node.spec.as_ref();
         let labels = spec.and_then(|spec| spec.labels.as_ref());
-        let is_lost = labels.is_some_and(|labels| labels.contains_key(crate::membership::handover::LABEL))
+        let is_lost = labels
+            .is_some_and(|labels| labels.contains_key(crate::membership::handover::LABEL))
             && node.status.as_ref().and_then(|status| status.state) == Some(NodeState::DOWN);
         let is_abandoned = (abandoned.as_ref()).is_some_and(|l| Some(&*l.host) == host_name(node));
         let availability = spec.and_then(|spec| spec.availability);

@@ -15,6 +15,7 @@ use hive_volumes::health::findings::Findings;
 use hive_volumes::inspection::{Inspection, Replica};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::drbd::Drbd;
 use super::error::Result;
@@ -79,7 +80,7 @@ impl Host {
         let access = Access::new(name, &hive.hives, &engine, peers, view, &paths);
         let (me, disk_failures) = (short(name), DiskFailures::new(&paths));
         if let Err(error) = disk_failures.restore() {
-            eprintln!("<4>hived: {error}");
+            warn!("{error}");
         }
         Ok(Self {
             drbd: Drbd::new(me, &paths, executor.clone()),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hive_repository::https;
 use hive_system::Program;
+use tracing::info;
 
 use crate::paths::Paths;
 
@@ -26,7 +27,7 @@ pub(crate) fn start(paths: Paths) {
                 && reported != error.to_string()
             {
                 reported = error.to_string();
-                eprintln!("hived: forwarding IPv6 to the HTTPS proxy: {reported}");
+                info!("forwarding IPv6 to the HTTPS proxy: {reported}");
             }
         }
     });

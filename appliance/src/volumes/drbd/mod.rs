@@ -20,6 +20,7 @@ use hive_volumes::seen::history::History;
 use hive_volumes::seen::{DiskState, Resource};
 use hive_volumes::{Identity, Module, PartKind, Record};
 use tokio::time::Instant;
+use tracing::info;
 
 pub(super) use error::Error;
 use error::Result;
@@ -174,7 +175,7 @@ pub(super) fn node_id(record: &Record, host: &str) -> Result<u8> {
 fn log_from_handler(message: &str) {
     let logger = Program::new("logger").args(["--priority", "warning", "--tag", "hived"]);
     if logger.arg(message).within(LOG_TIMEOUT).output().is_err() {
-        eprintln!("hived: {message}");
+        info!("{message}");
     }
 }
 

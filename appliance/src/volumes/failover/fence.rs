@@ -26,8 +26,10 @@ use hive_volumes::health::takeover;
 use hive_volumes::lease::{self, Refusal};
 use hive_volumes::seen::{Resource, SeenError, proc_drbd};
 use tokio::time::sleep;
+use tracing::info;
 
 use super::takeover::local;
+use crate::logging::notice;
 use crate::membership::requests::{self, AskError};
 use crate::swarm::Written;
 use crate::volumes::host::Host;
@@ -74,7 +76,7 @@ enum HandlerError {
 /// `hived fence-peer`.
 pub fn run(socket: &Path) -> ExitCode {
     let Ok(volume) = std::env::var("DRBD_RESOURCE") else {
-        eprintln!("hived: fence-peer is for DRBD, which names the volume in DRBD_RESOURCE");
+        info!("fence-peer is for DRBD, which names the volume in DRBD_RESOURCE");
         return ExitCode::from(2);
     };
     let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -82,7 +84,7 @@ pub fn run(socket: &Path) -> ExitCode {
     match runtime.and_then(|runtime| runtime.block_on(request(socket, &volume))) {
         Ok(()) => ExitCode::from(PEER_OUTDATED),
         Err(error) => {
-            eprintln!("hived: the peer of volume {volume} is not fenced: {error}");
+            info!("the peer of volume {volume} is not fenced: {error}");
             ExitCode::FAILURE
         }
     }
@@ -140,9 +142,11 @@ pub(in crate::volumes) async fn write(host: &Host, volume: &str) -> Result<(), F
         })?;
         let written = host.store.write(&record, &state).await;
         if written.map_err(unavailable)? == Written::Done {
-            eprintln!(
-                "<5>hived: volume {volume}: the peer is unreachable and its replica is now \
-                 outdated. EVENT=fenced VOLUME={volume}"
+            notice!(
+                event = "fenced",
+                %volume,
+                "volume {volume}: the peer is unreachable and its replica is now \
+                 outdated."
             );
             return Ok(());
         }

@@ -11,6 +11,7 @@ use hive_membership::Action;
 use hive_volumes::relocation::POLICY_CONFIG;
 use hive_volumes::sets::{Availability, Cluster, labels, readiness};
 use tokio::time::{Instant, sleep, timeout};
+use tracing::info;
 
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
@@ -79,7 +80,7 @@ async fn pass(host: &Host) -> Result<()> {
     for update in labels::updates(&cluster, records.unreadable.is_empty()) {
         if !is_evicted(&update.host) {
             let (node, labels) = (update.node, update.labels);
-            eprintln!("<6>hived: labels of {}: {labels:?}", update.host);
+            info!("labels of {}: {labels:?}", update.host);
             let action = Action::Label { node, labels };
             host.engine.act(&action).await.map_err(Error::Docker)?;
         }

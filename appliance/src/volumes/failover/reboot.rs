@@ -11,7 +11,9 @@ use hive_volumes::Record;
 use hive_volumes::health::Limit;
 use hive_volumes::health::takeover::may_reboot;
 use rustix::system::RebootCommand;
+use tracing::{error, info};
 
+use crate::logging::EMERGENCY;
 use crate::volumes::host::Host;
 use crate::volumes::storage::Error;
 use crate::{calendar, durable};
@@ -37,9 +39,12 @@ pub async fn if_allowed(host: &Host, record: &Record) {
         return;
     }
     let holder = record.state.lease.holder.as_deref();
-    eprintln!(
-        "<0>hived: volume {name} was in use here, and {} has taken over: unacknowledged writes are discarded. \
-         Rebooting, because processes blocked on its suspended I/O cannot be killed. EVENT=overtaken VOLUME={name}",
+    error!(
+        priority = EMERGENCY,
+        event = "overtaken",
+        volume = %name,
+        "volume {name} was in use here, and {} has taken over: unacknowledged writes are discarded. \
+         Rebooting, because processes blocked on its suspended I/O cannot be killed.",
         holder.unwrap_or("another host")
     );
     reboots.push(now);
@@ -47,7 +52,7 @@ pub async fn if_allowed(host: &Host, record: &Record) {
     let text: String = last.map(|time| format!("{time}\n")).collect();
     let journal = Program::new("journalctl").arg("--sync");
     if let Err(error) = host.executor.run(journal, SYNC_TIMEOUT).await {
-        eprintln!("hived: {error}");
+        info!("{error}");
     }
     // Only the file system with the journal, since others may be suspended.
     let cache = &host.paths.volumes_kept;
@@ -59,12 +64,15 @@ pub async fn if_allowed(host: &Host, record: &Record) {
     };
     let operation = "syncing /var".into();
     if let Err(error) = host.executor.blocking(operation, SYNC_TIMEOUT, sync).await {
-        eprintln!("hived: {error}");
+        info!("{error}");
     }
     if let Err(error) = fs::write(SYSRQ, "b") {
-        eprintln!("hived: {SYSRQ}: {error}");
+        info!("{SYSRQ}: {error}");
     }
     if let Err(error) = rustix::system::reboot(RebootCommand::Restart) {
-        eprintln!("<0>hived: reboot failed ({error}); reboot this machine manually");
+        error!(
+            priority = EMERGENCY,
+            "reboot failed ({error}); reboot this machine manually"
+        );
     }
 }

@@ -15,7 +15,9 @@ use hive_volumes::replacement::{Since, Timers};
 use hive_volumes::replicas;
 use hive_volumes::sets::moves;
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
+use crate::logging::notice;
 use crate::swarm::Written;
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
@@ -44,7 +46,7 @@ pub async fn run(host: Arc<Host>) {
             let error = replace_set(&host, &mut timers).await.err();
             let error = error.map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                eprintln!("<5>hived: checking for replicas to replace: {error}");
+                notice!("checking for replicas to replace: {error}");
             }
             last_error = error;
         }
@@ -156,8 +158,10 @@ async fn replace_set(host: &Host, timers: &mut Timers) -> Result<()> {
         // The new replica gets the whole delay.
         timers.stale.remove(name);
         let (from, to) = (&planned.from, &planned.to);
-        eprintln!(
-            "<4>hived: volume {name}: {from} {cause}, so {to} takes over its replica. EVENT=replaced VOLUME={name}"
+        warn!(
+            event = "replaced",
+            volume = %name,
+            "volume {name}: {from} {cause}, so {to} takes over its replica."
         );
     }
     Ok(())

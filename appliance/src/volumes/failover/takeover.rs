@@ -16,6 +16,7 @@ use hive_volumes::upkeep::{self, Here, Seen};
 use hive_volumes::{Module, Record, replicas};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
 
 use super::reboot;
 use crate::eviction::timers::Timers;
@@ -82,7 +83,7 @@ async fn handle(host: Arc<Host>, cached: Record, urgent: Option<Step>) {
         },
     };
     if let Err(error) = result {
-        eprintln!("<4>hived: volume {name}: {error}");
+        warn!("volume {name}: {error}");
         sleep(RETRY).await;
     }
 }
@@ -130,7 +131,7 @@ pub(in crate::volumes) async fn probe_disk(host: &Host, record: &Record) -> bool
 async fn execute(host: &Host, record: &Record, step: Step) -> Result<()> {
     let name = record.identity.name.as_str();
     let log = |event: &str, message: &str| {
-        eprintln!("<4>hived: volume {name}: {message}. EVENT={event} VOLUME={name}");
+        warn!(%event, volume = %name, "volume {name}: {message}.");
     };
     match step {
         Step::Disconnect => {
@@ -200,9 +201,10 @@ async fn abort(host: &Host, record: &Record) -> Result<()> {
     let Some(resource) = resource.filter(|resource| resource.primary && resource.suspended) else {
         return Ok(());
     };
-    eprintln!(
-        "<4>hived: volume {name}: killed {killed} container processes; failing its suspended I/O. \
-         EVENT=aborted VOLUME={name}"
+    warn!(
+        event = "aborted",
+        volume = %name,
+        "volume {name}: killed {killed} container processes; failing its suspended I/O."
     );
     if !is_diskless(resource.disk) {
         host.drbd.run(drbd::force_detach(name)).await?;
@@ -253,9 +255,10 @@ pub(in crate::volumes) async fn seize(host: &Host, record: &Record) -> Result<()
     if host.store.write(record, &state).await? != Written::Done {
         return Err(Error::Conflict(name.clone()));
     }
-    eprintln!(
-        "<4>hived: volume {name}: taking it from its primary, which is down in the swarm. \
-         EVENT=takeover VOLUME={name}"
+    warn!(
+        event = "takeover",
+        volume = %name,
+        "volume {name}: taking it from its primary, which is down in the swarm."
     );
     disconnect(host, record).await
 }

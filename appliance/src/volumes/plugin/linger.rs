@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
 use super::Driver;
 use super::backend::Hands;
@@ -52,7 +53,7 @@ impl<H: Hands> Driver<H> {
 
     fn stop_lingering(&self, name: &str) {
         if let Err(error) = self.count(name, |users| users.gives_up(USER)) {
-            eprintln!("hived: volume {name}: {error}");
+            info!("volume {name}: {error}");
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hive_volumes::Record;
 use hive_volumes::driver::{Next, Step};
 use tokio::time::{Instant, sleep, timeout_at};
+use tracing::info;
 
 use super::Driver;
 use super::backend::Hands;
@@ -120,7 +121,7 @@ impl<H: Hands> Driver<H> {
         if let Some(record) = self.named(name)
             && let Err(why) = self.forget_ended(&record).await
         {
-            eprintln!("hived: volume {name}: {why}");
+            info!("volume {name}: {why}");
         }
         self.release(name).await
     }
@@ -130,7 +131,7 @@ impl<H: Hands> Driver<H> {
         let (driver, name) = (Arc::clone(self), name.to_owned());
         tokio::spawn(async move {
             if let Err(why) = driver.release(&name).await {
-                eprintln!("hived: volume {name}: {why}");
+                info!("volume {name}: {why}");
             }
         });
     }

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use tracing::info;
 
 use super::backend::Hands;
 use super::{Driver, TIMES, mounting, process};
@@ -155,7 +156,7 @@ async fn mount<H: Hands>(
             // Docker has given up. Keep the mount for its next attempt.
             sleep(mounting.times.keep).await;
             if let Err(why) = mounting.unmount(name, id).await {
-                eprintln!("hived: volume {name}: {why}");
+                info!("volume {name}: {why}");
             }
         }
     });

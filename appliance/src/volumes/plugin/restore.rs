@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use hive_repository::backup::RESTORE_HOLD;
 use tokio::task::spawn_blocking;
+use tracing::info;
 
 use super::Driver;
 use super::backend::Hands;
@@ -38,7 +39,7 @@ impl<H: Hands> Driver<H> {
             return Ok(folder);
         };
         if let Err(error) = self.unmount(name, id).await {
-            eprintln!("hived: volume {name}: {error}");
+            info!("volume {name}: {error}");
         }
         Err(refusal)
     }

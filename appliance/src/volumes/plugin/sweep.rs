@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hive_volumes::Record;
 use hive_volumes::driver::users::Users;
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
 use super::Driver;
 use super::backend::Hands;
@@ -29,7 +30,7 @@ impl<H: Hands> Driver<H> {
         for record in self.host.known() {
             let name = record.identity.name.as_str();
             if let Err(why) = self.count(name, |users| users.forget_unfinished()) {
-                eprintln!("hived: volume {name}: {why}");
+                info!("volume {name}: {why}");
             }
         }
     }
@@ -54,7 +55,7 @@ impl<H: Hands> Driver<H> {
                     Ok(true) => self.release_in_background(name),
                     Err(why) => {
                         if logged.get(name) != Some(&why) {
-                            eprintln!("hived: volume {name}: {why}");
+                            info!("volume {name}: {why}");
                         }
                         faults.insert(name.to_owned(), why);
                     }

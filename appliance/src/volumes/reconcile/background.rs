@@ -8,6 +8,7 @@ use hive_volumes::Module;
 use hive_volumes::health::background::paused_resyncs;
 use tokio::time::sleep;
 
+use crate::logging::notice;
 use crate::volumes::drbd::read_proc;
 use crate::volumes::host::Host;
 
@@ -28,7 +29,7 @@ pub async fn limit_resyncs(host: Arc<Host>) {
                 _ => continue,
             };
             if let Err(error) = host.drbd.run(command).await {
-                eprintln!("<5>hived: volume {name}: {error}");
+                notice!("volume {name}: {error}");
             }
         }
     }

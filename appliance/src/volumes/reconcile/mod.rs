@@ -30,6 +30,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::drbd::{events, require_module};
 use super::host::Host;
 use super::records::Snapshot;
+use crate::logging::notice;
 use pass::Outcome;
 use schedule::Schedule;
 
@@ -149,7 +150,7 @@ fn watch_disks(host: &Arc<Host>) {
                     host.look_again(volume);
                 })
             {
-                eprintln!("<5>hived: following DRBD's events: {error}");
+                notice!("following DRBD's events: {error}");
             }
         }
     });

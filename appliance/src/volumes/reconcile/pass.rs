@@ -10,9 +10,11 @@ use hive_volumes::repair::Action;
 use hive_volumes::storage::Group;
 use hive_volumes::upkeep::{Next, Seen};
 use tokio::time::Instant;
+use tracing::{info, warn};
 
 use super::observe::{self, HereOwned};
 use super::{recovery, repair, report, role, steps};
+use crate::logging::notice;
 use crate::volumes::error::Result;
 use crate::volumes::host::Host;
 use crate::volumes::locks::{Held, locked};
@@ -80,7 +82,7 @@ pub(super) async fn run(
             && host.drbd.history(name, |history| history.meets(resource))
             && let Err(error) = host.drbd.forget_removed_peers(&record).await
         {
-            eprintln!("<5>hived: volume {name}: forgetting removed peers: {error}");
+            notice!("volume {name}: forgetting removed peers: {error}");
         }
         let findings = recovery::findings(host, &record, &group);
         locked(&host.findings).insert(name.to_owned(), findings);
@@ -121,12 +123,12 @@ pub(super) async fn run(
             Next::Settled => return finished(None),
         };
         if !backoff.is_retrying(&step) {
-            eprintln!("<6>hived: volume {name}: {step}");
+            info!("volume {name}: {step}");
         }
         held.says(step.to_string());
         let result = steps::execute(host, &record, &seen, here.file, &step).await;
         if let Err(error) = &result {
-            eprintln!("<5>hived: volume {name}: {step}: {error}");
+            notice!("volume {name}: {step}: {error}");
         }
         let delay = backoff.attempted(&step, result);
         if !delay.is_zero() {
@@ -161,14 +163,14 @@ async fn recover_or_repair(host: &Host, held: &Held, mut input: Input<'_>) -> Op
                 if let Err(error) = recovery::execute(host, record, input.here.file, action).await {
                     return Some(Next::Stuck(format!("{action}: {error}")));
                 }
-                eprintln!("<4>hived: volume {name}: {action}. EVENT=recovery VOLUME={name}");
+                warn!(event = "recovery", volume = %name, "volume {name}: {action}.");
                 return None;
             }
             Decision::Repair(action) => {
-                eprintln!("<6>hived: volume {name}: {action}");
+                info!("volume {name}: {action}");
                 held.says(action.to_string());
                 let error = repair::execute(host, record, &action).await.err()?;
-                eprintln!("<5>hived: volume {name}: {action}: {error}");
+                notice!("volume {name}: {action}: {error}");
                 if !matches!(action, Action::Delete(_)) {
                     return Some(Next::Stuck(format!("{action}: {error}")));
                 }

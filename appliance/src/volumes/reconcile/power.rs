@@ -14,6 +14,7 @@ use hive_volumes::{PartKind, Record};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
 
 use super::{observe, steps};
 use crate::membership::View;
@@ -58,7 +59,7 @@ pub fn up(paths: &Paths) -> Result<(), String> {
             for (name, error) in &errors {
                 let line = format!("<4>hived: {name} is not up, and is tried again: {error}");
                 if logged.insert(line.clone()) {
-                    eprintln!("{line}");
+                    crate::logging::line(&line);
                 }
             }
             if errors.is_empty() || start.elapsed() >= UP_TIMEOUT {
@@ -79,7 +80,7 @@ pub fn up(paths: &Paths) -> Result<(), String> {
 pub fn down(paths: &Paths) -> Result<(), String> {
     if let Err(error) = crate::durable::replace(&stop_marker(paths), b"") {
         // With a full /run the daemon may bring a resource up again, but most still go down in order.
-        eprintln!("<4>hived: {error}");
+        warn!("{error}");
     }
     block_on(async {
         let executor = Executor::default();

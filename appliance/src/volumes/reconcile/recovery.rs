@@ -10,6 +10,7 @@ use hive_volumes::storage::{self, Group, Kind, SnapshotName};
 use hive_volumes::upkeep::{BLANK, Seen};
 use hive_volumes::{Record, decision, replicas};
 use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
 
 use super::{observe, role};
 use crate::calendar;
@@ -141,7 +142,7 @@ pub(super) async fn execute(
                 if error.to_string().contains("Input/output error") {
                     return Err(error);
                 }
-                eprintln!("<4>hived: volume {name} resyncs without a snapshot: {error}");
+                warn!("volume {name} resyncs without a snapshot: {error}");
             }
             host.lvm.change(name, lvm::tag(group, name, BLANK)).await?;
         }
@@ -202,8 +203,10 @@ pub(super) async fn keep_if_diverged(host: &Host, record: &Record, seen: &Seen) 
             .chain(has_writes.then_some(DIVERGED_TAG)),
     );
     let former = snapshot(host, record, Kind::Former, &tags).await?;
-    eprintln!(
-        "<4>hived: volume {name}: the replica has diverged, and is kept as {former}. EVENT=diverged VOLUME={name}"
+    warn!(
+        event = "diverged",
+        volume = %name,
+        "volume {name}: the replica has diverged, and is kept as {former}."
     );
     Ok(())
 }

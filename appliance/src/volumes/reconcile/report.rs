@@ -214,7 +214,7 @@ pub(super) fn publish(host: &Host, name: &str, volume: VolumeReport) {
     host.report.send_if_modified(|slot| {
         let volumes = &mut slot.get_or_insert_with(nothing).volumes;
         for line in news(name, volumes.get(name), &volume) {
-            eprintln!("{line}");
+            crate::logging::line(&line);
         }
         let has_changed = volumes.get(name) != Some(&volume);
         volumes.insert(name.to_owned(), volume);

@@ -6,6 +6,7 @@ use hive_system::drbd;
 use hive_volumes::upkeep::{self, Backing, Seen};
 use hive_volumes::{Module, PartKind, Record, lease};
 use tokio::time::timeout;
+use tracing::info;
 
 use super::observe;
 use crate::swarm::Written;
@@ -79,7 +80,7 @@ pub async fn demote(host: &Host, record: &Record) -> Result<()> {
         let result = timeout(limit, release(host, record)).await;
         let timed_out = |_| Err(records::Error::Timeout { action, limit }.into());
         if let Err(error) = result.unwrap_or_else(timed_out) {
-            eprintln!("hived: the lease of volume {name} is released later: {error}");
+            info!("the lease of volume {name} is released later: {error}");
             host.look_again(name);
         }
     }
@@ -121,7 +122,7 @@ pub async fn mount(host: &Host, record: &Record) -> Result<()> {
     host.file_systems.mount(&record.identity).await?;
     // The volume is usable regardless. Reconciliation retries, and reports the error.
     if let Err(error) = host.file_systems.grow(&record.identity).await {
-        eprintln!("hived: {error}");
+        info!("{error}");
         host.look_again(record.identity.name.as_str());
     }
     Ok(())

@@ -12,7 +12,9 @@ use hive_volumes::seen::Resource;
 use hive_volumes::verify::{STATE_DIRECTORY, State, Stop, obstacle};
 use hive_volumes::{Birth, Module, Record};
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
+use crate::logging::notice;
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
 use crate::volumes::storage::{self, mounts};
@@ -39,7 +41,7 @@ pub async fn start_when_due(host: Arc<Host>) {
                 && !attempts.contains_key(name)
                 && let Err(error) = verify_if_due(&host, record).await
             {
-                eprintln!("<5>hived: volume {name}: scheduled verify: {error}");
+                notice!("volume {name}: scheduled verify: {error}");
                 attempts.insert(name.clone(), Instant::now());
             }
         }
@@ -57,7 +59,7 @@ pub async fn stop_when_needed(host: Arc<Host>) {
                 resource.is_some_and(|r| r.peers.values().any(|p| p.connection == "Verifying"))
             });
             if is_verifying && let Err(error) = stop_if_needed(&host, record).await {
-                eprintln!("<5>hived: volume {name}: checking its verify: {error}");
+                notice!("volume {name}: checking its verify: {error}");
             }
         }
     }
@@ -83,7 +85,7 @@ async fn stop_if_needed(host: &Host, record: &Record) -> Result<()> {
         let peer = (record.identity.module == Module::Drbd9).then_some(peer);
         // The command fails if the peer started the verify. That host stops it then.
         if host.drbd.run(drbd::stop_verify(name, peer)).await.is_ok() {
-            eprintln!("<6>hived: volume {name}: stopping its verify, because {stop}");
+            info!("volume {name}: stopping its verify, because {stop}");
         }
     }
     Ok(())
@@ -126,7 +128,7 @@ async fn verify_if_due(host: &Host, record: &Record) -> Result<()> {
 async fn verify_with_all_peers(host: &Host, record: &Record) -> Result<()> {
     let name = record.identity.name.as_str();
     for peer in record.state.copies().filter(|peer| *peer != host.me()) {
-        eprintln!("<6>hived: volume {name}: verifying against {peer}. EVENT=verify VOLUME={name}");
+        info!(event = "verify", volume = %name, "volume {name}: verifying against {peer}.");
         let peer = (record.identity.module == Module::Drbd9).then_some(peer);
         host.drbd.run(drbd::verify(name, peer)).await?;
         let resource = loop {

@@ -15,6 +15,7 @@ use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::{Record, State};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
+use tracing::info;
 
 pub(super) use access::Access;
 pub(crate) use access::short;
@@ -44,7 +45,7 @@ pub(super) struct Store {
 impl Store {
     pub fn new(access: Access, paths: &Paths) -> Self {
         let cached = cache::read(&paths.volumes_kept).unwrap_or_else(|error| {
-            eprintln!("hived: {error}; they will be rewritten when the swarm responds");
+            info!("{error}; they will be rewritten when the swarm responds");
             Snapshot::default()
         });
         Self {

@@ -13,6 +13,7 @@ use hive_volumes::{Record, VolumeName};
 use tokio::time::timeout;
 
 use crate::calendar;
+use crate::logging::notice;
 use crate::swarm::Written;
 use crate::volumes::error::Error;
 use crate::volumes::host::Host;
@@ -115,8 +116,10 @@ async fn accept(
         }
     }
     let source = snapshot.map_or("replica".to_owned(), |name| format!("snapshot {name}"));
-    eprintln!(
-        "<5>hived: volume {volume}: the operator accepted this host's {source}. EVENT=accepted VOLUME={volume}"
+    notice!(
+        event = "accepted",
+        %volume,
+        "volume {volume}: the operator accepted this host's {source}."
     );
     Ok(())
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use tracing::warn;
 
 use super::direct::DirectReader;
 use crate::volumes::locks::locked;
@@ -56,7 +57,7 @@ impl Checksums {
             let result = compute(&device, bytes, &weak);
             if let Some(job) = weak.upgrade() {
                 let result = result.map_err(|error| {
-                    eprintln!("<4>hived: reading {}: {error}", device.display());
+                    warn!("reading {}: {error}", device.display());
                     Instant::now()
                 });
                 job.get_or_init(|| result);
