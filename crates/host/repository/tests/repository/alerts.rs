@@ -1,5 +1,6 @@
 //! Alerts, received on the worker. The hosts' network has no route out.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
@@ -137,6 +138,18 @@ fn each_problem_causes_one_alert_and_one_resolution() {
         json!({"mail": {"server": "smtp://h2.test:2525", "from": "a@b", "to": ["c@d"], "user": "u", "password": "p"}}),
     );
     assert_fails(manager.request(json!("test_alerts")), "STARTTLS");
+}
+
+#[test]
+fn the_runbook_has_one_section_for_each_alert() {
+    let runbook = include_str!("../../../../../docs/guide/recover/alerts.md");
+    let sections = runbook.lines().filter_map(|line| line.strip_prefix("### "));
+    let rules = prometheus_rules();
+    let alerts = rules.lines().filter_map(|line| line.split_once("alert: "));
+    assert_eq!(
+        BTreeSet::from_iter(sections),
+        alerts.map(|(_, name)| name).collect()
+    );
 }
 
 #[test]
