@@ -94,8 +94,10 @@ fn renewals_survive_errors_of_the_ca_and_fail_no_request() {
     site.exec("acme", "touch /refuse-once");
     site.run("under new,kept,slow,websocket 'sh renewed.sh'");
     site.exec("acme", "test ! -e /refuse-once; touch /refuse");
+    let serial = site.run("serial www.example.com");
 
     site.run("eventually 'hive status | grep \"www.example.com is overdue.*the relay refuses\"'");
     site.exec("acme", "rm /refuse");
-    site.run("old=$(serial www.example.com); hive apply --yes; [ \"$(serial www.example.com)\" != \"$old\" ]");
+    site.run("hive apply --yes");
+    assert_ne!(site.run("serial www.example.com"), serial);
 }

@@ -59,7 +59,7 @@ fn on_its_own_ports_a_node_knows_ipv6_clients_and_fails_its_check_before_the_pro
     stage.sh(
         0,
         &format!(
-            "setsid -f docker stop {} >/dev/null",
+            "setsid -f docker stop -t 60 {} >/dev/null 2>&1",
             site.container("hive-proxy")
         ),
     );

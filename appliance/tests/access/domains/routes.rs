@@ -51,11 +51,16 @@ fn add_routes(site: &Site) {
 
 fn refuse_mistakes(site: &Site) {
     site.run("sed -i 's/caddy: uri/caddy: urri/' inventory/services.yml");
-    let line = site.run("hive caddyfile 2>/dev/null | grep -n urri | cut -d: -f1");
     let output = site
         .0
         .fails("alice", "hive apply --yes", "unrecognized directive: urri");
-    assert_has(&output, &[&format!("Caddyfile:{line}"), "`hive caddyfile`"]);
+    assert_has(&output, &["`hive caddyfile`"]);
+    // Caddy names the end of the service's block.
+    let (_, place) = output.split_once("at Caddyfile:").unwrap();
+    let line = place.split(',').next().unwrap();
+    site.run(&format!(
+        "hive caddyfile 2>/dev/null | head -n {line} | tail -n 4 | grep urri"
+    ));
     site.run("sed -i s/urri/uri/ inventory/services.yml");
 
     // Only a start shows that the address does not exist.
