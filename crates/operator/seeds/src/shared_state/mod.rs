@@ -305,7 +305,10 @@ impl SharedState<'_> {
             true => (shared, personal),
             false => (personal, None),
         };
-        if let Some(identity) = identity {
+        // Without any identity, an outdated `ssh_config` would later be shared as a change of the hosts' keys.
+        let has_config = ssh_files::config_file(context).exists();
+        if let Some(identity) = identity.or_else(|| has_config.then(|| context.path("id_ed25519")))
+        {
             let has_imported = !synced.imported.is_empty();
             logins::generate(context, self.stage, identity, fallback, has_imported)?;
         }

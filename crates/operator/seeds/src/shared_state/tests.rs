@@ -331,6 +331,26 @@ fn a_replaced_seed_key_signs_nothing_for_those_who_know_its_successor() {
 }
 
 #[test]
+fn a_clone_that_imports_without_a_listed_key_does_not_share_old_host_keys() {
+    let team = Team::new();
+    team.sync(BOB).unwrap();
+    let (context, host) = (team.context(ALICE), Key::Host("p-hive0".into()));
+    let mut rotation = Rotation::start(&context, &team.stage, host).unwrap();
+    for step in [Step::Switch, Step::Drop] {
+        rotation.enter(&context, &team.stage, step).unwrap();
+    }
+    team.sync(ALICE).unwrap();
+    let unlisted = SharedState {
+        context: &team.context(BOB),
+        stage: &team.stage,
+        file: team.file(),
+    };
+    assert!(!unlisted.sync(None, false).unwrap().has_keys);
+    assert!(!team.sync(BOB).unwrap().exported);
+    assert_eq!(team.get(BOB, "logins.json"), team.get(ALICE, "logins.json"));
+}
+
+#[test]
 fn a_removal_survives_a_branch_that_changed_the_roster_more_often() {
     let mut team = Team::new();
     team.sync(BOB).unwrap();
