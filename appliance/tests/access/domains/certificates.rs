@@ -4,11 +4,16 @@ use super::{ACME, Site};
 use crate::team::desk::assert_has;
 
 const MISSING: &str = "elsewhere.example.com has no certificate yet";
+/// A name whose requests on port 80 go to a block of the operator.
+const HTTP_SITE: &str =
+    r#"sites: "http://n1.example.com {\nimport hive_challenges\nhandle {\nrespond plain\n}\n}""#;
 
 #[test]
 #[ignore = "suite domains"]
 fn a_missing_certificate_is_reported_and_requested_again() {
-    let Some(site) = Site::new(ACME) else { return };
+    let Some(site) = Site::new(&format!("{ACME}, {HTTP_SITE}")) else {
+        return;
+    };
     // Twelve domains start at once, with no account.
     let names = Vec::from_iter((1..=11).map(|number| format!("n{number}.example.com")));
     let hosts = String::from_iter(names.iter().map(|name| format!("{name}: 10.77.0.4, ")));
@@ -21,6 +26,7 @@ fn a_missing_certificate_is_reported_and_requested_again() {
         "for address in 10.77.0.4 10.77.0.5; do get 'n[1-11].example.com' -f; done; hive plan",
     );
     assert_eq!(site.exec("acme", "cat /accounts"), "new");
+    site.run("curl -s --connect-to ::$address: http://n1.example.com | grep -x plain");
 
     let output = site.run(
         "sed -i 's/domain: ./&elsewhere.example.com, /' inventory/services.yml; hive apply --yes",
@@ -80,11 +86,13 @@ fn serve_without_the_issuer(site: &Site) {
 #[test]
 #[ignore = "suite domains"]
 fn renewals_survive_errors_of_the_ca_and_fail_no_request() {
-    let Some(site) = Site::new(&format!("{ACME}, options: renew_interval 2s")) else {
+    let Some(site) = Site::new(&format!(
+        "{ACME}, options: \"renew_interval 2s\\nrenewal_window_ratio 0.5\""
+    )) else {
         return;
     };
-    // Renewal is due after 160 s, and overdue after 180 s.
-    site.run("sed -i 's/LIFETIME: 86400/LIFETIME: 240/' inventory/services.yml");
+    // Renewal is due after 150 s, and overdue after 225 s.
+    site.run("sed -i 's/LIFETIME: 86400/LIFETIME: 300/' inventory/services.yml");
     site.deploy();
     site.write("renewed.sh", r#"serial() { openssl s_client -connect $1:443 -servername www.example.com </dev/null 2>&1 | openssl x509 -noout -serial; }
         old=$(serial 10.77.0.4)
