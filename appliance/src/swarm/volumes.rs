@@ -1,6 +1,7 @@
 //! Records of mirrored volumes in the swarm's Raft, through this host's engine, with a bound on its
 //! answers. A manager's engine can read and write them; a worker's says that it is none.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::Duration;
 
@@ -99,6 +100,14 @@ impl Engine {
             hive_records::placement::cluster(&docker, records, epoch, needs_tasks).await
         };
         self.raft("listing the services with volumes", read).await
+    }
+
+    /// The services that are meant to have only one host.
+    pub(crate) async fn single_host_services(&self) -> Result<BTreeSet<String>, String> {
+        let read = |docker: Docker| async move {
+            hive_records::placement::read_single_host(&docker).await
+        };
+        self.raft("listing the services with one host", read).await
     }
 
     /// Whether a rollout is running, or a host of the seed is drained or paused for maintenance.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bollard::models::{EventMessage, EventMessageTypeEnum};
 use hive_membership::Action;
 use hive_volumes::relocation::POLICY_CONFIG;
-use hive_volumes::sets::{Availability, Cluster, labels, readiness};
+use hive_volumes::sets::{Availability, labels, readiness};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
@@ -85,7 +85,12 @@ async fn pass(host: &Host) -> Result<()> {
             host.engine.act(&action).await.map_err(Error::Docker)?;
         }
     }
-    publish(host, &cluster)
+    let single_host = host
+        .engine
+        .single_host_services()
+        .await
+        .map_err(Error::Docker)?;
+    publish(host, &readiness::reported(&cluster, &single_host))
 }
 
 fn readiness_file(host: &Host) -> PathBuf {
@@ -93,10 +98,10 @@ fn readiness_file(host: &Host) -> PathBuf {
 }
 
 /// Writes the readiness of the services for the metrics.
-fn publish(host: &Host, cluster: &Cluster) -> Result<()> {
+fn publish(host: &Host, services: &[readiness::Readiness]) -> Result<()> {
     let path = readiness_file(host);
     let temporary = path.with_extension("new");
-    let written = serde_json::to_vec(&readiness::of(cluster)).map_err(std::io::Error::from);
+    let written = serde_json::to_vec(services).map_err(std::io::Error::from);
     (written.and_then(|json| fs::write(&temporary, json)))
         .and_then(|()| fs::rename(&temporary, &path))
         .map_err(|source| Error::Readiness { path, source })

@@ -46,11 +46,31 @@ pub fn service(spec: &ServiceSpec, is_mirrored: impl Fn(&str) -> bool) -> Servic
             || (mode.replicated_job.as_ref()).is_some_and(|job| job.max_concurrent > Some(1))
             || order == Some(ServiceSpecUpdateConfigOrderEnum::START_FIRST),
         is_stopped: replicas == 0 || mode.replicated_job.is_some() || mode.global_job.is_some(),
-        is_single_host: (spec.labels.as_ref())
-            .and_then(|labels| readiness::expects_failover(labels.get(readiness::LABEL)?))
-            == Some(false),
         running_on: BTreeSet::new(),
     }
+}
+
+/// The names of the services that set [`readiness::LABEL`] to `false`, because they are meant to have only one host.
+pub fn single_host(services: &[models::Service]) -> BTreeSet<String> {
+    let name = |service: &models::Service| {
+        let spec = service.spec.as_ref()?;
+        let label = spec.labels.as_ref()?.get(readiness::LABEL)?;
+        (!readiness::expects_failover(label)?).then(|| spec.name.clone())?
+    };
+    services.iter().filter_map(name).collect()
+}
+
+/// Reads [`single_host`] from the swarm.
+///
+/// # Errors
+/// The engine is not a manager with quorum.
+pub async fn read_single_host(docker: &Docker) -> Result<BTreeSet<String>, Error> {
+    let filter = ("label".to_owned(), vec![readiness::LABEL.to_owned()]);
+    let options = ListServicesOptions {
+        filters: Some(HashMap::from([filter])),
+        ..ListServicesOptions::default()
+    };
+    Ok(single_host(&docker.list_services(Some(options)).await?))
 }
 
 /// Converts a node.
@@ -167,8 +187,9 @@ mod tests {
             ("true", false),
             ("", false),
         ] {
-            let service = converted(json!({"Labels": {readiness::LABEL: value}}));
-            assert_eq!(service.is_single_host, expected, "{value}");
+            let service = json!({"Spec": {"Name": "a", "Labels": {readiness::LABEL: value}}});
+            let names = single_host(&[from_value(service).unwrap()]);
+            assert_eq!(names.contains("a"), expected, "{value}");
         }
     }
 

@@ -29,6 +29,8 @@ pub struct Observation {
     pub services: BTreeMap<String, BTreeSet<String>>,
     /// The services with mirrored volumes.
     pub stateful: Vec<Service>,
+    /// The services that are meant to have only one host.
+    pub single_host: BTreeSet<String>,
     /// The swarm's nodes.
     pub nodes: Vec<Node>,
     /// The IDs, tags and digests of the images of the hosts that were asked for them.

@@ -40,8 +40,6 @@ pub struct Service {
     pub is_concurrent: bool,
     /// Whether it wants no task now: it is scaled to zero, or is a job that has finished.
     pub is_stopped: bool,
-    /// Whether it has [`readiness::LABEL`] set to `false`, because it is meant to have only one host.
-    pub is_single_host: bool,
     /// The hosts on which a task is running.
     pub running_on: BTreeSet<String>,
 }

@@ -141,8 +141,7 @@ impl fmt::Display for Readiness {
     }
 }
 
-/// The readiness of each service that should be running, by name. Images are not checked. A service that is meant to
-/// have one host is left out while it has a usable one.
+/// The readiness of each service that should be running, by name. Images are not checked.
 pub fn of(cluster: &Cluster) -> Vec<Readiness> {
     let mut all = Vec::new();
     for set in cluster.sets() {
@@ -155,7 +154,6 @@ pub fn of(cluster: &Cluster) -> Vec<Readiness> {
             }
         }
         let services = set.services.iter().filter(|service| !service.is_stopped);
-        let services = services.filter(|service| !service.is_single_host || usable.is_empty());
         all.extend(services.map(|service| Readiness {
             service: service.name.clone(),
             image: service.image.clone(),
@@ -164,6 +162,13 @@ pub fn of(cluster: &Cluster) -> Vec<Readiness> {
         }));
     }
     all.sort_by(|a, b| a.service.cmp(&b.service));
+    all
+}
+
+/// Like [`of`], but leaves out the services in `single_host` while they have a usable host.
+pub fn reported(cluster: &Cluster, single_host: &BTreeSet<String>) -> Vec<Readiness> {
+    let mut all = of(cluster);
+    all.retain(|one| one.usable.is_empty() || !single_host.contains(&one.service));
     all
 }
 

@@ -17,7 +17,7 @@ pub(super) fn findings(observation: &Observation) -> Vec<Finding> {
         let volume = deployed?.volumes.first()?;
         (!service.can_fail_over()).then(|| explain(observation, volume, &service))
     };
-    let services = readiness::of(&cluster).into_iter();
+    let services = readiness::reported(&cluster, &observation.single_host).into_iter();
     services.filter_map(finding).collect()
 }
 

@@ -148,7 +148,7 @@ fn a_service_that_is_meant_to_have_one_host_is_reported_only_without_any() {
     let mut observation = observe(&World::new(3, None));
     observation.stateful[0].constraints = vec!["node.hostname == a".into()];
     assert_eq!(failover_findings(&observation).len(), 1);
-    observation.stateful[0].is_single_host = true;
+    observation.single_host.insert("app".into());
     assert_eq!(failover_findings(&observation), [""; 0]);
     observation.nodes[A].availability = Availability::Down;
     assert_eq!(failover_findings(&observation).len(), 1);

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
+use hive_records::placement;
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::Serialize;
 
@@ -63,9 +64,13 @@ pub(super) async fn problems(
     let (docker, epoch) = (manager.docker(), epochs.max().unwrap_or(0));
     let read = async {
         let records = hive_records::list(&docker).await?;
-        hive_records::placement::cluster(&docker, &records, epoch, |_| false).await
+        tokio::try_join!(
+            placement::cluster(&docker, &records, epoch, |_| false),
+            placement::read_single_host(&docker)
+        )
     };
-    let mut services = readiness::of(&read.await.context("reading the volume records")?);
+    let (cluster, single_host) = read.await.context("reading the volume records")?;
+    let mut services = readiness::reported(&cluster, &single_host);
     let usable = BTreeSet::from_iter(services.iter().flat_map(|service| &service.usable));
     let responding = hosts.iter().filter(|host| host.status.is_some());
     let links = responding.enumerate().map(async |(index, host)| {

@@ -105,6 +105,7 @@ impl<'a> Admin<'a> {
             tokio::try_join!(docker.list_services(None::<ListServicesOptions>), cluster)
         };
         let (services, cluster) = swarm.ask("listing services", read).await.map_err(told)?;
+        observation.single_host = hive_records::placement::single_host(&services);
         for spec in services.into_iter().filter_map(|service| service.spec) {
             let container = spec.task_template.and_then(|task| task.container_spec);
             let mounts = container.and_then(|container| container.mounts);
