@@ -48,17 +48,24 @@ pub fn parse() -> (Args, Subcommand) {
     (args, Subcommand::of(&matches))
 }
 
-fn grouped(root: Command) -> Command {
+/// Each heading with its subcommands.
+pub fn groups(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
     let mut rest: Vec<_> = root.get_subcommands().collect();
-    let mut sections = String::new();
-    for (heading, names) in GROUPS {
+    let mut groups = Vec::from(GROUPS.map(|(heading, names)| {
         let members = names.split(' ').filter_map(|name| {
             let index = rest.iter().position(|c| c.get_name() == name)?;
             Some(rest.remove(index))
         });
-        sections += &section(heading, members);
-    }
-    sections += &section(OTHER, rest.into_iter());
+        (heading, members.collect())
+    }));
+    groups.push((OTHER, rest));
+    groups
+}
+
+fn grouped(root: Command) -> Command {
+    let sections = groups(&root).into_iter();
+    let sections =
+        String::from_iter(sections.map(|(heading, members)| section(heading, members.into_iter())));
     let header = *root.get_styles().get_header();
     root.help_template(format!(
         "{{about-with-newline}}\n{{before-help}}{{usage-heading}} {{usage}}\n\n{sections}\

@@ -5,6 +5,10 @@ use std::fmt::Write as _;
 use clap::{Arg, Command, CommandFactory};
 
 use crate::command_line::Args;
+use crate::help;
+
+/// One command line on each line. The tests of the manual parse them.
+const EXAMPLES: &str = include_str!("examples.sh");
 
 /// The whole reference; `docs/reference/hive.md` is this text.
 pub fn markdown() -> String {
@@ -13,11 +17,47 @@ pub fn markdown() -> String {
     let mut out = String::from(
         "<!-- Written by `cargo xtask docs`; edit the definitions in cli/src instead. -->\n",
     );
-    section(&mut out, &root, 1);
+    describe(&mut out, &root, 1);
+    let mut groups = help::groups(&root);
+    out += "\n| Group | Commands |\n|---|---|\n";
+    for (heading, members) in &mut groups {
+        members.retain(is_listed);
+        let names = members.iter().map(|command| command.get_name());
+        let links = Vec::from_iter(names.map(|name| format!("[`{name}`](#hive-{name})")));
+        let _ = writeln!(out, "| {heading} | {} |", links.join(", "));
+    }
+    for (heading, members) in groups {
+        let _ = writeln!(out, "\n## {heading}");
+        for command in members {
+            section(&mut out, command, 3);
+        }
+    }
     out
 }
 
+fn is_listed(command: &&Command) -> bool {
+    !command.is_hide_set() && command.get_name() != "help"
+}
+
+/// The examples that invoke `command` itself, and not one of its subcommands.
+fn examples<'a>(command: &'a Command, name: &'a str) -> impl Iterator<Item = &'static str> + 'a {
+    EXAMPLES.lines().filter(move |line| {
+        let mut words = line.split(' ');
+        name.split(' ').all(|word| words.next() == Some(word))
+            && words
+                .next()
+                .is_none_or(|next| command.find_subcommand(next).is_none())
+    })
+}
+
 fn section(out: &mut String, command: &Command, level: usize) {
+    describe(out, command, level);
+    for sub in command.get_subcommands().filter(is_listed) {
+        section(out, sub, level + 1);
+    }
+}
+
+fn describe(out: &mut String, command: &Command, level: usize) {
     // Writing to a String can't fail.
     let name = command.get_bin_name().unwrap_or_else(|| command.get_name());
     let _ = writeln!(out, "\n{} {name}\n", "#".repeat(level));
@@ -61,11 +101,9 @@ fn section(out: &mut String, command: &Command, level: usize) {
     {
         let _ = writeln!(out, "\n```text\n{}\n```", text.to_string().trim_end());
     }
-    for sub in command
-        .get_subcommands()
-        .filter(|c| !c.is_hide_set() && c.get_name() != "help")
-    {
-        section(out, sub, level + 1);
+    let examples = Vec::from_iter(examples(command, name));
+    if !examples.is_empty() {
+        let _ = writeln!(out, "\nFor example:\n\n```sh\n{}\n```", examples.join("\n"));
     }
 }
 
@@ -133,14 +171,17 @@ mod tests {
         let text = markdown();
         for heading in [
             "# hive\n",
-            "## hive init\n",
-            "## hive bake\n",
-            "### hive cache gc\n",
+            "## Site\n\n### hive init\n",
+            "### hive bake\n",
+            "#### hive cache gc\n",
         ] {
             assert!(text.contains(heading), "{heading}");
         }
         assert!(text.contains("| `-r, --root-dir DIR` |"), "{text}");
         assert!(text.contains("[variable: HIVE_CACHE]"));
         assert!(!text.contains("hive reference"));
+        for example in EXAMPLES.lines() {
+            assert!(text.contains(&format!("\n{example}\n")), "{example}");
+        }
     }
 }
