@@ -1,8 +1,10 @@
 """Records each visit in PostgreSQL, and greets the client by its address. /ping needs no database."""
 
 import signal
+import socket
 import sys
 from contextlib import closing
+from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -11,11 +13,17 @@ import psycopg2
 PASSWORD: str = Path("/run/secrets/db_password").read_text()
 
 
+@cache
+def database() -> str:
+    """Looks up the database once, because Docker's DNS server does not respond while dockerd is stalled."""
+    return socket.gethostbyname("db")
+
+
 def commit(statement: str, *values: str) -> int:
     """Commits a statement, and returns the number of visits."""
     # Without the timeouts, a request would wait for a failed host for minutes.
     connection = psycopg2.connect(
-        host="db", user="app", password=PASSWORD, connect_timeout=5, tcp_user_timeout=5000, keepalives_idle=5
+        host=database(), user="app", password=PASSWORD, connect_timeout=5, tcp_user_timeout=5000, keepalives_idle=5
     )
     with closing(connection), connection, connection.cursor() as cursor:
         cursor.execute(statement, values)
@@ -32,7 +40,8 @@ class Handler(BaseHTTPRequestHandler):
         client = self.headers.get("X-Forwarded-For", self.client_address[0])
         try:
             visit = commit("INSERT INTO visits (client) VALUES (%s)", client)
-        except psycopg2.Error as error:
+        except (OSError, psycopg2.Error) as error:
+            database.cache_clear()
             self.log_error("database: %s", error)
             self.send_error(503, "The database is unavailable")
             return

@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use super::routes::{Protocol, Routes};
 use super::settings::{Certificates, Settings};
 use super::{ACME_ROOT, NETWORK, domain, issuer_host, syntax};
+use crate::service::model::EndpointMode;
 
 /// Starts a comment with a name that needs a certificate, and a pattern for the directory of its CA in Caddy's storage.
 pub(super) const CERTIFICATE: &str = "# certificate: ";
+/// Starts a comment with a name whose address does not change while its service exists.
+const STABLE_NAME: &str = "# stable name: ";
 /// Naming it keeps Caddy from also registering with a second CA.
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
@@ -167,6 +170,11 @@ pub(super) fn proxy(all: &[&Routes], settings: &Settings) -> String {
     }
     if has_issuer {
         text += &default_sites(settings);
+    }
+    for routes in all {
+        if routes.protocol == Protocol::Http1 && routes.endpoint_mode == EndpointMode::Vip {
+            text += &format!("{STABLE_NAME}{}.{NETWORK}.\n", routes.service);
+        }
     }
     text + &local_site(if has_issuer { CERTIFICATE_FILES } else { "" })
 }

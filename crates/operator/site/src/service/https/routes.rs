@@ -8,7 +8,8 @@ use super::settings::{Certificates, Settings};
 use super::{DOMAIN_LABEL, NETWORK, syntax};
 use crate::service::attributes::Draft;
 use crate::service::model::{
-    FailureAction, Image, MountKind, PublishMode, Service, UpdateOrder, Volume, VolumeKind,
+    EndpointMode, FailureAction, Image, MountKind, PublishMode, Service, UpdateOrder, Volume,
+    VolumeKind,
 };
 use crate::service::ports::Wanted;
 use crate::service::values;
@@ -37,6 +38,7 @@ pub(crate) struct Routes {
     pub(super) routes: Vec<(Route, Place)>,
     pub(super) port: u64,
     pub(super) protocol: Protocol,
+    pub(super) endpoint_mode: EndpointMode,
     /// Raw Caddy directives.
     pub(super) directives: String,
 }
@@ -121,6 +123,7 @@ pub(crate) fn read(
         routes,
         port,
         protocol,
+        endpoint_mode: service.endpoint_mode,
         directives,
     })
 }

@@ -386,6 +386,17 @@ fn updates_start_first_unless_two_tasks_cannot_coexist() {
 }
 
 #[test]
+fn only_a_service_address_is_cached_and_never_that_of_a_task() {
+    let services = "a: {image: a, domain: a.example.com}, b: {image: a, domain: b.example.com, endpoint_mode: dnsrr}, \
+        c: {image: a, domain: c.example.com, http_protocol: h2c}";
+    let text = caddyfile("", services, SERVICE);
+    let names = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("# stable name: "));
+    assert_eq!(Vec::from_iter(names), ["a.hive_proxy_network."]);
+}
+
+#[test]
 fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
     let domains = [
         "a b",

@@ -47,6 +47,20 @@ copy_certificates() {
     [ ! -e $state/loaded ] || write_status
 }
 
+# Docker's DNS server is part of dockerd, so each new connection would wait while dockerd is stalled. /etc/hosts is read
+# first. The proxy's own name is looked up last: without it, a missing answer means nothing.
+cache_addresses() {
+    local names lines own=hive-proxy.hive_proxy_network
+    names=$(sed -n 's/^# stable name: //p' $state/loaded)
+    lines=
+    if [ -n "$names" ]; then
+        lines=$(RES_OPTIONS='timeout:1 attempts:1' getent -s dns ahostsv4 $names $own. | awk '$3 { print $1, $3, $3 "." }')
+        [[ $lines == *" $own." ]] || return 0
+    fi
+    [ "$lines" = "${cached-}" ] || printf '%s\n%s\n' "$initial_hosts" "$lines" >/etc/hosts
+    cached=$lines
+}
+
 remember() {
     printf %s "$CADDYFILE" | replace /data/Caddyfile || echo 'the configuration was not saved for a restart' >&2
 }
@@ -77,6 +91,8 @@ run)
     write_status
     trap stop TERM
     while [ -n "${ISSUER-}" ] && sleep 3; do copy_certificates || true; done &
+    initial_hosts=$(</etc/hosts)
+    while [ -w /etc/hosts ] && { cache_addresses || true; } && sleep 3; do :; done &
     await_exit &
     wait $!
     exit 1
