@@ -397,6 +397,26 @@ fn only_a_service_address_is_cached_and_never_that_of_a_task() {
 }
 
 #[test]
+fn the_addresses_of_tasks_are_removed_from_a_dns_answer() {
+    let script = include_str!("container/proxy.sh");
+    let function = &script[script.find("service_addresses() {").unwrap()..];
+    let function = function.split_once("\n}\n").unwrap().0;
+    let cached = |answer: &str| {
+        let program = format!("{function}\n}}\nservice_addresses own <<<\"$0\"");
+        let mut bash = std::process::Command::new("bash");
+        let output = bash.args(["-c", &program, answer]).output().unwrap();
+        (output.status.success()).then(|| String::from_utf8(output.stdout).unwrap())
+    };
+    let service = "10.0.0.7 STREAM a.n\n10.0.0.7 DGRAM\n10.0.0.2 STREAM\n10.0.0.8 STREAM\n";
+    let (tasks, own) = ("10.0.0.8 STREAM tasks.a.n\n", "10.0.0.9 STREAM own");
+    let complete = format!("{service}{tasks}10.0.0.7 STREAM\n{own}");
+    assert_eq!(cached(&complete).unwrap(), "10.0.0.2 a.n a.n.\n");
+    // A task ended between the two queries.
+    assert_eq!(cached(&format!("{service}{tasks}{own}")).unwrap(), "");
+    assert_eq!(cached(service), None);
+}
+
+#[test]
 fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
     let domains = [
         "a b",

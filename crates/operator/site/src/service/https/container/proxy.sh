@@ -47,15 +47,28 @@ copy_certificates() {
     [ ! -e $state/loaded ] || write_status
 }
 
+# Turns the output of getent into lines for /etc/hosts, and fails unless it ends with the name $1. A task's hostname is
+# the name of its service, so that name has the tasks' addresses too. The service's own is the one that `tasks.NAME` lacks.
+service_addresses() {
+    awk -v last="$1" '
+        $3 { name = $3; is_task = sub(/^tasks\./, "", name) }
+        $2 != "STREAM" || name == last { next }
+        is_task { tasks[name, $1]; next }
+        { names[++n] = name; addresses[n] = $1 }
+        END {
+            for (i = 1; i <= n; i++) if (!((names[i], addresses[i]) in tasks)) { own[names[i]] = addresses[i]; count[names[i]]++ }
+            for (i = 1; i <= n; i++) if (count[names[i]] == 1 && own[names[i]] == addresses[i]) print addresses[i], names[i], names[i] "."
+            exit name != last
+        }'
+}
+
 # Docker's DNS server is part of dockerd, so each new connection would wait while dockerd is stalled. /etc/hosts is read
 # first. The proxy's own name is looked up last: without it, a missing answer means nothing.
 cache_addresses() {
-    local names lines own=hive-proxy.hive_proxy_network
-    names=$(sed -n 's/^# stable name: //p' $state/loaded)
-    lines=
+    local names lines= own=hive-proxy.hive_proxy_network
+    names=$(sed -n 's/^# stable name: \(.*\)/\1 tasks.\1/p' $state/loaded)
     if [ -n "$names" ]; then
-        lines=$(RES_OPTIONS='timeout:1 attempts:1' getent -s dns ahostsv4 $names $own. | awk '$3 { print $1, $3, $3 "." }')
-        [[ $lines == *" $own." ]] || return 0
+        lines=$(RES_OPTIONS='timeout:1 attempts:1' getent -s dns ahostsv4 $names $own. | service_addresses $own) || return 0
     fi
     [ "$lines" = "${cached-}" ] || printf '%s\n%s\n' "$initial_hosts" "$lines" >/etc/hosts
     cached=$lines
