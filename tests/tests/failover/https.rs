@@ -37,16 +37,6 @@ sort -n "$log" | awk 'NR > 1 && $1 - last > gap { gap = $1 - last } { last = $1 
 "#;
 const PAGE: &str = "curl -fsSk --resolve www.https.example:443:192.168.81.100 --max-time 15 --retry 60 --retry-delay 2 \
     --retry-all-errors https://www.https.example/";
-/// Replaces the example's services where only the proxy matters, since emulated hosts take minutes to pull PostgreSQL.
-const STATIC_SITE: &str = r#"plugin: hive_services
-services:
-  web:
-    image:
-      packages: [busybox]
-      command: [sh, -c, "echo Hello >/srv/index.html && exec busybox httpd -f -h /srv"]
-    domain: "{{ site_domain }}"
-    healthcheck: {test: [CMD, test, -e, /srv/index.html]}
-"#;
 const ROOT: &str = "/data/caddy/pki/authorities/local/root.crt";
 
 fn copy_example(site: &Site) {
@@ -106,7 +96,6 @@ fn a_released_site_gets_a_proxy_on_every_node_and_keeps_its_ca() {
     let (old, site) = (released_cli("7ab83a65"), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     copy_example(&site);
-    fs::write(site.path("inventory/services.yml"), STATIC_SITE).unwrap();
     // This fills the cache for both releases, so that the rest needs no route out.
     run(&old, &root, &["bundle", "create", "old.bundle"]);
     run(&old, &root, &["bake"]);
@@ -125,12 +114,12 @@ fn a_released_site_gets_a_proxy_on_every_node_and_keeps_its_ca() {
         ))
     };
     let authority = || site.ok(&["exec", "hive-proxy", "--", "cat", ROOT]);
-    assert!(ssh(PAGE).contains("Hello"));
+    assert!(ssh(PAGE).contains("This is visit 1."));
     let before = authority();
 
     fs::write(site.path("hive.lock"), new_lock).unwrap();
     site.ok(&apply);
-    assert!(ssh(PAGE).contains("Hello"));
+    assert!(ssh(PAGE).contains("This is visit 2."));
     assert_eq!(authority(), before);
     assert!(ssh("docker service ls -f name=hive-proxy").contains("3/3"));
     let version = site.ok(&["exec", "hive-proxy", "--", "caddy", "version"]);
