@@ -1,6 +1,6 @@
 //! Certificates when the CA fails, when DNS is wrong, and when the issuer is down.
 
-use super::{ACME, Site};
+use super::{ACME, LOCAL, Site};
 use crate::team::desk::assert_has;
 
 const MISSING: &str = "elsewhere.example.com has no certificate yet";
@@ -108,4 +108,35 @@ fn renewals_survive_errors_of_the_ca_and_fail_no_request() {
     site.exec("acme", "rm /refuse");
     site.run("hive apply --yes");
     assert_ne!(site.run("serial www.example.com"), serial);
+}
+
+/// Swarm reports such a task as running without its health check, and never registers its name.
+#[test]
+#[ignore = "suite domains"]
+fn an_issuer_that_starts_while_its_node_reconnects_is_replaced() {
+    let Some(site) = Site::new(LOCAL) else { return };
+    site.deploy();
+    let stage = &site.0.stage;
+    stage.sh(
+        0,
+        "docker service scale hive-issuer=0
+        docker service update -d --health-cmd 'test -e /data/healthy' hive-issuer",
+    );
+    stage.wait_until(0, "[ -z \"$(docker ps -qf name=hive-issuer)\" ]");
+    stage.sh(0, "docker service scale -d hive-issuer=1");
+    stage.wait_until(0, "docker ps -f name=hive-issuer | grep 'health: starting'");
+    stage.sh(0, "docker swarm ca --rotate --detach");
+    stage.wait_until(0, "docker service ls -f name=hive-issuer | grep 1/1");
+    let unregistered = site.container("hive-issuer");
+    site.exec("hive-issuer", "touch /data/healthy");
+    site.run("eventually 'hive exec hive-proxy -- timeout 2 getent hosts hive-issuer.hive_issuer_network'");
+    assert_ne!(site.container("hive-issuer"), unregistered);
+
+    // A deployment waits for a proxy that counts as running and has not started Caddy.
+    site.run("hive deploy-services");
+    site.exec(
+        "hive-proxy",
+        "mv /run/hive-proxy /run/later; (sleep 15; mv /run/later /run/hive-proxy) >/dev/null 2>&1 &",
+    );
+    site.run("hive deploy-services; hive plan; get www.example.com -f");
 }

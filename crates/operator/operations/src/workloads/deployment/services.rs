@@ -245,23 +245,14 @@ async fn in_swarm(
         if !awaited.is_empty() {
             output::say("not waiting; `hive ps` shows progress");
         }
-        return https::Proxy::find(&mut connected, &plan)
-            .await?
-            .load(false)
-            .await;
+        return https::Proxy::load(&mut connected, &plan, false).await;
     }
     let swarm = &mut connected.swarm;
     let timeout = how.waiting.timeout;
     let new = waiting::new_services(&plan, &actual);
     report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
     // A route changes once its service runs.
-    let loaded = async {
-        https::Proxy::find(&mut connected, &plan)
-            .await?
-            .load(true)
-            .await
-    }
-    .await;
+    let loaded = https::Proxy::load(&mut connected, &plan, true).await;
     waiting::judge(&report.services).and(loaded)
 }
 

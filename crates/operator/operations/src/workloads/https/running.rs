@@ -170,8 +170,15 @@ impl Proxy {
     }
 
     /// Loads the configuration in every task that lacks it, and warns about certificates.
-    pub async fn load(&self, waits: bool) -> Result<()> {
-        self.proxy.load().await?;
+    pub async fn load(connected: &mut Connected<'_>, plan: &Plan, waits: bool) -> Result<()> {
+        let proxy = Tasks::find(connected, plan, SERVICE).await?;
+        proxy.load().await?;
+        // The proxies may have waited for Swarm to replace the issuer.
+        let issuer = Tasks::find(connected, plan, ISSUER).await?;
+        Self { proxy, issuer }.load_issuer(waits).await
+    }
+
+    async fn load_issuer(&self, waits: bool) -> Result<()> {
         let has_restarted = self.issuer.load().await?;
         let problems = match self.issuer.containers.first() {
             Some(issuer) if waits => self.await_certificates(issuer, has_restarted).await?,

@@ -78,4 +78,11 @@ compare)
     is_loaded || exit 3
     exit
     ;;
+load)
+    # If a node reconnects to the managers while a task starts, Swarm may report it as running before it is healthy.
+    until [ -e $state/loaded ]; do
+        ((SECONDS < 240)) || { echo 'Caddy has not started'; exit 1; }
+        sleep 0.5
+    done
+    ;;
 esac

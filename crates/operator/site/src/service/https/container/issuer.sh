@@ -53,12 +53,20 @@ publish() {
     sha256sum $state/public/certificates.tar.gz | cut -c-64 | replace $state/public/version
 }
 
-# Only the proxies share the network of $ISSUER. Docker resolves that name once this task is healthy.
+# Only the proxies share the network of $ISSUER. Docker resolves that name once this task is healthy, but never if the
+# node reconnected to the managers while it was starting. Then only another task can help.
 admit_proxies() {
     local address
-    [ ! -d $state/admitted ] && read -r address _ < <(timeout 5 getent ahostsv4 "$ISSUER") || return 0
-    mkdir $state/admitted
-    touch "$state/admitted/${address%.*}"
+    [ ! -d $state/admitted ] || return 0
+    if read -r address _ < <(timeout 5 getent ahostsv4 "$ISSUER"); then
+        mkdir $state/admitted
+        touch "$state/admitted/${address%.*}"
+    elif ((SECONDS - started > 60)); then
+        echo "Docker does not resolve $ISSUER; exiting, so that Swarm replaces this task" >&2
+        kill "$pid"
+        await_exit
+        exit 1
+    fi
 }
 
 start_issuing() {

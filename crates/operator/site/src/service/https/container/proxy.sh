@@ -91,8 +91,9 @@ case $1 in
 run)
     find /data -maxdepth 1 -name 'next-*' -mmin +10 -exec rm -r {} +
     # A node without certificates must not become healthy and attract clients.
+    attempts=0
     until [ -z "${ISSUER-}" ] || copy_certificates || [ -e /data/issued ]; do
-        ((SECONDS % 30)) || echo "waiting for the certificates of $ISSUER" >&2
+        ((attempts++ % 30)) || echo "waiting for the certificates of $ISSUER" >&2
         sleep 1
     done
     if start; then
