@@ -79,6 +79,7 @@ impl Engine {
                 // What begins at a wrong date holds for nobody whose date is right.
                 clock::settled().await;
                 networks::gateway_bridge(self, docker, &self.options).await?;
+                self.activate_volume_plugins(docker).await;
                 self.init(docker, false).await
             }
             Action::ForceNewCluster => self.init(docker, true).await,
@@ -86,6 +87,7 @@ impl Engine {
                 ticket, managers, ..
             } => {
                 networks::gateway_bridge(self, docker, &self.options).await?;
+                self.activate_volume_plugins(docker).await;
                 // Docker would call the swarm's authority not yet valid. Where no time server answers, it would do so for
                 // as long as the clock is behind.
                 if !clock::is_right().await {

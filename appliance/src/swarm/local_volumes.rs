@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bollard::Docker;
 use bollard::models::{EventMessage, VolumeCreateRequest};
-use bollard::query_parameters::{EventsOptions, RemoveVolumeOptions};
+use bollard::query_parameters::{EventsOptions, ListVolumesOptions, RemoveVolumeOptions};
 use futures_util::StreamExt;
 use hive_volumes::upkeep::DockerVolume;
 
@@ -16,6 +17,15 @@ pub const DRIVER: &str = "drbd";
 const PATIENCE: Duration = Duration::from_secs(15);
 
 impl Engine {
+    /// Docker activates a plugin on first use, and the node then reconnects to the managers with its new description.
+    /// A task with a mirrored volume that is starting at that moment would never get its DNS name.
+    pub(super) async fn activate_volume_plugins(&self, docker: &Docker) {
+        let listing = docker.list_volumes(None::<ListVolumesOptions>);
+        if let Err(error) = self.bounded("listing volumes", PATIENCE, listing).await {
+            tracing::warn!("{error}");
+        }
+    }
+
     /// What docker has under a name on this host.
     ///
     /// # Errors
