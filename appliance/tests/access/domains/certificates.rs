@@ -76,10 +76,20 @@ fn serve_without_the_issuer(site: &Site) {
         0,
         "rm -r $(docker volume inspect -f '{{.Mountpoint}}' hive_proxy_data)/caddy",
     );
+    let in_proxies = |script: &str| {
+        for host in 0..2 {
+            let command = format!("docker exec $(docker ps -qf name=hive-proxy) sh -ec '{script}'");
+            site.0.stage.sh(host, &command);
+        }
+    };
+    // The deployment reports that before the proxies know of it.
+    in_proxies("cp /etc/hosts /tmp; echo 127.0.0.2 $ISSUER >>/etc/hosts");
     assert_has(
         &site.run("hive apply --yes"),
         &["www.example.com has no certificate", "the relay refuses"],
     );
+    in_proxies("cp /tmp/hosts /etc");
+    site.run("eventually 'hive status | grep \"has no certificate\"'");
     assert_eq!(site.run("serial www.example.com"), serial);
 }
 

@@ -36,6 +36,17 @@ impl Container {
             .await
     }
 
+    /// The certificates and errors that an issuer offers to the proxies. Nothing is offered before its first start.
+    pub async fn published(&self) -> Result<String> {
+        let archive = "/run/hive-proxy/public/certificates.tar.gz";
+        let command = ["tar", "-xzOf", archive, "./issued"];
+        let outcome = self.run(&command, Vec::new(), &[]).await?;
+        Ok(match outcome.is_success {
+            true => outcome.output,
+            false => String::new(),
+        })
+    }
+
     /// Creates a file. Its content is not part of any Docker object.
     pub async fn write(&self, path: &str, content: &[u8]) -> Result<Outcome> {
         let script = r#"mkdir -p "$(dirname "$0")" && head -c "$1" >"$0""#;

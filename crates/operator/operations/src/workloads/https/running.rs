@@ -8,7 +8,7 @@ use bollard::models::{TaskSpec, TaskState};
 use bollard::query_parameters::ListTasksOptions;
 use hive_deploy::plan::{Action, Plan};
 use hive_repository::https::{self, Certificate, Problem};
-use hive_site::service::https::{ISSUER, SERVICE};
+use hive_site::service::https::{ISSUER, SERVICE, certificate_names};
 
 use super::container::Container;
 use super::{action, caddyfile_of};
@@ -229,11 +229,19 @@ impl Proxy {
         }
     }
 
-    /// The certificates that have a problem on any node.
+    /// The certificates that have a problem on any node, or in the issuer: the proxies' copies may be older than its start.
     async fn problems(&self) -> Result<Vec<Certificate>> {
-        let mut problems = BTreeMap::new();
+        let mut statuses = Vec::new();
         for container in &self.proxy.containers {
-            let status = container.script("status", "").await?.output;
+            statuses.push(container.script("status", "").await?.output);
+        }
+        for issuer in &self.issuer.containers {
+            let names = certificate_names(&self.proxy.caddyfile);
+            let domains = String::from_iter(names.map(|name| format!("domain {name}\n")));
+            statuses.push(domains + &issuer.published().await?);
+        }
+        let mut problems = BTreeMap::new();
+        for status in statuses {
             let all = https::assess(&status, jiff::Timestamp::now()).into_iter();
             let failing = all.filter(|certificate| certificate.problem.is_some());
             problems.extend(failing.map(|certificate| (certificate.name.clone(), certificate)));
