@@ -133,7 +133,7 @@ pub fn diagnose(observation: &Observation) -> Vec<Finding> {
         findings.extend(space::pools(host, report, observation));
         findings.extend(messages::faults(host, report));
     }
-    findings.extend(failover::findings(observation));
+    findings.extend(failover::findings(observation, &findings));
     findings.sort_by_key(|finding| finding.situation);
     findings
 }

@@ -6,6 +6,7 @@ use hive_storage::{Goal, Observation, Operation, Plan, accept, relocate, retire}
 use hive_volumes::VolumeName;
 use hive_volumes::sets::{self, Availability, Node, Service};
 
+use crate::disk_failures::fail_both_disks;
 use crate::world::{A, B, C, NAMES, VOLUME, World};
 
 const TWIN: &str = "log";
@@ -141,6 +142,27 @@ fn the_doctor_names_why_a_service_cannot_fail_over() {
         let expected = format!("service app cannot fail over from a: {cause}");
         assert_eq!(failover_findings(&observation), [expected]);
     }
+}
+
+#[test]
+fn the_doctor_does_not_advise_waiting_for_a_resync_that_cannot_start() {
+    let advice = |world: &World| {
+        let mut observation = observe(world);
+        observation.stateful[0].volumes = [VOLUME.to_owned()].into();
+        let findings = diagnose(&observation).into_iter();
+        let findings = findings.filter(|finding| finding.situation == Situation::NoFailover);
+        Vec::from_iter(findings.map(|finding| finding.advice.unwrap()))
+    };
+    let mut world = World::new(3, None);
+    world.fail_disks(&[B], &[A]);
+    world.settle();
+    let repair = "repair or replace the disk on b, and wait until it has resynced";
+    assert_eq!(advice(&world), [repair]);
+
+    let mut world = World::new(3, None);
+    fail_both_disks(&mut world, &[A, B]);
+    assert_eq!(world.situations()[0], Situation::Unusable);
+    assert_eq!(advice(&world), [""; 0]);
 }
 
 #[test]
