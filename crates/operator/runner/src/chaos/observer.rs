@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::timeline::Timeline;
 use crate::failover::Snapshot;
-use crate::failover::probe::{self, Probe};
+use crate::failover::probe::{self, Attempts, Probe};
 
 const CONNECT_SECONDS: u64 = 30;
 /// In seconds on the hosts' clock.
@@ -32,6 +32,7 @@ pub struct Observer<'a> {
     /// For the messages of ssh and the probes.
     pub log: File,
     pub probes: Vec<Probe>,
+    pub attempts: Attempts,
 }
 
 impl Observer<'_> {
@@ -92,17 +93,16 @@ impl Observer<'_> {
         let mut probes = self.probes.clone();
         probes.retain(|probe| !matches!(probe, Probe::Volume { .. }));
         let receive = |line: &str| {
-            if let Some(probe) = line
-                .parse()
-                .ok()
-                .and_then(|number: usize| probes.get(number))
-            {
-                self.now().succeed(&probe.to_string());
+            let probe = |number: &str| Some(probes.get(number.parse::<usize>().ok()?)?.to_string());
+            if let Some(probe) = line.strip_prefix("failed ").and_then(probe) {
+                self.now().fail(&probe);
+            } else if let Some(probe) = probe(line) {
+                self.now().succeed(&probe);
             }
         };
         self.follow(
             host,
-            &["bash", "-c", &probe::program(&probes, true)?],
+            &["bash", "-c", &probe::program(&probes, true, self.attempts)?],
             receive,
         )
         .await

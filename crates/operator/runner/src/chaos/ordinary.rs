@@ -1,4 +1,4 @@
-//! The rules of a round without a fault: nothing restarts, moves, is killed or reboots, and no probe has a gap.
+//! The rules of a round without a fault: nothing restarts, moves, is killed or reboots, and no probe fails or has a gap.
 
 use std::collections::BTreeSet;
 
@@ -78,6 +78,12 @@ pub fn violations(
         let gaps = timeline.outages(spans).into_iter();
         violations
             .extend(gaps.map(|gap| format!("{name} was down for {:.0} s", gap.to - gap.from)));
+        if let Some(times @ [first, ..]) = timeline.failures.get(name).map(Vec::as_slice) {
+            violations.push(format!(
+                "{name} failed at {first:.0} s ({} in all); see probes.log",
+                times.len()
+            ));
+        }
     }
     violations
 }
@@ -120,6 +126,8 @@ mod tests {
             "a",
             Message::Logged("b has not responded EVENT=eviction STEP=silent".into()),
         );
+        timeline.fail("volume db");
+        timeline.note(Source::Step, "busy".into());
         let check = |timeline: &Timeline, task, output| {
             violations(
                 timeline,
@@ -131,6 +139,7 @@ mod tests {
         assert_eq!(check(&timeline, "1", ""), [""; 0]);
 
         timeline.seconds = 9.0;
+        timeline.fail("volume db");
         timeline.receive("a", Message::Logged("off EVENT=released SERVICE=db".into()));
         timeline.receive("a", Message::Booted("2".into()));
         let all = [
@@ -138,6 +147,7 @@ mod tests {
             "a: off EVENT=released SERVICE=db",
             "a rebooted",
             "volume db was down for 9 s",
+            "volume db failed at 9 s (1 in all); see probes.log",
         ];
         assert_eq!(check(&timeline, "2", ""), all);
         assert_eq!(check(&timeline, "2", "restarts db\n"), ["a rebooted"]);

@@ -21,7 +21,7 @@ use super::scenario::{Faults, Plan};
 use super::schedule::{self, Roles};
 use super::timeline::{Source, Timeline};
 use super::{ordinary, status};
-use crate::failover::probe::{self, Probe};
+use crate::failover::probe::{self, Attempts, Probe};
 use crate::failover::{self, Snapshot};
 use crate::fault::Kind;
 use crate::report::Outcome;
@@ -112,6 +112,10 @@ pub async fn execute(
             .into_iter()
             .chain(scripts.iter().cloned())
             .collect(),
+        attempts: match plan {
+            Plan::Ordinary(_) => Attempts::Sequential,
+            _ => Attempts::Overlapping,
+        },
     };
     let services = snapshot
         .services

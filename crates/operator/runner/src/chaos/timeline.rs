@@ -57,6 +57,9 @@ pub struct Timeline {
     pub events: Vec<Event>,
     /// When each probe was up.
     pub probes: BTreeMap<String, Vec<Span>>,
+    /// When each probe failed after the first step. Only rounds without a fault record this.
+    #[serde(skip)]
+    pub failures: BTreeMap<String, Vec<f64>>,
     /// The host that acknowledged each value, by volume and value.
     #[serde(skip)]
     writes: BTreeMap<(String, u64), String>,
@@ -105,6 +108,14 @@ impl Timeline {
         match spans.last_mut() {
             Some(span) if now - span.to < SILENCE => span.to = now,
             _ => spans.push(Span { from: now, to: now }),
+        }
+    }
+
+    /// Ignores failures before the first step, while the probes start.
+    pub fn fail(&mut self, probe: &str) {
+        if self.texts(Source::Step).next().is_some() {
+            let times = self.failures.entry(probe.into()).or_default();
+            times.push(self.seconds);
         }
     }
 

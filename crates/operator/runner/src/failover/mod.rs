@@ -29,7 +29,7 @@ use crate::fault;
 pub use cut::Cut;
 pub use gap::Gap;
 pub use outage::{Event, Outage, Recovery};
-use probe::{Probe, Running};
+use probe::{Attempts, Probe, Running};
 pub(crate) use snapshot::Snapshot;
 
 const POLL: Duration = Duration::from_secs(1);
@@ -173,7 +173,7 @@ pub(crate) async fn measure(
     let mut running = Running::new();
     // The host that will be cut takes part, because only it can write to the volumes that it has mounted.
     for node in before.nodes.keys().filter(|_| !probes.is_empty()) {
-        let program = probe::program(&probes, *node == observer)?;
+        let program = probe::program(&probes, *node == observer, Attempts::Overlapping)?;
         let program = shlex::try_quote(&program).context("quoting the probes")?;
         let (config, words) = (
             ssh_files::config_file(context),

@@ -121,8 +121,21 @@ pub(crate) fn built_in(hosts: &[NodeStatus]) -> BTreeSet<Probe> {
     probes
 }
 
+/// How the client repeats a script.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Attempts {
+    /// Short attempts that overlap, to find the end of an outage.
+    Overlapping,
+    /// One attempt at a time, where no outage is expected. A failure is printed as `failed NUMBER`.
+    Sequential,
+}
+
 /// The bash program of one host. Only the client runs more than the volumes' probes. It ends with its input.
-pub(crate) fn program(probes: &[Probe], is_client: bool) -> Result<String> {
+pub(crate) fn program(probes: &[Probe], is_client: bool, attempts: Attempts) -> Result<String> {
+    let function = match attempts {
+        Attempts::Overlapping => "script",
+        Attempts::Sequential => "sequential",
+    };
     let mut text = include_str!("probes.sh").to_owned();
     for (number, probe) in probes.iter().enumerate() {
         match probe {
@@ -130,7 +143,7 @@ pub(crate) fn program(probes: &[Probe], is_client: bool) -> Result<String> {
             _ if !is_client => {}
             Probe::Address { name } => writeln!(text, "address {number} {name} &")?,
             Probe::Script { text: script, .. } => {
-                writeln!(text, "script {number} {} &", shlex::try_quote(script)?)?;
+                writeln!(text, "{function} {number} {} &", shlex::try_quote(script)?)?;
             }
         }
     }

@@ -34,3 +34,12 @@ script() {
         pause 1
     done
 }
+
+# sequential NUMBER TEXT: one attempt at a time, and each failure is printed too. Overlapping attempts would queue up on
+# a busy host until all of them time out.
+sequential() {
+    while :; do
+        timeout -k 1 30 bash -ec "$2" </dev/null >&2 && echo "$1" || echo "failed $1"
+        pause 1
+    done
+}

@@ -174,7 +174,7 @@ fn only_a_script_that_succeeds_counts_and_its_output_does_not() {
     let scripts = ["echo 0; false; true", r#"[ "it's" = 'it'"'"s ]; echo 0"#];
     let probes = scripts.map(|text| read("a.sh", text).unwrap().remove(0));
     // The outer shell stands in for ssh: when it is killed, the program sees the end of its input.
-    let program = probe::program(&probes, true).unwrap();
+    let program = probe::program(&probes, true, probe::Attempts::Overlapping).unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("({program}) <&0 & wait")])
         .process_group(0);
@@ -186,5 +186,27 @@ fn only_a_script_that_succeeds_counts_and_its_output_does_not() {
         numbers.extend(running.successes().map(|(number, _)| number));
     }
     assert_eq!(numbers[..2], [1, 1]);
-    assert!(!probe::program(&probes, false).unwrap().contains("script 1"));
+    let other_host = probe::program(&probes, false, probe::Attempts::Overlapping).unwrap();
+    assert!(!other_host.contains("script 1"));
+}
+
+#[test]
+fn sequential_attempts_report_failures_and_do_not_overlap() {
+    use std::io::BufRead as _;
+    use std::process::Stdio;
+
+    // An overlapping attempt would find the lock. The second attempt fails.
+    let text = "mkdir lock; sleep 1.2; rmdir lock; echo >>count; [ $(wc -l <count) != 2 ]";
+    let probes = read("a.sh", text).unwrap();
+    let program = probe::program(&probes, true, probe::Attempts::Sequential).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &program]).current_dir(&directory);
+    bash.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = bash.process_group(0).spawn().unwrap();
+    let lines = std::io::BufReader::new(child.stdout.take().unwrap()).lines();
+    let lines = Vec::from_iter(lines.take(3).map(Result::unwrap));
+    // This closes its input, which ends it.
+    child.wait().unwrap();
+    assert_eq!(lines, ["0", "failed 0", "0"]);
 }
