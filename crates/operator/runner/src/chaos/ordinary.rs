@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::Scenario;
 use super::timeline::{Source, Timeline};
 use crate::failover::Snapshot;
 
@@ -69,6 +70,8 @@ pub fn violations(
             .map(str::to_owned),
     );
     violations.extend(timeline.rebooted().map(|host| format!("{host} rebooted")));
+    // After about 5 s, Docker's gossip removes a silent node's tasks from the overlay networks until it responds again.
+    let may_fail_requests = timeline.name == Scenario::PauseDocker.to_string();
     // A service's state comes from Swarm, which reports none during an election.
     let probes = timeline
         .probes
@@ -78,11 +81,8 @@ pub fn violations(
         let gaps = timeline.outages(spans).into_iter();
         violations
             .extend(gaps.map(|gap| format!("{name} was down for {:.0} s", gap.to - gap.from)));
-        if let Some(times @ [first, ..]) = timeline.failures.get(name).map(Vec::as_slice) {
-            violations.push(format!(
-                "{name} failed at {first:.0} s ({} in all); see probes.log",
-                times.len()
-            ));
+        if !may_fail_requests {
+            violations.extend(timeline.failure_text(name));
         }
     }
     violations
@@ -151,5 +151,9 @@ mod tests {
         ];
         assert_eq!(check(&timeline, "2", ""), all);
         assert_eq!(check(&timeline, "2", "restarts db\n"), ["a rebooted"]);
+
+        timeline.name = "pause-docker".into();
+        assert_eq!(check(&timeline, "2", ""), all[..4]);
+        assert!(timeline.text().contains(all[4]));
     }
 }

@@ -59,7 +59,7 @@ pub struct Timeline {
     pub probes: BTreeMap<String, Vec<Span>>,
     /// When each probe failed after the first step. Only rounds without a fault record this.
     #[serde(skip)]
-    pub failures: BTreeMap<String, Vec<f64>>,
+    failures: BTreeMap<String, Vec<f64>>,
     /// The host that acknowledged each value, by volume and value.
     #[serde(skip)]
     writes: BTreeMap<(String, u64), String>,
@@ -117,6 +117,15 @@ impl Timeline {
             let times = self.failures.entry(probe.into()).or_default();
             times.push(self.seconds);
         }
+    }
+
+    /// Describes the failed attempts of a probe, if there were any.
+    pub fn failure_text(&self, probe: &str) -> Option<String> {
+        let times = self.failures.get(probe)?;
+        let (first, count) = (times.first()?, times.len());
+        Some(format!(
+            "{probe} failed at {first:.0} s ({count} in all); see probes.log"
+        ))
     }
 
     pub fn receive(&mut self, host: &str, message: Message) {
@@ -201,7 +210,7 @@ impl Timeline {
             .collect()
     }
 
-    /// The steps, the violations and the longest outage of each probe.
+    /// The steps, the violations, and the longest outage and the failures of each probe.
     pub fn text(&self) -> String {
         let events = self
             .events
@@ -217,6 +226,9 @@ impl Timeline {
                 .map(|gap| gap.to - gap.from)
                 .reduce(f64::max);
             text.extend(longest.map(|seconds| format!("{name} was down for {seconds:.0} s\n")));
+            if let Some(failures) = self.failure_text(name).filter(|line| !text.contains(line)) {
+                text += &(failures + "\n");
+            }
         }
         text
     }
