@@ -9,8 +9,8 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1-trixie
-      # The tests start Docker engines in namespaces.
-      options: --privileged
+      # The tests start Docker engines in namespaces. They mount overlays in /tmp, which cannot be an overlay itself.
+      options: --privileged --tmpfs /tmp:exec
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4

@@ -265,22 +265,29 @@ pub const IMAGE_SUITE: &str = "trixie";
 
 /// An apt source for [`IMAGE_SUITE`] on this machine's Debian mirror.
 pub fn image_source() -> Result<String> {
+    source("Debian", IMAGE_SUITE)
+}
+
+/// An apt source for the security updates of [`IMAGE_SUITE`], on this machine's mirror of them.
+pub fn security_source() -> Result<String> {
+    source("Debian-Security", &format!("{IMAGE_SUITE}-security"))
+}
+
+/// `label` is that of the archive's Release file.
+fn source(label: &str, suite: &str) -> Result<String> {
     let mirrors = || {
-        read(&mut program(
-            "apt-get",
-            &["indextargets", "--format", "$(REPO_URI)", "Label: Debian"],
-        ))
+        let mut targets = program("apt-get", &["indextargets", "--format", "$(REPO_URI)"]);
+        read(targets.arg(format!("Label: {label}")))
     };
     if mirrors()?.is_empty() {
         run(&mut as_root("apt-get", &["update"])?)?;
     }
     let mirrors = mirrors()?;
-    let mirror = mirrors
-        .lines()
-        .next()
-        .ok_or("apt has no Debian mirror configured")?;
+    let mirror = mirrors.lines().next().ok_or_else(|| {
+        format!("apt has no source for the archive {label}; add one in /etc/apt/sources.list.d")
+    })?;
     Ok(format!(
-        "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror} {IMAGE_SUITE} main\n"
+        "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror} {suite} main\n"
     ))
 }
 

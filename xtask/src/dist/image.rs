@@ -11,8 +11,12 @@ use crate::step::{Result, program, read, run};
 
 const PACKAGES: &str =
     "ansible,ca-certificates,docker-buildx,docker-cli,git,openssh-client,openssl,restic";
-/// A mounted site belongs to another user than the container's root.
-const CUSTOMIZE: &str = r#"chroot "$1" git config --system safe.directory '*'; rm "$1/etc/hostname" "$1/etc/resolv.conf""#;
+/// A mounted site belongs to another user than the container's root. Debian's default sources replace those of the
+/// build machine.
+const CUSTOMIZE: &str = r#"set -e; cd "$1"
+    chroot . git config --system safe.directory '*'
+    rm -f etc/hostname etc/resolv.conf etc/apt/sources.list etc/apt/sources.list.d/*
+    cp usr/share/doc/apt/examples/debian.sources etc/apt/sources.list.d"#;
 const MEDIA_TYPE: &str = "application/vnd.oci.image";
 
 /// A file of the layout.
@@ -57,7 +61,8 @@ impl Blob {
 pub fn build(tree: &Path, layout: &Path, epoch: &str) -> Result {
     run(program("mkdir", &["-p"]).arg(layout.join("blobs/sha256")))?;
     let sources = tree.join("sources.list");
-    write(&sources, &debian::image_source()?)?;
+    let lines = [debian::image_source()?, debian::security_source()?];
+    write(&sources, &lines.concat())?;
     let mut bootstrap = program(
         "mmdebstrap",
         &[
@@ -94,7 +99,11 @@ pub fn build(tree: &Path, layout: &Path, epoch: &str) -> Result {
         Blob::of_json(layout, &manifest)?.descriptor("manifest.v1+json"),
         format!("hive:{VERSION}"),
     );
-    entry["annotations"] = json!({"org.opencontainers.image.ref.name": name});
+    // containerd's image store, the default of Docker 29, does not expand a short name.
+    entry["annotations"] = json!({
+        "io.containerd.image.name": format!("docker.io/library/{name}"),
+        "org.opencontainers.image.ref.name": VERSION,
+    });
     [
         ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
         ("index.json", json!({"schemaVersion": 2, "manifests": [entry]})),
