@@ -175,6 +175,7 @@ async fn rounds(
     let certificates = crate::network::https::certificates::start(paths.clone());
     crate::network::https::ipv6::start(paths.clone());
     let tunnels = crate::network::wireguard::start(paths.clone());
+    let overlays = crate::network::overlay_addresses::start(paths);
     loop {
         let for_this = paths.clone();
         let seen = spawn_blocking(move || observe::observe(&for_this, engine)).await?;
@@ -218,6 +219,7 @@ async fn rounds(
             let network = interfaces.borrow().clone();
             status.notices.extend(network.notices);
             status.notices.extend(tunnels.borrow().clone());
+            status.notices.extend(overlays.borrow().clone());
             status.volumes = report;
             let lines = console::issue_with_interfaces(&status, &network.lines);
             if lines != shown {

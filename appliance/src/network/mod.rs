@@ -4,5 +4,6 @@ pub mod health;
 pub(crate) mod host_ports;
 pub(crate) mod https;
 pub(crate) mod interfaces;
+pub(crate) mod overlay_addresses;
 pub(crate) mod time_sync;
 pub mod wireguard;
