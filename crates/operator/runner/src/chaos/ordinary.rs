@@ -72,12 +72,7 @@ pub fn violations(
     violations.extend(timeline.rebooted().map(|host| format!("{host} rebooted")));
     // After about 5 s, Docker's gossip removes a silent node's tasks from the overlay networks until it responds again.
     let may_fail_requests = timeline.name == Scenario::PauseDocker.to_string();
-    // A service's state comes from Swarm, which reports none during an election.
-    let probes = timeline
-        .probes
-        .iter()
-        .filter(|(name, _)| restarted.is_empty() && !name.starts_with("service "));
-    for (name, spans) in probes {
+    for (name, spans) in timeline.probes.iter().filter(|_| restarted.is_empty()) {
         let gaps = timeline.outages(spans).into_iter();
         violations
             .extend(gaps.map(|gap| format!("{name} was down for {:.0} s", gap.to - gap.from)));
@@ -116,10 +111,8 @@ mod tests {
     #[test]
     fn each_disturbance_fails_unless_it_was_announced() {
         let mut timeline = Timeline::default();
-        for probe in ["service db", "volume db"] {
-            timeline.probes.insert(probe.into(), Vec::new());
-            timeline.succeed(probe);
-        }
+        timeline.probes.insert("volume db".into(), Vec::new());
+        timeline.succeed("volume db");
         timeline.receive("a", Message::Booted("1".into()));
         timeline.receive("a", Message::Booted("1".into()));
         timeline.receive(

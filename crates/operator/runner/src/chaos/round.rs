@@ -117,10 +117,12 @@ pub async fn execute(
             _ => Attempts::Overlapping,
         },
     };
+    // Swarm reports no state during an election or a pause, so a round without a fault compares the tasks afterwards.
+    let has_faults = matches!(plan, Plan::Faults(_));
     let services = snapshot
         .services
         .iter()
-        .filter(|(_, service)| !service.tasks.is_empty());
+        .filter(|(_, service)| has_faults && !service.tasks.is_empty());
     let names = observer
         .probes
         .iter()
