@@ -153,6 +153,7 @@ pub enum Property {
     /// Present on an instance that hive has to unprotect before deleting it.
     Protected,
     /// Present on an EFS file system that works, but whose backup setting differs.
+    #[cfg_attr(not(feature = "aws"), allow(dead_code, reason = "only EFS has it"))]
     Outdated,
     /// The subnet of an instance group's members.
     Subnet,
