@@ -10,18 +10,37 @@ use crate::site::{COPY, Tested};
 
 const CUTS: [&str; 2] = ["follower", "leader"];
 const PROBES: [&str; 3] = ["script", "address", "volume"];
-/// Swarm's default, which the CLI of 9cf4251 did not change.
-const OLD_DEFAULTS: &str = "    restart_config: {delay: 5s}\n";
 
-/// Cuts the database's host as a follower, then as the leader. Returns the longest gap of each probe in each cut.
-fn gaps(options: &[&str], more_settings: &str) -> [[f64; 3]; 2] {
+/// The longest gap of each of [`PROBES`] in each of [`CUTS`].
+type Gaps = [[f64; 3]; 2];
+
+/// Measures `HIVE_ROUNDS` times on one stage.
+fn median_gaps(options: &[&str]) -> Gaps {
     let site = Tested::new();
-    let services = [include_str!("services.yml"), more_settings].concat();
+    let services = include_str!("services.yml");
     fs::write(site.0.path("inventory/services.yml"), services).unwrap();
     fs::create_dir(site.0.path("tests/probes")).unwrap();
     let probe = site.0.path("tests/probes/insert.sh");
     fs::write(probe, include_str!("insert.sh")).unwrap();
     site.script("prepare", include_str!("prepare.sh"));
+    let count = std::env::var("HIVE_ROUNDS").map_or(1, |text| text.parse().unwrap());
+    let rounds = Vec::from_iter((0..count).map(|round| {
+        let reuse = (round > 0).then_some("--reuse");
+        let gaps = gaps(&site, &[options, reuse.as_slice()].concat());
+        println!("longest gaps of {PROBES:?} when cutting {CUTS:?}: {gaps:.1?}");
+        gaps
+    }));
+    std::array::from_fn(|cut| {
+        std::array::from_fn(|probe| {
+            let mut seconds = Vec::from_iter(rounds.iter().map(|gaps| gaps[cut][probe]));
+            seconds.sort_by(f64::total_cmp);
+            seconds[count / 2]
+        })
+    })
+}
+
+/// Cuts the database's host as a follower, then as the leader.
+fn gaps(site: &Tested, options: &[&str]) -> Gaps {
     let cuts = ["--failover", "--cut", CUTS[0], "--cut", CUTS[1]];
     let report = site.test(&[&cuts[..], &["--keep", "prepare"], options].concat(), 0);
     let cuts = report["failover"].as_array().unwrap();
@@ -34,7 +53,7 @@ fn gaps(options: &[&str], more_settings: &str) -> [[f64; 3]; 2] {
             println!("== {host}\n{}", said(&output));
         }
     }
-    no_acknowledged_row_is_lost(&site, cuts);
+    no_acknowledged_row_is_lost(site, cuts);
     [0, 1].map(|index| {
         let cut = &cuts[index];
         assert_eq!(cut["leader"], CUTS[index] == "leader");
@@ -68,13 +87,13 @@ fn no_acknowledged_row_is_lost(site: &Tested, cuts: &[Value]) {
 #[test]
 #[ignore = "suite failover"]
 fn postgresql_survives_a_power_cut_of_a_follower_and_of_the_leader() {
-    let ours = gaps(&[], "");
-    println!("longest gaps of {PROBES:?} when cutting {CUTS:?}: {ours:.1?}");
+    let ours = median_gaps(&[]);
+    println!("medians: {ours:.1?}");
     let Ok(program) = std::env::var("HIVE_BASELINE") else {
         println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
         return;
     };
-    let baseline = gaps(&["--bake-with", &program], OLD_DEFAULTS);
+    let baseline = median_gaps(&["--bake-with", &program]);
     for (cut, (ours, baseline)) in CUTS.iter().zip(ours.iter().zip(baseline)) {
         for (probe, (ours, baseline)) in PROBES.iter().zip(ours.iter().zip(baseline)) {
             let ratio = ours / baseline;
