@@ -10,13 +10,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crate::test::UNTIL;
 
 /// Processors that keep three emulated hosts in time. With one each, docker does not always write to its Raft in time.
-const ENOUGH: f64 = 6.0;
+pub const CLUSTER_CORES: f64 = 6.0;
 
 /// The command with clocks that suit this computer, for itself and all that it starts: as it is where hosts are in time.
-pub fn fitting(command: Command, until: Option<SystemTime>) -> Command {
+pub fn fitting(command: Command, cores: f64, until: Option<SystemTime>) -> Command {
     let here = available_parallelism().map_or(1.0, |count| count.get() as f64);
     let emulated = env::var_os("HIVE_ACCEL").is_none_or(|accelerator| accelerator == "tcg");
-    let speed = here / ENOUGH;
+    let speed = here / cores;
     if !emulated || speed >= 1.0 {
         return command;
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::debian::{self, Need};
+use crate::slow_motion::CLUSTER_CORES;
 use crate::step::Result;
 
 /// Tests of one program, ignored ones included.
@@ -12,8 +13,8 @@ pub struct Selection {
     pub program: &'static str,
     /// A substring of the test names; empty selects all.
     pub filter: &'static str,
-    /// Whether the tests run several VMs at once, which needs a scaled clock on a small machine.
-    pub is_cluster: bool,
+    /// The cores that several emulated VMs need to keep up with real time. With fewer, the clock is scaled.
+    pub cores: Option<f64>,
     /// Whether the suite's next selection runs at the same time.
     pub overlaps_next: bool,
     /// Defaults for environment variables.
@@ -24,7 +25,7 @@ const fn all(program: &'static str) -> Selection {
     Selection {
         program,
         filter: "",
-        is_cluster: false,
+        cores: None,
         overlaps_next: false,
         environment: &[],
     }
@@ -37,7 +38,15 @@ impl Selection {
 
     const fn cluster(self) -> Self {
         Self {
-            is_cluster: true,
+            cores: Some(CLUSTER_CORES),
+            ..self
+        }
+    }
+
+    /// For probes of examples/https. At a third of real time, that site saturates two 2 GHz cores while it is idle.
+    const fn loaded_cluster(self) -> Self {
+        Self {
+            cores: Some(10.0),
             ..self
         }
     }
@@ -203,11 +212,12 @@ pub const SUITES: &[Suite] = &[
         .covers(&["appliance/src/guard", "appliance/src/volumes", "crates/host/volumes/src/health",
             "tests/tests/failover/sick", "tests/tests/starvation.rs"]),
     suite("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
-        all("tests failover").only("chaos::a_database").cluster(),
+        all("tests failover").only("chaos::a_database_survives_each").cluster(),
+        all("tests failover").only("chaos::a_database_survives_correlated").loaded_cluster(),
     ])
         .covers(&["crates/operator/runner/src/chaos", "crates/operator/runner/src/fault", "tests/tests/failover/chaos.rs"]),
     suite("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
-        all("tests failover").only("chaos::ordinary").cluster(),
+        all("tests failover").only("chaos::ordinary").loaded_cluster(),
     ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
@@ -311,7 +321,7 @@ pub const SUITES: &[Suite] = &[
         SERVICES.only("every_box_of_virtual_ips"),
     ])
         .covers(&["appliance/src/virtual_ips", "crates/host/lease", "crates/host/links", "appliance/tests/leases"]),
-    suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]).minutes(86)
+    suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]).minutes(60)
         .covers(&["appliance/src/volumes", "crates/host/volumes", "crates/host/records",
             "crates/operator/operations/src/storage", "crates/operator/storage"]),
     suite("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[

@@ -8,6 +8,7 @@ use std::{env, panic, thread};
 
 use crate::outcome::Outcome;
 use crate::programs::{self, Program};
+use crate::slow_motion::CLUSTER_CORES;
 use crate::step::{self, Parts, Result, cargo};
 use crate::suites::{self, Selection};
 use crate::{build, debian, dist, engine, slow_motion};
@@ -189,8 +190,8 @@ fn execute(programs: &[Program], tests: &Selection, filter: &str) -> Result<Fini
     command.args(names(programs, tests, filter)?);
     let defaults = tests.environment.iter().copied();
     command.envs(defaults.filter(|(name, _)| env::var_os(name).is_none()));
-    if tests.is_cluster {
-        command = slow_motion::fitting(command, until()?);
+    if let Some(cores) = tests.cores {
+        command = slow_motion::fitting(command, cores, until()?);
     }
     let (status, output) =
         programs::tee(command).map_err(|e| format!("running {}: {e}", tests.program))?;
@@ -234,7 +235,7 @@ pub fn benchmark_of(program: &str, name: &str) -> Result {
     let mut command = find(&programs, program)?.command();
     command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
-    step::run(&mut slow_motion::fitting(command, None))
+    step::run(&mut slow_motion::fitting(command, CLUSTER_CORES, None))
 }
 
 /// Prints the outage of PostgreSQL for each fault, and compares power failures with the hosts of `HIVE_BASELINE`.
@@ -243,7 +244,7 @@ pub fn failover_benchmark() -> Result {
         program: "tests failover",
         filter: "sick::",
         // Hosts that are running already keep the clock that `hive run` gave them.
-        is_cluster: env::var_os("HIVE_CLUSTER").is_none(),
+        cores: (env::var_os("HIVE_CLUSTER").is_none()).then_some(CLUSTER_CORES),
         overlaps_next: false,
         environment: &[("HIVE_BOXES", "O3,O4,hived,link,O5,O6,follower,leader")],
     };
@@ -251,7 +252,13 @@ pub fn failover_benchmark() -> Result {
         parts.run("faults", || execute(programs, &faults, "")?.record(outcome));
     })?;
     if env::var_os("HIVE_BASELINE").is_some() {
-        return e2e("failover", "postgresql::");
+        let power_failures = Selection {
+            filter: "postgresql::",
+            cores: Some(CLUSTER_CORES),
+            environment: &[("HIVE_ROUNDS", "3")],
+            ..faults
+        };
+        return run_selections(&[power_failures], "");
     }
     println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
     Ok(())
