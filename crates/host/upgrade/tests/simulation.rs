@@ -22,6 +22,7 @@ enum Blind {
     No,
     ToReplicas,
     ToOutages,
+    ToPendingTasks,
 }
 
 /// What the image `new` breaks without failing its trial.
@@ -157,7 +158,25 @@ impl World {
         self.breaks == Breaks::Volumes && self.is_harmed(index)
     }
 
-    fn swarm_with_services(&self) -> Swarm {
+    /// Whether a host with a replica takes tasks.
+    fn is_placeable(&self, volume: &BTreeMap<usize, bool>) -> bool {
+        volume.keys().any(|index| self.takes_tasks(*index))
+    }
+
+    /// Whether a volume's service is down only because the rollout has drained a host that it has not yet rebooted.
+    fn drain_stops_a_service(&self) -> bool {
+        self.swarm.lock.as_ref().is_some_and(|(_, lock)| {
+            let index: usize = lock.host.parse().unwrap();
+            let mut volumes = self.volumes.iter();
+            lock.availability == Some(Availability::ACTIVE)
+                && self.swarm.nodes[index].availability == Availability::DRAIN
+                && self.hosts[index].state.boot_id == lock.boot_id
+                && volumes.any(|volume| volume.contains_key(&index) && !self.is_placeable(volume))
+        })
+    }
+
+    /// A global service, and one for each volume.
+    fn swarm_with_services(&self, blind: Blind) -> Swarm {
         let tasks = || (0..self.hosts.len()).filter(|index| self.takes_tasks(*index));
         let fails = |index: usize| self.breaks == Breaks::Services && self.is_harmed(index);
         let global = Replicas {
@@ -165,8 +184,19 @@ impl World {
             running: tasks().filter(|index| !fails(*index)).count(),
             ..Replicas::default()
         };
+        let mut services = BTreeMap::from([("global".into(), global)]);
+        for (name, volume) in self.volumes.iter().enumerate() {
+            let runs = self.is_placeable(volume);
+            let replicas = Replicas {
+                desired: 1,
+                running: runs.into(),
+                unplaceable: (!runs && blind != Blind::ToPendingTasks).into(),
+                error: None,
+            };
+            services.insert(name.to_string(), replicas);
+        }
         Swarm {
-            services: Some([("global".into(), global)].into()),
+            services: Some(services),
             ..self.swarm.clone()
         }
     }
@@ -260,7 +290,9 @@ impl World {
                 .ok_or_else(String::new)
         };
         Observation {
-            swarm: self.has_quorum(None).then(|| self.swarm_with_services()),
+            swarm: self
+                .has_quorum(None)
+                .then(|| self.swarm_with_services(blind)),
             hosts: (0..self.hosts.len())
                 .map(|index| (index.to_string(), state(index)))
                 .collect(),
@@ -446,6 +478,9 @@ fn simulate(seed: u64, blind: Blind) -> Result<(), &'static str> {
             continue;
         }
         let step = next(&goal, &world.observe(blind));
+        if matches!(step, Step::Blocked(_)) && !world.swarm.roles_are_changing() {
+            require(!world.drain_stops_a_service(), "a drain stops a service")?;
+        }
         if matches!(step, Step::Done | Step::Failed(_)) && in_flight == [None, None] {
             let is_reached = |(name, target): (&String, &Target)| {
                 target.is_reached(&world.hosts[name.parse::<usize>().unwrap()].state)
@@ -484,6 +519,7 @@ fn the_simulation_detects_missing_checks() {
     for (blind, violation) in [
         (Blind::ToReplicas, "last current replica lost"),
         (Blind::ToOutages, "quorum lost"),
+        (Blind::ToPendingTasks, "a drain stops a service"),
     ] {
         assert!(
             (0..500).any(|seed| simulate(seed, blind) == Err(violation)),

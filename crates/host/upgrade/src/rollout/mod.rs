@@ -214,7 +214,13 @@ fn take_down(
 ) -> Step {
     let name = &lock.host;
     if let Some(reason) = objection(goal, seen, swarm, name) {
-        return Step::Blocked(reason);
+        // Another host may have failed since the drain, and this one may be the last that can run a service.
+        // A change of roles is no reason, because the drain itself causes one.
+        let mut services = swarm.services.iter().flat_map(BTreeMap::values);
+        let is_needed = services.any(|service| service.unplaceable > 0);
+        return restore_availability(swarm, lock)
+            .filter(|_| is_needed && !swarm.roles_are_changing())
+            .map_or(Step::Blocked(reason), Step::Change);
     }
     let has_successor = seen.has_successor(swarm, name);
     if let Some(node) = swarm
