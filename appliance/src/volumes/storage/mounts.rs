@@ -53,10 +53,15 @@ pub(super) fn mount(device: &str, file_system: FileSystem, at: &Path) -> Result<
     }
 }
 
-/// Succeeds if nothing is mounted.
+/// Unmounts in every mount namespace. Succeeds if nothing is mounted.
 pub fn unmount(at: &Path) -> Result<()> {
     match rustix::mount::unmount(at, UnmountFlags::NOFOLLOW) {
-        Ok(()) | Err(Errno::INVAL | Errno::NOENT) => Ok(()),
+        Ok(()) | Err(Errno::INVAL | Errno::NOENT) => {
+            // A private namespace keeps its copy of the mount, and with it the device open. Removing the mount point
+            // detaches those copies (mount_namespaces(7)). If that fails and there is one, the demotion reports it.
+            let _ = fs::remove_dir(at);
+            Ok(())
+        }
         Err(Errno::BUSY) => Err(Error::Busy(at.to_owned())),
         Err(e) => Err(Error::io("unmounting", at, e)),
     }
@@ -103,7 +108,36 @@ fn is_read_only(mountinfo: &str, at: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader};
+    use std::process::{Command, Stdio};
+
     use super::*;
+
+    #[test]
+    fn an_unmount_reaches_private_mount_namespaces() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = dir.path().join("web");
+        fs::create_dir(&at).unwrap();
+        if rustix::mount::mount("none", &at, "tmpfs", MountFlags::empty(), None).is_err() {
+            return hive_testkit::skip("mounting requires root");
+        }
+        let mut child = Command::new("unshare")
+            .args(["--mount", "sh", "-c", "echo; read _"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut started = BufReader::new(child.stdout.take().unwrap()).lines();
+        started.next().unwrap().unwrap();
+        let has_mount = || {
+            let table = fs::read_to_string(format!("/proc/{}/mountinfo", child.id())).unwrap();
+            table.contains(at.to_str().unwrap())
+        };
+        let before = has_mount();
+        assert_eq!(unmount(&at), Ok(()));
+        assert_eq!((before, has_mount()), (true, false));
+        child.wait().unwrap();
+    }
 
     #[test]
     fn only_whole_drbd_devices_are_found() {

@@ -94,7 +94,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Writes a snapshot's files as tar.gz, then the end marker. The mount ends with its private namespace.
+    /// Writes a snapshot's files as tar.gz, then the end marker. The mount ends with its namespace.
     pub fn archive(
         &self,
         host: &Host,
@@ -115,9 +115,8 @@ impl Replica {
             hive_volumes::driver::FOLDER,
             if is_backup { "whole" } else { "" },
         ]);
-        let shell = Shell::new(Program::new("nice").args(["unshare", "--mount"]));
         let mut checked = Instant::now();
-        shell.stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
+        mount_namespace().stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
             if is_backup && checked.elapsed() > POOL_CHECK_INTERVAL {
                 checked = Instant::now();
                 if pool_is_critical(host) {
@@ -128,6 +127,12 @@ impl Replica {
         })?;
         Ok(out.write_all(END_MARKER.as_bytes())?)
     }
+}
+
+/// A shell whose mounts the host does not see. The host's unmounts must reach it: its copies of the mounted volumes
+/// would otherwise keep them from moving to another host.
+fn mount_namespace() -> Shell {
+    Shell::new(Program::new("nice").args(["unshare", "--mount", "--propagation=slave"]))
 }
 
 /// The snapshot of a backup, removed on drop.
@@ -197,4 +202,35 @@ pub fn remove_leftover(host: &Host) -> Result {
         remove(&group, NAME)?;
     }
     files::remove(&host.path(MARKER))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_keeps_no_volume_mounted_and_hides_its_own_mount() {
+        let run = |script: &str, directory: &str| {
+            let shell = Program::new("sh").args(["-ec", script, "sh", directory]);
+            shell.output()
+        };
+        let temporary = tempfile::tempdir().unwrap();
+        let directory = temporary.path().to_str().unwrap();
+        if run(r#"mount -t tmpfs --make-shared none "$1""#, directory).is_err() {
+            return hive_testkit::skip("mounting requires root");
+        }
+        let prepare = r#"cd "$1"; mkdir volume snapshot; mount -t tmpfs none volume"#;
+        run(prepare, directory).unwrap();
+        let backup = r#"set -e
+            host() { nsenter --mount --target "$test" "$@"; }
+            test=$2
+            mount -t tmpfs none "$1/snapshot"
+            mountpoint -q "$1/volume"
+            host umount "$1/volume"
+            if mountpoint "$1/volume" >&2 || host mountpoint "$1/snapshot" >&2; then exit 1; fi"#;
+        let pid = std::process::id().to_string();
+        let result = mount_namespace().run(backup, &[directory, &pid], Stdio::null());
+        run(r#"umount --recursive "$1""#, directory).unwrap();
+        result.unwrap();
+    }
 }
