@@ -5,6 +5,7 @@ pub(super) mod events;
 pub mod io_error;
 mod resource_file;
 pub mod resync;
+pub(super) mod sockets;
 mod status;
 mod watch;
 

@@ -21,7 +21,7 @@ use tracing::warn;
 use super::reboot;
 use crate::eviction::timers::Timers;
 use crate::swarm::Written;
-use crate::volumes::drbd::read_proc;
+use crate::volumes::drbd::{read_proc, sockets};
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
 use crate::volumes::locks::locked;
@@ -35,6 +35,7 @@ const RETRY: Duration = Duration::from_secs(3);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// For the read that shows a peer that this disk works.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Watches this host's DRBD 8.4 replicas until the process exits.
 pub(in crate::volumes) async fn run(host: Arc<Host>) {
@@ -139,7 +140,9 @@ async fn execute(host: &Host, record: &Record, step: Step) -> Result<()> {
                 "disconnected",
                 "disconnecting, because a disk hangs or has failed",
             );
-            disconnect(host, record).await?;
+            if !close_if_hung(host, record).await {
+                disconnect(host, record).await?;
+            }
         }
         Step::Withdraw(state) => {
             if host.store.write(record, &state).await? == Written::Done {
@@ -160,6 +163,27 @@ async fn execute(host: &Host, record: &Record, step: Step) -> Result<()> {
     }
     host.look_again(name);
     Ok(())
+}
+
+/// Closes the [`sockets`] of a replica whose disk hangs. Returns whether DRBD now waits for that disk, which keeps it
+/// disconnected. Otherwise the caller must [`disconnect`], since DRBD would reconnect.
+///
+/// A flagged replica is left to `disconnect`, because it must not reconnect even when its disk responds.
+async fn close_if_hung(host: &Host, record: &Record) -> bool {
+    let identity = &record.identity;
+    if !host.drbd.is_stalled(identity.id) || host.disk_failures.is_flagged(&identity.birthmark) {
+        return false;
+    }
+    let peer = replicas::peer(&record.state, host.me());
+    let found = (host.access().addresses()).find(|(name, _)| Some(*name) == peer);
+    let Some(close) = found.map(|(_, address)| sockets::close(address, identity.port())) else {
+        return false;
+    };
+    if let Err(error) = host.executor.run(close, CLOSE_TIMEOUT).await {
+        warn!("volume {}: {error}", identity.name);
+    }
+    sleep(INTERVAL).await;
+    sockets::is_closing(identity.id)
 }
 
 /// Returns once the state has changed. The command itself waits for DRBD's threads, which may hang on a disk.

@@ -247,6 +247,9 @@ pub fn hung_disk_without_spare_manager(db: &Database) -> Option<Duration> {
         db.wait(roles.secondary, IS_PRIMARY);
     });
     assert_eq!(db.boot_id(roles.primary), boots[0]);
+    // Docker configures its load balancers through generic netlink, which DRBD must not block.
+    let query = "genl ctrl list >/dev/null 2>&1 & within 20 test ! -e /proc/$!";
+    cluster.sh(roles.primary, query);
     cluster.sh(roles.primary, "dmsetup resume drbdvg-db_data");
     db.wait(roles.primary, "lacks ro:Primary/ \"$(cat /proc/drbd)\"");
     assert_eq!(db.boot_id(roles.primary), boots[0]);

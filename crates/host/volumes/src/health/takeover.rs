@@ -63,7 +63,7 @@ pub enum Handover {
 /// What to do next. None of these waits for the volume's lock, whose holder may be blocked on the fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// `drbdadm disconnect --force`.
+    /// End the connection. DRBD may reconnect once a hung disk responds, unless the replica is flagged.
     Disconnect,
     /// Write this state.
     Withdraw(Box<State>),

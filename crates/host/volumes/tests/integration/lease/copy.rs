@@ -74,6 +74,8 @@ pub struct Host {
     pub handler: Option<Handler>,
     /// The connection stays down until hived connects.
     pub standalone: bool,
+    /// Its sockets were closed, and DRBD reconnects by itself once the disk responds.
+    pub closing: bool,
     /// The flag of a failed disk, which survives a power failure.
     pub flagged: bool,
     /// What the `local-io-error` handler has yet to do.
@@ -112,6 +114,7 @@ impl Host {
             task: Task::Idle,
             handler: None,
             standalone: false,
+            closing: false,
             flagged: false,
             must_flag: false,
             must_disconnect: false,

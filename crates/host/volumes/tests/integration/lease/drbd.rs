@@ -29,7 +29,8 @@ impl World {
         let [a, b] = &self.hosts;
         let idle = self.link && a.up && b.up && a.session.is_none() && b.session.is_none();
         // hived attaches a disk before it lets DRBD connect, and never a flagged one.
-        let is_held_back = |host: &Host| host.standalone || host.flagged || host.must_flag;
+        let is_held_back =
+            |host: &Host| host.standalone || host.closing || host.flagged || host.must_flag;
         if !idle || self.failed.is_some() || is_held_back(a) || is_held_back(b) {
             return;
         }

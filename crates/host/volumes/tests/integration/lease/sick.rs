@@ -45,6 +45,7 @@ impl World {
     pub fn heal(&mut self, host: usize) {
         let me = &mut self.hosts[host];
         (me.disk_hangs, me.docker_hangs, me.hived_hangs) = (false, false, false);
+        me.closing = false;
     }
 
     /// One disk fails at a time, and not while it is the only one with a whole file system. The simulation in
@@ -122,7 +123,13 @@ impl World {
         };
         match step {
             None => {}
-            Some(Step::Disconnect) => self.disconnect(host),
+            Some(Step::Disconnect) => {
+                self.disconnect(host);
+                // If the metadata can still be written, `hived` disconnects as usual.
+                if local.is_stalled && !local.has_failed && self.random.chance(800) {
+                    (self.hosts[host].standalone, self.hosts[host].closing) = (false, true);
+                }
+            }
             Some(Step::Withdraw(_)) if self.fault == Some(Fault::NoWithdrawal) => {}
             Some(Step::Withdraw(state)) => drop(self.ask(host, index, *state, false)),
             Some(Step::Resume(state)) => {
