@@ -42,7 +42,8 @@ const AFTERMATH: f64 = 20.0;
 const ROLLOUT_DELAY: f64 = 40.0;
 const ROLLOUT: [&str; 2] = ["reboot", "--yes"];
 
-fn roles(snapshot: &Snapshot, statuses: &[NodeStatus]) -> Roles {
+/// For each mounted volume, the primary and then the other replicas.
+fn replicas(statuses: &[NodeStatus]) -> BTreeMap<String, Vec<String>> {
     let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
     for status in statuses {
         let host = status.host.split('.').next().unwrap_or_default();
@@ -56,16 +57,16 @@ fn roles(snapshot: &Snapshot, statuses: &[NodeStatus]) -> Roles {
                 .insert((volume.mounted.is_none(), host.to_owned()));
         }
     }
-    let mounted = replicas
-        .into_values()
-        .filter(|hosts| hosts.iter().any(|(is_standby, _)| !is_standby));
-    Roles {
-        managers: snapshot.managers.iter().cloned().collect(),
-        leader: snapshot.leader.clone(),
-        replicas: mounted
-            .map(|hosts| hosts.into_iter().map(|(_, host)| host).collect())
-            .collect(),
-    }
+    replicas
+        .into_iter()
+        .filter(|(_, hosts)| hosts.iter().any(|(is_standby, _)| !is_standby))
+        .map(|(name, hosts)| {
+            (
+                name.clone(),
+                hosts.into_iter().map(|(_, host)| host).collect(),
+            )
+        })
+        .collect()
 }
 
 /// Returns why faults were skipped. Violations go into `timeline`; an error means that no further round can run.
@@ -80,7 +81,12 @@ pub async fn execute(
     run.restore(directory).await?;
     let (cluster, snapshot, statuses) =
         failover::stable(&context, run.stage, run.phase_timeout).await?;
-    let roles = roles(&snapshot, &statuses);
+    let replicas = replicas(&statuses);
+    let roles = Roles {
+        managers: snapshot.managers.iter().cloned().collect(),
+        leader: snapshot.leader.clone(),
+        replicas: replicas.values().cloned().collect(),
+    };
     let plan = plan(&roles);
     let steps = match &plan {
         Plan::Inapplicable(reason) => return Ok(vec![(*reason).into()]),
@@ -136,6 +142,7 @@ pub async fn execute(
         run,
         observer: &observer,
         directory,
+        replicas: &replicas,
     };
     let known = statuses.iter().flat_map(status::of_host).collect();
     let observe = async {
@@ -166,6 +173,7 @@ struct Round<'a> {
     run: &'a Run<'a>,
     observer: &'a Observer<'a>,
     directory: &'a Path,
+    replicas: &'a BTreeMap<String, Vec<String>>,
 }
 
 impl Round<'_> {
@@ -310,12 +318,13 @@ impl Round<'_> {
         sleep(self.observer.duration(hold)).await;
         let must_recover =
             (faults.must_recover).unwrap_or_else(|| schedule::must_recover(&injected));
+        let seconds = if must_recover {
+            limit - hold
+        } else {
+            DETECTION
+        };
         let down = self
-            .wait_for_probes(if must_recover {
-                limit - hold
-            } else {
-                DETECTION
-            })
+            .wait_for_probes_except(seconds, &faults.lost_volumes(self.replicas))
             .await;
         if must_recover && !down.is_empty() {
             self.observer.now().note(
@@ -364,9 +373,14 @@ impl Round<'_> {
 
     /// Returns those that are still down after `seconds`.
     async fn wait_for_probes(&self, seconds: f64) -> Vec<String> {
+        self.wait_for_probes_except(seconds, &[]).await
+    }
+
+    async fn wait_for_probes_except(&self, seconds: f64, ignored: &[String]) -> Vec<String> {
         let deadline = self.observer.now().seconds + seconds;
         loop {
-            let down = self.observer.now().unsteady();
+            let mut down = self.observer.now().unsteady();
+            down.retain(|probe| !ignored.contains(probe));
             if down.is_empty() || self.observer.now().seconds > deadline {
                 return down;
             }

@@ -1,5 +1,6 @@
 //! The named rounds: ordinary work without a fault, and faults that coincide.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::{fmt, slice};
 
@@ -43,6 +44,18 @@ pub(super) struct Faults {
     pub must_recover: Option<bool>,
     /// Whether the faults begin during a rolling reboot.
     pub during_rollout: bool,
+}
+
+impl Faults {
+    /// The probes that a scenario's required recovery excludes: those of volumes whose replicas are all on its hosts.
+    pub fn lost_volumes(&self, replicas: &BTreeMap<String, Vec<String>>) -> Vec<String> {
+        let is_hit = |host: &String| self.steps.iter().any(|step| step.host == *host);
+        replicas
+            .iter()
+            .filter(|(_, hosts)| self.must_recover == Some(true) && hosts.iter().all(is_hit))
+            .map(|(name, _)| format!("volume {name}"))
+            .collect()
+    }
 }
 
 impl Scenario {
@@ -150,6 +163,30 @@ impl FromStr for Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_volume_on_the_host_that_is_off_and_the_hung_one_need_not_return() {
+        let volumes = [
+            ("db", ["a", "b"]),
+            ("proxy", ["a", "c"]),
+            ("web", ["c", "b"]),
+        ];
+        let replicas = BTreeMap::from(
+            volumes.map(|(name, hosts)| (name.to_owned(), hosts.map(str::to_owned).to_vec())),
+        );
+        let roles = Roles {
+            managers: ["a", "b", "c"].map(str::to_owned).to_vec(),
+            leader: None,
+            replicas: replicas.values().cloned().collect(),
+        };
+        let Plan::Faults(mut faults) = Scenario::FaultWhileOff.plan(&roles) else {
+            panic!("the scenario applies");
+        };
+        assert_eq!(faults.lost_volumes(&replicas), ["volume proxy"]);
+        // Random faults on two hosts require a recovery only if hive ends them by itself.
+        faults.must_recover = None;
+        assert_eq!(faults.lost_volumes(&replicas), [""; 0]);
+    }
 
     #[test]
     fn scenarios_follow_the_roles_and_are_documented() {

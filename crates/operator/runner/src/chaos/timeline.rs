@@ -57,7 +57,7 @@ pub struct Timeline {
     pub events: Vec<Event>,
     /// When each probe was up.
     pub probes: BTreeMap<String, Vec<Span>>,
-    /// When each probe failed after the first step. Only rounds without a fault record this.
+    /// When each probe failed after the first step. Only scripts report failures.
     #[serde(skip)]
     failures: BTreeMap<String, Vec<f64>>,
     /// The host that acknowledged each value, by volume and value.
@@ -183,15 +183,18 @@ impl Timeline {
         silent.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The probes that are down, or that have not stayed up for a while. A recovery does not count before that.
+    /// The probes that are down, or that have not stayed up without a failure for a while. A recovery does not count
+    /// before that.
     pub fn unsteady(&self) -> Vec<String> {
         let is_steady = |span: &Span| {
             self.seconds - span.to < SILENCE / 2.0 && span.to - span.from >= SILENCE / 2.0
         };
-        let unsteady = self
-            .probes
-            .iter()
-            .filter(|(_, spans)| !spans.last().is_some_and(is_steady));
+        let has_just_failed = |name: &String| {
+            let last = self.failures.get(name).and_then(|times| times.last());
+            last.is_some_and(|time| self.seconds - time < SILENCE)
+        };
+        let unsteady = (self.probes.iter())
+            .filter(|(name, spans)| has_just_failed(name) || !spans.last().is_some_and(is_steady));
         unsteady.map(|(name, _)| name.clone()).collect()
     }
 
@@ -262,6 +265,22 @@ mod tests {
             assert!(timeline.text().ends_with("volume db was down for 10 s\n"));
             assert_eq!(timeline.unsteady(), ["volume db"]);
         }
+    }
+
+    #[test]
+    fn a_probe_that_fails_every_other_attempt_has_not_recovered() {
+        let mut timeline = Timeline::default();
+        timeline.probes.insert("script page".into(), Vec::new());
+        timeline.note(Source::Step, "a fault".into());
+        let is_steady = |second: &u8| {
+            timeline.seconds = f64::from(*second);
+            match *second <= 20 && second.is_multiple_of(2) {
+                true => timeline.fail("script page"),
+                false => timeline.succeed("script page"),
+            }
+            timeline.unsteady().is_empty()
+        };
+        assert_eq!((0..40).find(is_steady), Some(28));
     }
 
     #[test]

@@ -121,12 +121,12 @@ pub(crate) fn built_in(hosts: &[NodeStatus]) -> BTreeSet<Probe> {
     probes
 }
 
-/// How the client repeats a script.
+/// How the client repeats a script. A failure is printed as `failed NUMBER`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Attempts {
     /// Short attempts that overlap, to find the end of an outage.
     Overlapping,
-    /// One attempt at a time, where no outage is expected. A failure is printed as `failed NUMBER`.
+    /// One attempt at a time, where no outage is expected.
     Sequential,
 }
 

@@ -1,4 +1,5 @@
-# Each function runs one probe, and prints the probe's number whenever a request succeeds.
+# Each function runs one probe, and prints the probe's number whenever a request succeeds. A script's failures are
+# printed too.
 
 # `pause` waits on a pipe that stays empty, because a `sleep` process is costly under emulation.
 exec {empty}<> <(:)
@@ -29,14 +30,14 @@ script() {
     local attempts=()
     for ((slot = 0; ; slot = (slot + 1) % 3)); do
         [ -z "${attempts[slot]}" ] || wait "${attempts[slot]}"
-        (timeout -k 1 5 bash -ec "$2" </dev/null >&2 && echo "$1") &
+        (timeout -k 1 5 bash -ec "$2" </dev/null >&2 && echo "$1" || echo "failed $1") &
         attempts[slot]=$!
         pause 1
     done
 }
 
-# sequential NUMBER TEXT: one attempt at a time, and each failure is printed too. Overlapping attempts would queue up on
-# a busy host until all of them time out.
+# sequential NUMBER TEXT: one attempt at a time. Overlapping attempts would queue up on a busy host until all of them
+# time out.
 sequential() {
     while :; do
         timeout -k 1 30 bash -ec "$2" </dev/null >&2 && echo "$1" || echo "failed $1"
