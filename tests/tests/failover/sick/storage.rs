@@ -248,7 +248,7 @@ pub fn hung_disk_without_spare_manager(db: &Database) -> Option<Duration> {
     });
     assert_eq!(db.boot_id(roles.primary), boots[0]);
     // Docker configures its load balancers through generic netlink, which DRBD must not block.
-    let query = "genl ctrl list >/dev/null 2>&1 & within 20 test ! -e /proc/$!";
+    let query = "genl ctrl list >/dev/null 2>&1 & within 20 test ! -e /proc/$!; wait $!";
     cluster.sh(roles.primary, query);
     cluster.sh(roles.primary, "dmsetup resume drbdvg-db_data");
     db.wait(roles.primary, "lacks ro:Primary/ \"$(cat /proc/drbd)\"");
