@@ -22,7 +22,7 @@ pub struct Retire {
     /// Check and show the steps without changing anything
     #[arg(short = 'C', long)]
     plan: bool,
-    /// Stop waiting for a resync after this many seconds
+    /// Stop waiting if no resync advances for this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     timeout: u32,
     /// Do not ask for confirmation

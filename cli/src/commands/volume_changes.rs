@@ -54,7 +54,7 @@ pub struct Move {
     /// Show the plan without applying it
     #[arg(short = 'C', long)]
     plan: bool,
-    /// Stop waiting for the resync after this many seconds
+    /// Stop waiting if the resync does not advance for this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     timeout: u32,
 }

@@ -18,6 +18,7 @@ pub mod kills;
 pub mod mirror;
 pub mod node;
 pub mod options;
+pub mod resync;
 pub mod seed;
 pub mod settings;
 pub mod syntax;

@@ -5,6 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use hive_inventory::resync::Resyncs;
 use serde::de::DeserializeOwned;
 
 use super::{Refused, Remote, Reported, in_parallel};
@@ -100,12 +101,19 @@ impl Fleet {
         }
     }
 
-    /// Runs until the goal is reached, a host fails, or a step takes longer than `timeout`.
+    /// Runs until the goal is reached, a host fails, or neither a step nor a resync advances within `timeout`.
     pub fn roll(&mut self, goal: &Goal, timeout: Duration, report: &dyn Fn(&str)) -> Result<()> {
         let (mut since, mut reported, mut lock) = (Instant::now(), Reported::default(), None);
         let (mut blocked_since, mut settled_since) = (None, None);
+        let mut resyncs = Resyncs::default();
         loop {
             let seen = self.observe();
+            let reports = seen.hosts.keys().filter_map(|name| {
+                Some((name, seen.host(name)?.status.as_ref()?.volumes.as_ref()?))
+            });
+            for line in resyncs.observe(Instant::now(), reports) {
+                report(&line);
+            }
             // Another operator's progress counts too.
             if seen.swarm.is_some() && seen.lock() != lock.as_ref() {
                 (since, lock) = (Instant::now(), seen.lock().cloned());
@@ -127,7 +135,8 @@ impl Fleet {
                 Step::Failed(reason) => bail!(reason),
                 Step::Blocked(reason) => {
                     let blocked = blocked_since.insert(was_blocked.unwrap_or_else(Instant::now));
-                    if blocked.elapsed() >= BLOCKED || since.elapsed() >= timeout {
+                    let waited = resyncs.timeout_start(since).elapsed();
+                    if blocked.elapsed() >= BLOCKED || waited >= timeout {
                         self.undo_drain(goal, &seen, report);
                         bail!(reason);
                     }
@@ -172,7 +181,7 @@ impl Fleet {
                 }
                 Err(reason) => {
                     ensure!(
-                        since.elapsed() < timeout,
+                        resyncs.timeout_start(since).elapsed() < timeout,
                         "timed out after {} s: {reason}",
                         timeout.as_secs()
                     );

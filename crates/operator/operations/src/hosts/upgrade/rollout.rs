@@ -29,7 +29,7 @@ pub struct Options {
     /// Do not ask for confirmation, even of unavoidable downtime
     #[arg(short, long)]
     yes: bool,
-    /// Stop if one step, such as a drain or a resync, takes longer than this, plus any boot timeout
+    /// Stop if a step takes, or a resync stalls for, longer than this, plus any boot timeout
     #[arg(long, value_name = "SECONDS", default_value_t = STEP_TIMEOUT)]
     timeout: u64,
     /// Continue even if this service loses replicas; may be repeated

@@ -8,6 +8,7 @@ use bollard::Docker;
 use bollard::query_parameters::ListServicesOptions;
 use hive_inventory::image::DrbdModule;
 use hive_inventory::node::SwarmRole;
+use hive_inventory::resync::Resyncs;
 use hive_records::Written;
 use hive_site::Stage;
 use hive_storage::{Goal, Observation, Operation, Plan};
@@ -205,19 +206,22 @@ impl<'a> Admin<'a> {
     /// Waits for each goal in turn.
     ///
     /// # Errors
-    /// They are not all reached within `timeout`.
+    /// They are not all reached, and no resync has advanced, within `timeout`.
     pub async fn wait(&self, goals: &[Goal], timeout: Duration) -> Result<()> {
-        let deadline = Instant::now() + timeout;
+        let (start, mut resyncs) = (Instant::now(), Resyncs::default());
         for goal in goals {
-            let deadline = match goal {
-                Goal::Usable(_) => deadline.min(Instant::now() + USABLE_TIMEOUT),
-                _ => deadline,
-            };
-            let mut shown = BTreeSet::new();
+            let (goal_start, mut shown) = (Instant::now(), BTreeSet::new());
             let completion = loop {
-                match goal.check(&self.observe().await?) {
+                let observation = self.observe().await?;
+                for line in resyncs.observe(Instant::now(), reports::received(&observation.reports))
+                {
+                    output::say(&format!("  {line}"));
+                }
+                let is_overdue = resyncs.timeout_start(start).elapsed() >= timeout
+                    || (matches!(goal, Goal::Usable(_)) && goal_start.elapsed() >= USABLE_TIMEOUT);
+                match goal.check(&observation) {
                     Ok(operations) => break operations,
-                    Err(awaited) if Instant::now() >= deadline => {
+                    Err(awaited) if is_overdue => {
                         let error = CommandError::from(anyhow!(awaited).context("timed out"));
                         return Err(error.hint(
                             "the hosts continue; `hive volumes` shows progress, and `hive doctor volumes` any next step",

@@ -21,6 +21,11 @@ const CONNECT: u64 = 5;
 /// Between two looks whether those who are followed have all said something.
 const MOMENT: Duration = Duration::from_millis(100);
 
+/// The reports of the hosts that responded.
+pub(super) fn received(reports: &Reports) -> impl Iterator<Item = (&String, &VolumesReport)> {
+    (reports.iter()).filter_map(|(host, report)| Some((host, report.as_ref().ok()?)))
+}
+
 /// Asks the hives of a stage.
 #[derive(Debug)]
 pub struct Asker {

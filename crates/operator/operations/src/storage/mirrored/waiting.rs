@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use hive_builder::progress::Progress as _;
 use hive_deploy::managers::{Managers, Swarm};
+use hive_inventory::resync::Resyncs;
 use hive_upgrade::client::Reported;
 
 use super::progress::{At, Goal, words};
-use super::reports::{Asker, Reports};
+use super::reports::{Asker, Reports, received};
 use super::there;
 use crate::deployment::account::{Account, State};
 use crate::error::{CommandError, Result};
@@ -66,6 +67,7 @@ pub async fn wait<M: Managers>(
     let mut told = Told::default();
     let mut idle_since: Option<Instant> = None;
     let mut following = asker.follow();
+    let mut resyncs = Resyncs::default();
     let outcome = loop {
         goals = still_there(swarm, goals).await?;
         let reports = match goals.is_empty() {
@@ -75,6 +77,10 @@ pub async fn wait<M: Managers>(
         let left = left(&goals, &reports);
         account.is(State::Settling(parts(&left)));
         told.tell(&left, all);
+        let lines = resyncs.observe(Instant::now(), received(&reports));
+        if let Some(reporter) = &told.reporter {
+            (lines.iter()).for_each(|line| reporter.say(&format!("  {line}")));
+        }
         // Of a volume that goes, the record is the last.
         if left.is_empty() && goals.iter().all(|goal| !goal.removal) {
             break Ok(());
@@ -85,7 +91,7 @@ pub async fn wait<M: Managers>(
             false => idle_since.or_else(|| Some(Instant::now())),
         };
         let hopeless = idle_since.is_some_and(|since| since.elapsed() > GRACE);
-        if hopeless || start.elapsed() > deadline {
+        if hopeless || resyncs.timeout_start(start).elapsed() > deadline {
             break Err(late(&goals, &left, start.elapsed()));
         }
         tokio::time::sleep(PAUSE.min(deadline)).await;
