@@ -50,6 +50,8 @@ pub struct Host {
     pub(super) checksums: Checksums,
     /// Held from the check for free space until the snapshot exists.
     pub(super) resync_snapshot: tokio::sync::Mutex<()>,
+    /// The policy's rate in MiB/s, as of the last resync or verify.
+    pub(super) resync_min_rate: Mutex<Option<u64>>,
     /// Wakes the watcher of DRBD's state.
     pub(super) disk_failed: Notify,
     /// The first and the last mount attempt that found a peer down in the swarm.
@@ -98,6 +100,7 @@ impl Host {
             disk_failures,
             checksums: Checksums::default(),
             resync_snapshot: tokio::sync::Mutex::default(),
+            resync_min_rate: Mutex::default(),
             disk_failed: Notify::new(),
             absences: Mutex::default(),
             remounts: Mutex::default(),

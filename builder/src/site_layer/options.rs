@@ -7,7 +7,6 @@ use hive_inventory::options::{
 
 use super::{LayerFile, firewall};
 
-const DRBD_COMMON: &str = include_str!("../../../images/node/tree/etc/drbd.d/global_common.conf");
 /// `/etc/shadow` is rebuilt at every boot. sshd accepts no passwords.
 const SET_PASSWORD: &str = r#"[Service]
 ExecStartPost=/bin/sh -c 'echo "$$(cat /etc/hive/admin):$$(cat /etc/hive/console-password)" | /usr/sbin/chpasswd --encrypted'
@@ -42,12 +41,6 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         files.push(LayerFile::text(ETC_FAILOVER, text));
     }
     files.extend(super::host_devices::render(options));
-    if let Some(rate) = options.resync_min_rate {
-        files.push(LayerFile::text(
-            "drbd.d/global_common.conf",
-            DRBD_COMMON.replace("c-min-rate 20M", &format!("c-min-rate {rate}M")),
-        ));
-    }
     files.extend(
         firewall::rules(&options.firewall)
             .map(|rules| LayerFile::text("hive/firewall.d/30-site.nft", rules)),
@@ -97,13 +90,9 @@ mod tests {
     }
 
     #[test]
-    fn the_resync_rate_replaces_the_default() {
+    fn the_resync_rate_needs_no_new_image() {
         let mut options = HostOptions::default();
         options.resync_min_rate = Some(75);
-        let text = String::from_utf8(render(&options).remove(1).content).unwrap();
-        assert!(
-            text.contains("c-min-rate 75M;") && !text.contains("20M"),
-            "{text}"
-        );
+        assert_eq!(render(&options), render(&HostOptions::default()));
     }
 }

@@ -24,6 +24,7 @@ pub fn render(
     me: &str,
     addresses: &BTreeMap<String, IpAddr>,
     secrets: &BTreeMap<String, String>,
+    resync_min_rate: Option<u64>,
 ) -> Result<String> {
     if record.state.removal.is_some() || record.state.part(me).is_none() {
         return Ok(String::new());
@@ -33,7 +34,8 @@ pub fn render(
         volume: identity.name.clone(),
         config: identity.secret.clone(),
     })?;
-    resource::render(record, addresses, secret).map_err(|e| Error::ResourceFile(e.to_string()))
+    resource::render_with_rate(record, addresses, secret, resync_min_rate)
+        .map_err(|e| Error::ResourceFile(e.to_string()))
 }
 
 impl ResourceFiles {
@@ -97,7 +99,8 @@ mod tests {
     #[test]
     fn a_removal_does_not_need_the_secret() {
         let mut record = sample::pair("db", 2);
-        let render = |record: &Record| render(record, "h0", &BTreeMap::new(), &BTreeMap::new());
+        let render =
+            |record: &Record| render(record, "h0", &BTreeMap::new(), &BTreeMap::new(), None);
         assert!(matches!(render(&record), Err(Error::NoSecret { .. })));
         record.state.removal = Some(Default::default());
         assert_eq!(render(&record), Ok(String::new()));

@@ -56,6 +56,7 @@ enum Event {
 pub(super) async fn run(host: Arc<Host>) {
     tokio::spawn(watch_configs(Arc::clone(&host)));
     tokio::spawn(background::limit_resyncs(Arc::clone(&host)));
+    tokio::spawn(background::follow_resync_rate(Arc::clone(&host)));
     tokio::spawn(verify::start_when_due(Arc::clone(&host)));
     tokio::spawn(verify::stop_when_needed(Arc::clone(&host)));
     watch_disks(&host);

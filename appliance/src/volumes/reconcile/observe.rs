@@ -9,6 +9,7 @@ use hive_volumes::{Module, Record, repair};
 use crate::volumes::drbd;
 use crate::volumes::error::Result;
 use crate::volumes::host::Host;
+use crate::volumes::locks::locked;
 use crate::volumes::storage::mounts;
 
 /// The owned form of [`Here`].
@@ -166,7 +167,8 @@ pub(super) fn resource_file(host: &Host, record: &Record) -> Result<String> {
     let addresses = host.access().addresses();
     let addresses = (addresses.map(|(name, address)| (name.to_owned(), address))).collect();
     let secrets = &host.store.cached().secrets;
-    Ok(drbd::render(record, host.me(), &addresses, secrets)?)
+    let rate = *locked(&host.resync_min_rate);
+    Ok(drbd::render(record, host.me(), &addresses, secrets, rate)?)
 }
 
 /// Whether the swarm has forgotten a change of replicas, or LVM cannot rule that out.

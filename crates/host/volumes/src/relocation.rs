@@ -32,6 +32,9 @@ pub struct Policy {
     /// When scheduled verifies may run. Releases up to 0.3.0 ignore this.
     #[serde(skip_serializing_if = "Schedule::is_default")]
     pub verify: Schedule,
+    /// The minimum resync rate of a busy volume in MiB/s, unless it is the default. Releases up to 0.3.0 ignore this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resync_min_rate: Option<u64>,
 }
 
 impl Default for Policy {
@@ -42,6 +45,7 @@ impl Default for Policy {
             zones: BTreeMap::new(),
             shared: Vec::new(),
             verify: Schedule::default(),
+            resync_min_rate: None,
         }
     }
 }

@@ -1,10 +1,10 @@
 //! DRBD 9: all hosts see each other, and a majority decides.
 
-use super::{DISK, net, section};
+use super::{net, section};
 use crate::record::{OnNoQuorum, Record};
 
 /// All but hosts and connections.
-pub(super) fn options(record: &Record, secret: &str) -> String {
+pub(super) fn options(record: &Record, secret: &str, common_disk: &[&str]) -> String {
     let without = match record.state.on_no_quorum {
         OnNoQuorum::IoError => "io-error",
         OnNoQuorum::SuspendIo => "suspend-io",
@@ -21,8 +21,8 @@ pub(super) fn options(record: &Record, secret: &str) -> String {
         "resource \"{}\" {{\n{}{}{}",
         record.identity.name,
         section("options", &options),
-        section("disk", &[&["on-io-error detach"][..], &DISK].concat()),
-        section("net", &net(secret))
+        section("disk", &[&["on-io-error detach"][..], common_disk].concat()),
+        section("net", &net(record, secret))
     )
 }
 

@@ -47,6 +47,19 @@ pub fn render(
     addresses: &BTreeMap<String, IpAddr>,
     secret: &str,
 ) -> Result<String, UnfitSecret> {
+    render_with_rate(record, addresses, secret, None)
+}
+
+/// [`render`] with a minimum resync rate in MiB/s, which overrides the default in `global_common.conf`.
+///
+/// # Errors
+/// The secret is unfit.
+pub fn render_with_rate(
+    record: &Record,
+    addresses: &BTreeMap<String, IpAddr>,
+    secret: &str,
+    resync_min_rate: Option<u64>,
+) -> Result<String, UnfitSecret> {
     let identity = &record.identity;
     let fit = (16..=LONGEST_SECRET).contains(&secret.len())
         && secret.bytes().all(|b| b.is_ascii_alphanumeric());
@@ -58,9 +71,11 @@ pub fn render(
     }
     let mut text = "# Written by hived from the swarm's record of this volume; it writes it anew when it is changed.\n"
         .to_owned();
+    let rate = resync_min_rate.map(|rate| format!("c-min-rate {rate}M"));
+    let disk = Vec::from_iter(DISK.into_iter().chain(rate.as_deref()));
     text.push_str(&match identity.module {
-        Module::Drbd9 => mesh::options(record, secret),
-        Module::Drbd84 => pair::options(record, secret),
+        Module::Drbd9 => mesh::options(record, secret, &disk),
+        Module::Drbd84 => pair::options(record, secret, &disk),
     });
     for (host, part) in record.state.present() {
         let address = addresses.get(host).copied();
@@ -87,8 +102,10 @@ fn nowhere(part: Part, addresses: &BTreeMap<String, IpAddr>) -> IpAddr {
 /// The disk options of both kinds. Resync goes as fast as the disks can while nothing else is to be
 /// done; zeroed areas stay unallocated in the thin pool. DRBD 8.4 does that only if the granularity fits in one
 /// request to the disk, often 128 KiB on NVMe. The kernel raises it to the chunk size of pools with larger chunks.
-/// `c-min-rate` is a host setting, in `global_common.conf`.
-const DISK: [&str; 7] = [
+const DISK: [&str; 8] = [
+    // A write outside the activity log first waits for a metadata write. This covers 25 GiB, the most that the default
+    // metadata holds. Only the extents that were written are resynced after a crash.
+    "al-extents 6433",
     "disk-flushes yes",
     "md-flushes yes",
     "c-plan-ahead 1",
@@ -98,12 +115,23 @@ const DISK: [&str; 7] = [
     "rs-discard-granularity 131072",
 ];
 
+/// `max-buffers`, in pages. A resync requests at most half of them every 100 ms, so the smaller number allows 312 MiB/s
+/// and the larger one `c-max-rate`. They are allocated only while the receiving disk lags.
+fn buffers(record: &Record) -> u32 {
+    const LARGE: u64 = 64 << 30;
+    match record.state.size {
+        ..LARGE => 16_000,
+        _ => 52_000,
+    }
+}
+
 /// The network options of both kinds. A peer that says nothing is given up within 6 s (`timeout` or
 /// `ping-int`, then `ping-timeout`); a host that knows no secret is not let in.
-fn net(secret: &str) -> Vec<String> {
+fn net(record: &Record, secret: &str) -> Vec<String> {
+    let buffers = format!("max-buffers {}", buffers(record));
     let fixed = [
         "protocol C",
-        "max-buffers 16000",
+        &buffers,
         "max-epoch-size 16000",
         "sndbuf-size 1048576",
         "timeout 40",

@@ -101,10 +101,12 @@ fn drbdadm_reads_what_is_written() {
             hive_testkit::skip(format!("{} is missing (package drbd-utils)", places[0]));
             continue;
         };
-        for record in records {
+        for mut record in records {
+            record.state.size = 500 << 30;
             let name = record.identity.name.as_str();
             let file = folder.path().join(format!("{name}.res"));
-            fs::write(&file, render(&record, &addresses(), SECRET).unwrap()).unwrap();
+            let text = render_with_rate(&record, &addresses(), SECRET, Some(75));
+            fs::write(&file, text.unwrap()).unwrap();
             // The host's name decides whose side is shown: a name space of its own has one of the file.
             let script = "hostname p-hive0 && exec \"$0\" -c \"$1\" --dry-run up \"$2\"";
             let up = Program::new("unshare")
@@ -125,6 +127,10 @@ fn drbdadm_reads_what_is_written() {
             let minor = record.identity.id.to_string();
             assert!(up.contains(&format!("new-minor {name} {minor} 0")), "{up}");
             assert!(up.contains(&format!("/dev/drbdvg/{name}")), "{up}");
+            assert!(up.contains("--al-extents=6433"), "{up}");
+            for option in ["--max-buffers=52000", "--c-min-rate=75M"] {
+                assert_eq!(up.contains(option), record.state.hosts.len() > 1, "{up}");
+            }
         }
     }
 }

@@ -8,6 +8,7 @@ resource "web" {
 	}
 	disk {
 		on-io-error detach;
+		al-extents 6433;
 		disk-flushes yes;
 		md-flushes yes;
 		c-plan-ahead 1;

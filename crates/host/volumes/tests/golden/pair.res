@@ -6,6 +6,7 @@ resource "db" {
 	disk {
 		fencing resource-and-stonith;
 		on-io-error call-local-io-error;
+		al-extents 6433;
 		disk-flushes yes;
 		md-flushes yes;
 		c-plan-ahead 1;

@@ -384,3 +384,11 @@ fn a_policy_without_shared_sets_is_stored_as_in_release_0_2_0() {
     assert_eq!(policy.replace_after, Some(120));
     assert_eq!(serde_json::to_string(&policy).unwrap(), stored);
 }
+
+#[test]
+fn a_policy_with_the_default_rate_is_stored_as_in_release_0_3_0() {
+    let stored = include_str!("../../golden/policy-0.3.0.json").trim_end();
+    let policy: Policy = serde_json::from_str(stored).unwrap();
+    assert_eq!((policy.resync_min_rate, policy.shared.len()), (None, 1));
+    assert_eq!(serde_json::to_string(&policy).unwrap(), stored);
+}

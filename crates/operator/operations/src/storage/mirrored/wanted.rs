@@ -49,6 +49,7 @@ pub fn policy(stage: &Stage, volumes: &[Wanted]) -> Policy {
     let mut policy = Policy::default();
     policy.replace_after = stage.replace_after.map(|delay| delay.as_secs());
     policy.verify = stage.verify;
+    policy.resync_min_rate = stage.options.resync_min_rate;
     let restricted = volumes.iter().filter(|volume| !volume.diskless.is_empty());
     policy.diskless = restricted
         .map(|v| (v.name.clone(), v.diskless.clone()))

@@ -64,7 +64,7 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             add_moves(plan, &sets::preview(context, &misplaced).await?);
             if !plan.has(&[Kind::Volume]) && inventory.policy(context, &sets) != sets.cluster.policy
             {
-                let detail = "`replace_after`, `verify`, `diskless`, the zones or the shared volumes have changed";
+                let detail = "`replace_after`, `verify`, `resync_min_rate`, `diskless`, the zones or the shared volumes have changed";
                 plan.changes.push(
                     Change::new(Action::Update, Kind::Volume, "(placement policy)").with([detail]),
                 );
