@@ -9,6 +9,7 @@ pub(crate) mod journal;
 mod listing;
 pub(crate) mod offsite;
 mod place;
+mod pool;
 mod restic_locks;
 pub(crate) mod restore;
 pub(crate) mod retrieve;

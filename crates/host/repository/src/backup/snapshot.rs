@@ -4,10 +4,11 @@ use std::fs;
 use std::io::Write;
 use std::process::Stdio;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hive_system::{Program, lvm};
 
+use super::pool::{CRITICAL_USAGE, PoolWatch};
 use super::shell::Shell;
 use super::stream::END_MARKER;
 use crate::error::{Context as _, Result, fail, log};
@@ -21,9 +22,6 @@ const MARKER: &str = "/var/lib/hive/backup-snapshot";
 const MOUNT_POINT: &str = "/run/hive/snapshot";
 /// In hundredths of a percent. Writes consume pool space while a snapshot exists, and a full pool fails all volumes.
 pub const MAX_POOL_USAGE: u32 = 9000;
-/// Beyond this, existing snapshots are given up.
-const CRITICAL_POOL_USAGE: u32 = 9500;
-const POOL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Archives `$5`, the subdirectory that containers see. A volume that was never mounted lacks it and counts as empty.
 /// With `$6`, it refuses a volume that is partly restored.
@@ -115,17 +113,22 @@ impl Replica {
             hive_volumes::driver::FOLDER,
             if is_backup { "whole" } else { "" },
         ]);
-        let mut checked = Instant::now();
+        let mut pool = is_backup.then(|| self.watch_pool()).transpose()?;
         mount_namespace().stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
-            if is_backup && checked.elapsed() > POOL_CHECK_INTERVAL {
-                checked = Instant::now();
-                if pool_is_critical(host) {
-                    fail!("the thin pool is nearly full, so the snapshot was given up");
-                }
-            }
+            pool.as_mut().map_or(Ok(()), PoolWatch::check)?;
             Ok(out.write_all(bytes)?)
         })?;
         Ok(out.write_all(END_MARKER.as_bytes())?)
+    }
+
+    fn watch_pool(&self) -> Result<PoolWatch> {
+        let Self { name, group, .. } = self;
+        let mut all = logical_volumes(group)?.into_iter();
+        let volume = all.find(|volume| volume.name == *name);
+        let Some(pool) = volume.and_then(|volume| volume.pool) else {
+            fail!("volume {name} has no thin pool on this host");
+        };
+        Ok(PoolWatch::new(group, &pool))
     }
 }
 
@@ -179,7 +182,7 @@ impl Drop for Snapshot<'_> {
 
 pub fn pool_is_critical(host: &Host) -> bool {
     let pool = report::status(host).and_then(|status| status.volumes?.pool);
-    pool.is_some_and(|pool| pool.used.max(pool.notes_used) > CRITICAL_POOL_USAGE)
+    pool.is_some_and(|pool| pool.used.max(pool.notes_used) > CRITICAL_USAGE)
 }
 
 fn logical_volumes(group: &str) -> Result<Vec<lvm::LogicalVolume>> {
