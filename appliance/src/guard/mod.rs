@@ -16,6 +16,7 @@ mod ranking;
 pub(crate) mod reservations;
 #[cfg(test)]
 mod simulation;
+mod writeback;
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Sender};
@@ -79,6 +80,9 @@ fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
         if slice.host_memory != host_memory {
             host_memory = slice.host_memory;
             apply(Limits::for_host(host_memory))?;
+            if let Err(error) = writeback::limit(paths.root(), host_memory) {
+                warn!("limiting dirty memory in /proc/sys/vm: {error}");
+            }
             continue;
         }
         if let Some((group, kill)) = guard.check(start.elapsed(), &slice)? {
