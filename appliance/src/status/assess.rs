@@ -85,7 +85,8 @@ pub fn assess(seen: &Observed, view: &View, ready_since: Option<f64>) -> Assessm
         let what = format!(
             "/var is {used} % full, and a manager that cannot write drops out of the swarm; \
              `docker system df` shows usage. Unused images are removed within an hour; if that \
-             is not enough, enlarge the system disk"
+             is not enough, run `docker builder prune --all` there and `hive images gc`, or enlarge \
+             the system disk"
         );
         match used >= TOO_FULL {
             true => waiting.push(what),

@@ -130,6 +130,11 @@ mod tests {
             of("docker/daemon.json"),
             r#"{
   "bip": "172.31.254.129/25",
+  "builder": {
+    "gc": {
+      "enabled": true
+    }
+  },
   "cgroup-parent": "containers.slice",
   "iptables": true,
   "log-driver": "json-file",
