@@ -18,10 +18,26 @@ tasks() { docker service ps -f desired-state=running --format '{{.Node}} {{.Curr
 # runs SERVICE COUNT: exactly so many tasks are wanted, and all run
 runs() { [ "$(tasks "$1" | awk '{print $2}' | xargs)" = "$(yes Running | head -n "$2" | xargs)" ]; }
 nodes_of() { tasks "$1" | awk '{print $1}' | sort | xargs; }
-create() { docker service create -d -q --no-resolve-image --stop-grace-period 1s "$@" >/dev/null; }
+# repeated APPLIED COMMAND...: a request that times out on a busy manager may still be applied. Its repetition then fails
+# with the text APPLIED.
+repeated() {
+    local applied=$1 attempt error
+    shift
+    for attempt in 1 2 3 4; do
+        error=$("$@" 2>&1 >/dev/null) && return 0
+        case $error in
+        *DeadlineExceeded*) continue ;;
+        *"$applied"*) [ "$attempt" = 1 ] || return 0 ;;
+        esac
+        break
+    done
+    echo "$error" >&2
+    return 1
+}
+create() { repeated AlreadyExists docker service create -d -q --no-resolve-image --stop-grace-period 1s "$@"; }
 update() { docker service update -d -q --no-resolve-image "$@" >/dev/null; }
 ready() { create --name "$@"; }
-gone() { docker service rm "$@" >/dev/null; }
+gone() { repeated "not found" docker service rm "$@"; }
 spec() { docker service inspect --format "{{json .Spec}}" "$1"; }
 # page URL: what is there
 page() { curl -s --max-time 5 "http://$1"; }
