@@ -14,7 +14,7 @@ use crate::rollout::{self, Goal, Observation, Step};
 use crate::swarm::{Change, Swarm};
 
 const POLL: Duration = Duration::from_secs(3);
-/// How long a stage may be unable to spare a host. Elections and promotions end well within this.
+/// How long a stage may be unable to spare a host while no resync advances. Elections and promotions end well within this.
 const BLOCKED: Duration = Duration::from_secs(300);
 /// How long the services must keep their replicas. A task may crash right after it starts.
 const SETTLE: Duration = Duration::from_secs(10);
@@ -135,6 +135,10 @@ impl Fleet {
                 Step::Failed(reason) => bail!(reason),
                 Step::Blocked(reason) => {
                     let blocked = blocked_since.insert(was_blocked.unwrap_or_else(Instant::now));
+                    // A service that lacks replicas must not wait hours for the drain to be undone.
+                    if goal.missing_replicas(&seen, false).is_none() {
+                        *blocked = resyncs.timeout_start(*blocked);
+                    }
                     let waited = resyncs.timeout_start(since).elapsed();
                     if blocked.elapsed() >= BLOCKED || waited >= timeout {
                         self.undo_drain(goal, &seen, report);

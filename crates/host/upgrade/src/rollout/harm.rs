@@ -76,7 +76,7 @@ impl Goal {
 
     /// Describes a service that has fewer replicas than before. While a host is drained, tasks that can run only there
     /// do not count. Nothing counts while a host remains to be repaired, since it may be the cause.
-    pub(super) fn missing_replicas(&self, seen: &Observation, is_draining: bool) -> Option<String> {
+    pub(crate) fn missing_replicas(&self, seen: &Observation, is_draining: bool) -> Option<String> {
         if self.is_rollback() || self.hosts_to_repair(seen).next().is_some() {
             return None;
         }

@@ -6,5 +6,6 @@ mod agent;
 mod disk;
 mod fixture;
 mod lock;
+mod resync;
 mod services;
 mod slots;
