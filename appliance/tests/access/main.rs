@@ -11,6 +11,7 @@ mod keys;
 mod packages;
 mod plugins;
 mod proxy_benchmark;
+mod registry;
 mod retire;
 mod stage;
 mod team;

@@ -4,13 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use hive_builder::cache::{Cache, Scratch};
 use hive_builder::oci::archive::{Contents, Entry};
 use hive_operations::args::Global;
-use hive_operations::cluster::{Cluster, json, session};
 use hive_operations::images::sources::Sources;
-use hive_operations::images::{self, registry};
+use hive_operations::images::{self, garbage, registry};
 use hive_operations::phases::Context;
 use hive_operations::site_folder::SiteFolder;
 use hive_registry::{Name, archives, preload};
@@ -125,6 +123,7 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
     for line in contents.skipped_lines() {
         output::warn(&format!("skipping {line}"));
     }
+    garbage::collect_if_due(context);
     let registry = registry::connect(context)?;
     for (name, image) in targets {
         registry::push(&registry, image, &name)?;
@@ -134,21 +133,7 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
 }
 
 fn collect_garbage(context: &Context<'_>) -> Result<()> {
-    let services = async {
-        let cluster = Cluster::connect(&context.private, context.stage).await?;
-        // bollard drops `PreviousSpec`.
-        let services = json::ask(cluster.manager().await.socket(), "GET /services", "").await;
-        Ok(services.context("listing the images that services use")?)
-    };
-    let services = session::run_part(services, || "interrupted; nothing was deleted".into())?;
-    let services = services
-        .as_array()
-        .context("Docker returned no service list")?;
-    let specs = services
-        .iter()
-        .flat_map(|service| [&service["Spec"], &service["PreviousSpec"]]);
-    let in_use = specs.filter_map(|spec| spec["TaskTemplate"]["ContainerSpec"]["Image"].as_str());
-    let freed = registry::collect_garbage(context, in_use.map(str::to_owned).collect())?;
+    let freed = garbage::collect(context)?;
     output::say(&format!("freed {}", output::size(freed)));
     Ok(())
 }

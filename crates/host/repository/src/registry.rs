@@ -2,11 +2,13 @@
 //!
 //! docker-registry checks the passwords, but gives all users the same rights. It listens on a private socket.
 
+use std::fs::{File, TryLockError};
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -31,6 +33,7 @@ use crate::host::below;
 
 const CONFIG: &str = "/etc/hive/registry.yml";
 const CREDENTIALS: &str = "/run/credentials/hive-registry.service";
+const DATA: &str = "/var/lib/docker-registry";
 const SOCKET: &str = "/run/hive-registry/socket";
 /// `:PORT`, from `port.env`. Older images pass it to docker-registry itself.
 const ADDRESS_VARIABLE: &str = "REGISTRY_HTTP_ADDR";
@@ -43,8 +46,44 @@ const DENIED: &str = r#"{"errors":[{"code":"DENIED","message":"this login may on
 struct Proxy {
     acceptor: TlsAcceptor,
     socket: PathBuf,
+    data: PathBuf,
     /// The first user in htpasswd, with the colon that follows it.
     writer: String,
+}
+
+/// Excludes the garbage collection of `/usr/lib/hive/registry` during one request of a push, and records its end as the
+/// modification time of the data directory.
+struct PushLock(File);
+
+impl PushLock {
+    /// A client that finds a blob with `HEAD` does not upload it, so that counts too.
+    fn is_needed(request: &Request<Incoming>) -> bool {
+        request.headers().contains_key(header::AUTHORIZATION)
+            && match *request.method() {
+                Method::GET => false,
+                Method::HEAD => request.uri().path().rsplit('/').nth(1) == Some("blobs"),
+                _ => true,
+            }
+    }
+
+    async fn acquire(data: &Path) -> io::Result<Self> {
+        let directory = File::open(data)?;
+        loop {
+            match directory.try_lock_shared() {
+                Ok(()) => return Ok(Self(directory)),
+                Err(TryLockError::WouldBlock) => sleep(POLL).await,
+                Err(TryLockError::Error(error)) => return Err(error),
+            }
+        }
+    }
+}
+
+impl Drop for PushLock {
+    fn drop(&mut self) {
+        if let Err(error) = self.0.set_modified(SystemTime::now()) {
+            log(format_args!("registry: touching {DATA}: {error}"));
+        }
+    }
 }
 
 /// Runs until docker-registry exits.
@@ -71,6 +110,7 @@ pub fn serve(root: &Path) -> Result {
     let proxy = Arc::new(Proxy {
         acceptor: TlsAcceptor::from(Arc::new(config)),
         socket: below(root, SOCKET),
+        data: below(root, DATA),
         writer: format!("{writer}:"),
     });
     let program = Program::new("setpriv")
@@ -163,6 +203,10 @@ impl Proxy {
                 .body(Either::Right(Full::from(DENIED)))
                 .context("building the response");
         }
+        let _lock = match PushLock::is_needed(&request) {
+            true => Some(PushLock::acquire(&self.data).await.context(DATA)?),
+            false => None,
+        };
         // The registry builds upload URLs from this.
         request
             .headers_mut()

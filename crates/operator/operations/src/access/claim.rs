@@ -11,7 +11,7 @@ use hive_access::lock::{Attempt, EXPIRY, Holder, Lock, RENEWAL};
 use hive_seeds::roster::Roster;
 
 use super::edits::Edits;
-use super::guard::{Effect, Options};
+use super::guard::{Effect, Options, local_user};
 use super::manager::Manager;
 use super::stage_lock::{self, Acquired, uptime};
 use super::{checkout, numbers};
@@ -94,6 +94,27 @@ pub(crate) fn before_step() {
         false => Ok(()),
     });
     result.unwrap_or_else(|error| stage_lock::exit(error));
+}
+
+/// Runs brief `work` under the stage lock. If the command does not have that, it is taken as `command`, without waiting.
+pub(crate) fn try_locked<T>(
+    manager: &mut Manager,
+    command: &str,
+    work: impl FnOnce(&mut Manager) -> Result<T>,
+) -> Result<T> {
+    let claim = locked(&CURRENT).upgrade();
+    if claim.is_some_and(|claim| locked(&claim).lock.is_held()) {
+        return work(manager);
+    }
+    let mut lock = Lock::new(Holder::new(&local_user(), command, None));
+    let attempt = manager.call(|engine| lock.attempt(engine))?;
+    if !matches!(attempt, Attempt::Held | Attempt::Inherited) {
+        return Err(anyhow!("another command has the stage lock").into());
+    }
+    let result = work(manager);
+    // Otherwise it expires.
+    drop(manager.call(|engine| lock.release(engine)));
+    result
 }
 
 /// Adds a recovery to the history as unfinished.

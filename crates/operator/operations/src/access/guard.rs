@@ -241,7 +241,7 @@ fn outcome(result: &Result<ExitCode>) -> Outcome {
 }
 
 /// `USER@MACHINE`.
-fn local_user() -> String {
+pub(super) fn local_user() -> String {
     let user = std::env::var("USER")
         .unwrap_or_else(|_| format!("uid {}", rustix::process::getuid().as_raw()));
     format!(

@@ -17,7 +17,7 @@ use crate::error::Result;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Connects on first use, and again after an error.
-pub(super) struct Manager {
+pub(crate) struct Manager {
     private: ContextFolder,
     stage: Stage,
     connection: Option<(Arc<Link>, Cluster)>,

@@ -8,7 +8,7 @@ pub mod guard;
 pub mod history;
 pub(crate) mod host_copy;
 pub mod keys;
-mod manager;
+pub(crate) mod manager;
 mod numbers;
 pub(crate) mod operator_changes;
 pub mod operators;

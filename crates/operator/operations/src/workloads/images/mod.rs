@@ -1,5 +1,6 @@
 //! The container images of a stage: building them from the lock and getting them to the hosts.
 
+pub mod garbage;
 mod publish;
 pub mod registry;
 pub mod sources;

@@ -53,6 +53,7 @@ pub fn publish(context: &Context<'_>, services: &Services) -> Result<BTreeSet<St
             ));
         }
     } else if !images.is_empty() || !specs.is_empty() {
+        super::garbage::collect_if_due(context);
         let registry = registry::connect(context)?;
         for spec in &specs {
             images.push((built_name(&spec.name), from_lock(context, spec)?));

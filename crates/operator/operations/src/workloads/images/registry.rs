@@ -207,12 +207,31 @@ pub fn push(registry: &Registry, image: &Image, name: &str) -> Result<bool> {
     Ok(changed)
 }
 
-/// Deletes untagged images other than `in_use`. Returns the bytes freed.
-pub fn collect_garbage(context: &Context<'_>, mut in_use: Vec<String>) -> Result<u64> {
-    let registry = connect(context)?;
+/// Runs a subcommand of the script on the repository host.
+pub(super) fn manage(context: &Context<'_>, arguments: &str, input: String) -> Result<String> {
+    let output = run(context, repository(context)?, arguments, input)?;
+    Ok(output.context("the repository host has no registry")?)
+}
+
+/// The script's input that keeps these images.
+pub(super) fn keep_list(registry: &Registry, references: &[String]) -> Result<String> {
+    Ok(registry.reachable(references)?.join("\n") + "\nend\n")
+}
+
+/// Runs `gc` or `gc-aged`, which keeps the tagged images and `in_use`. Returns the bytes freed.
+pub(super) fn sweep(
+    context: &Context<'_>,
+    registry: &Registry,
+    subcommand: &str,
+    mut in_use: Vec<String>,
+) -> Result<u64> {
     in_use.extend(registry.list()?.into_iter().map(|image| image.reference));
-    let keep = registry.reachable(&in_use)?.join("\n") + "\nend\n";
-    let freed = run(context, repository(context)?, "gc", keep)?.unwrap_or_default();
+    let freed = manage(context, subcommand, keep_list(registry, &in_use)?)?;
     let freed = freed.lines().next_back().unwrap_or_default().parse();
     Ok(freed.context("parsing the result of garbage collection")?)
+}
+
+/// Deletes untagged images other than `in_use`. Returns the bytes freed.
+pub fn collect_garbage(context: &Context<'_>, in_use: Vec<String>) -> Result<u64> {
+    sweep(context, &connect(context)?, "gc", in_use)
 }

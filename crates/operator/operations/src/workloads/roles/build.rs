@@ -123,6 +123,7 @@ fn build(
     lock.try_lock()
         .context("another `hive build-images` is running for this stage")?;
     let ansible = super::prepare(context)?;
+    images::garbage::collect_if_due(context);
     let _tunnels = crate::proxy::forward(context)?;
     let before_push = |job: &Job| {
         let services = builds
