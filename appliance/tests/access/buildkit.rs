@@ -115,3 +115,22 @@ fn here_documents_work_or_name_the_engine_that_they_need() {
         );
     }
 }
+
+#[test]
+#[ignore = "suite buildkit"]
+fn the_advised_prune_empties_the_cache_and_keeps_the_images() {
+    let dockerfile = "FROM p-hive2.test:5000/box:1
+RUN --mount=type=cache,target=/cache echo >>/cache/builds; wc -l </cache/builds >/builds
+";
+    let Some(team) = start("{build: app}", dockerfile) else {
+        return;
+    };
+    let sh = |script: &str| team.stage.sh(2, script);
+    let cached = "find p-hive2/var/lib/docker -name builds -size 1c";
+    team.ok("alice", BUILD);
+    assert_ne!(sh(cached), "");
+    sh("echo y | docker builder prune --all");
+    assert_eq!(sh(cached), "");
+    assert_eq!(sh(&format!("{RUN} sh -c 'cat /builds'")), "1");
+    assert_has(&team.ok("alice", BUILD), &["up to date"]);
+}
