@@ -75,6 +75,9 @@ impl Inputs {
     }
 }
 
+/// How long an unused output of a host image's step stays, once a newer one is built.
+const EXPIRY: Duration = Duration::from_secs(30 * 24 * 3600);
+
 /// One thing in the cache, as `hive cache ls` shows it.
 #[derive(Debug, Clone, Serialize)]
 pub struct Entry {
@@ -250,6 +253,19 @@ impl Cache {
             removed.push(entry);
         }
         Ok(removed)
+    }
+
+    /// Removes the outputs of a step that were not used for [`EXPIRY`]. What cannot be removed is left to [`Self::gc`].
+    pub(crate) fn expire(&self, step: &str) {
+        for output in read_dir(&self.root.join("steps").join(step)).unwrap_or_default() {
+            let used = fs::metadata(output.join("inputs.json")).and_then(|file| file.modified());
+            if used.is_ok_and(|used| used.elapsed().is_ok_and(|age| age > EXPIRY))
+                && let Ok(scratch) = self.scratch("expired")
+            {
+                // After an interruption, no partial output is left under its name.
+                drop(fs::rename(&output, scratch.path().join("out")));
+            }
+        }
     }
 
     /// Removes unfinished work of bakes that are no longer running. What belongs to other ids of a
@@ -505,6 +521,23 @@ mod tests {
         let now = Inputs::default().text("a", "1").text("b", "9");
         assert_eq!(now.changed_since(&before), ["b", "c (gone)"]);
         assert_ne!(now.key(), before.key());
+    }
+
+    #[test]
+    fn only_old_outputs_of_the_named_step_expire() {
+        let (_dir, cache) = cache();
+        let steps = [("root", 31), ("root", 29), ("container", 31)];
+        let outputs = steps.map(|(step, days): (_, u64)| {
+            let inputs = Inputs::default().text("age", days.to_string().as_str());
+            let output = cache.step(step, &inputs, |_| Ok(())).unwrap();
+            let used = SystemTime::now() - Duration::from_secs(days * 24 * 3600);
+            let file = File::open(output.join("inputs.json")).unwrap();
+            file.set_modified(used).unwrap();
+            output
+        });
+        cache.expire("root");
+        assert_eq!(outputs.map(|output| output.exists()), [false, true, true]);
+        assert_eq!(fs::read_dir(cache.root().join("tmp")).unwrap().count(), 0);
     }
 
     #[test]
