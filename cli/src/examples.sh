@@ -26,6 +26,9 @@ hive keys rotate ca
 hive volumes move dbdata --from p-hive0 --to p-hive2
 hive volumes snapshot create dbdata before-17
 hive volumes snapshot restore dbdata before-17
+hive volumes import dbdata --from old:shop_dbdata            # while the old service runs
+hive volumes import dbdata --from old:shop_dbdata --final    # after stopping it
+hive volumes export dbdata --to dbdata.tar.gz
 hive volumes verify dbdata
 hive volumes accept dbdata --on p-hive1
 hive doctor volumes --fix                  # run the safe steps after confirmation

@@ -179,11 +179,13 @@ fn policy(command: &Command) -> (Need, Effect) {
                 None => (VIEWER, Unlocked),
                 Some(
                     V::Verify(_)
+                    | V::Export(_)
                     | V::Snapshot(
                         Snapshot::Create { .. } | Snapshot::List { .. } | Snapshot::Delete(_),
                     ),
                 ) => (ADMIN, Unlocked),
                 Some(V::Move(_)) => (ADMIN, Change),
+                Some(V::Import(_)) => (Keys, Recovery),
                 Some(V::Accept(_) | V::Adopt(_) | V::Snapshot(Snapshot::Restore(_))) => {
                     (ADMIN, Recovery)
                 }
@@ -214,6 +216,8 @@ mod tests {
             ("build-infra -H", Effect::Shutdown),
             ("recover p-hive0", Effect::Unlocked),
             ("backup restore", Effect::Recovery),
+            ("volumes import db --from old:db", Effect::Recovery),
+            ("volumes import db --from old:db -C", Effect::Unlocked),
             ("volumes accept db", Effect::Recovery),
             ("volumes accept db -C", Effect::Unlocked),
         ] {

@@ -116,12 +116,17 @@ pub const FOR_PREPARED: &[Need] = &[
 /// For `cargo xtask bench proxy`.
 pub const FOR_PROXY_BENCHMARK: &[Need] = &[program_of("wrk", "wrk", "sends the requests")];
 
+/// For `cargo xtask bench import`.
+pub const FOR_IMPORT_BENCHMARK: &[Need] = &[RSYNC];
+const RSYNC: Need = program_of("rsync", "rsync", "imports volumes");
+
 /// For the suites `repository` and `tutorial`.
 pub const FOR_REPOSITORY: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to back up"),
     program_of("restic", "restic", "copies backups off site"),
     program_of("debsecan", "debsecan", "cross-checks `hive audit`"),
     program_of("rclone", "rclone", "serves a restic repository to a VM"),
+    RSYNC,
     program_of("setfacl", "acl", "sets ACLs to back up"),
     program_of("getfattr", "attr", "compares extended attributes"),
     program_of("promtool", "prometheus", "checks metrics"),

@@ -42,6 +42,7 @@ cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
 cargo xtask bench failover  PostgreSQL outage after a power failure (beside the CLI in HIVE_BASELINE) and on a sick host
+cargo xtask bench import    importing 2 GB and 20 GB (or HIVE_GIGABYTES) into a volume, beside rsync over ssh
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
@@ -83,6 +84,7 @@ fn main() -> ExitCode {
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),
         ["bench", "failover"] => test::failover_benchmark(),
+        ["bench", "import"] => bench::import::run(),
         ["bench", "join"] => bench::join::run(),
         ["bench", "deploy"] => bench::deploy::run(),
         ["bench", "plan"] => bench::plan::run(),

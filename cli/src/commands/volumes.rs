@@ -15,6 +15,7 @@ use hive_operations::cluster::{Cluster, session};
 use hive_operations::deployment::connected::Connected;
 use hive_operations::mirrored::reports::Asker;
 use hive_operations::mirrored::there;
+use hive_operations::repository::transfer::{Export, Import};
 use hive_site::Stage;
 
 /// Arguments.
@@ -42,6 +43,10 @@ pub enum VolumesCommand {
     Accept(Accept),
     /// Recreate the swarm's records from the hosts' disks
     Adopt(Adopt),
+    /// Replace a volume's data with a directory or Docker volume on another host, or with an archive
+    Import(Import),
+    /// Copy a volume's data to an archive or another host
+    Export(Export),
     /// Create, list, restore and delete snapshots
     #[command(subcommand)]
     Snapshot(Snapshot),
@@ -64,6 +69,8 @@ impl Volumes {
             Some(VolumesCommand::Move(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Accept(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Adopt(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Import(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Export(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Snapshot(command)) => open(global, |c| command.run(c, false)),
         }
     }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod import;
 mod total_loss;
 
 use std::fs::{self, File};

@@ -5,6 +5,7 @@ pub mod bake;
 pub mod boot;
 pub mod bundle;
 pub mod deploy;
+pub mod import;
 pub mod join;
 mod lock;
 pub mod plan;

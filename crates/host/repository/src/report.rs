@@ -38,6 +38,8 @@ pub struct Report {
     pub machine: Option<Machine>,
     /// The targets of unfinished restores.
     pub restores: Vec<String>,
+    /// Whether `hive volumes import` can write on this host.
+    pub accepts_imports: bool,
     pub log_port: Option<u16>,
     /// The IDs, tags and digests of the host's images; `None` if they are unknown.
     pub images: Option<Vec<String>>,
@@ -77,6 +79,7 @@ impl Report {
         let mut report = Self {
             status: status(host),
             usage: usage(host),
+            accepts_imports: backup::transfer::receiver::is_available(host),
             ..Self::default()
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));

@@ -72,6 +72,8 @@ pub enum Request {
     TestAlerts,
     /// Like [`Self::ConfigureAlerts`]. Release 0.2 refuses it, where it would ignore some of the settings.
     ConfigureExtendedAlerts(Box<alerts::Settings>),
+    /// Import or export the data of mirrored volumes.
+    Transfer(backup::transfer::Transfer),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -141,6 +143,7 @@ impl Request {
             Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
             Self::ConfigureExtendedAlerts(settings) => alerts::configure(host, Some(*settings)),
             Self::TestAlerts => alerts::test(host),
+            Self::Transfer(transfer) => transfer.serve(host),
         }
     }
 }

@@ -19,6 +19,7 @@ use super::shell::Shell;
 use super::state::Lock;
 use super::store::Store;
 use super::stream::{END_MARKER, copy_until};
+use super::transfer::receiver;
 use super::{RestoreOptions, RestoreStep, tools, undo, volume};
 use crate::error::{Context as _, Error, Result, fail, log};
 use crate::host::Host;
@@ -31,15 +32,16 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// For the volume driver to release a volume after its last container.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Restore<'a> {
+pub(super) struct Restore<'a> {
     host: &'a Host,
     store: Store,
-    journal: Journal,
+    pub journal: Journal,
     /// This run's steps. The journal may also hold unfinished restores of other targets.
     steps: &'a [RestoreStep],
     /// Whether this run or the one that it resumes has changed data.
     changed: bool,
-    _locks: (File, Lock),
+    _running: File,
+    backup_lock: Option<Lock>,
 }
 
 pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions) -> Result {
@@ -62,7 +64,10 @@ pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions)
 
 /// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
 pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
-    let steps = super::restore::unfinished(host, targets)?;
+    let mut steps = super::restore::unfinished(host, targets)?;
+    if targets.is_empty() {
+        steps = super::restore::without_imports(host, steps)?;
+    }
     let mut restore = Restore::open(host, &steps)?;
     let mut volumes = BTreeSet::new();
     for name in targets.iter().filter_map(|t| t.strip_prefix("volume:")) {
@@ -90,6 +95,7 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
     for name in volumes.intersection(&volume::names(&stage)) {
         let place = Place::of_volume(name);
         let peer = place.peer(&stage)?;
+        receiver::remove_leftover(host, peer, name);
         let shell = tools::shell(host, peer, &place.options(stage.is_current(peer)))?;
         let held = place.mount_points();
         shell.run(tools::RELEASE, &[&held[0]], Stdio::null())?;
@@ -113,9 +119,17 @@ fn wait(timeout: Duration, mut pending: impl FnMut() -> Result<Option<String>>) 
 
 impl<'a> Restore<'a> {
     fn open(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
-        let lock = Lock::acquire(&host.root)?;
         Ok(Self {
-            _locks: (journal::mark_running(&host.root)?, lock),
+            backup_lock: Some(Lock::acquire(&host.root)?),
+            ..Self::beside_backups(host, steps)?
+        })
+    }
+
+    /// For imports, which use neither the backup files nor the tools container.
+    pub fn beside_backups(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
+        Ok(Self {
+            _running: journal::mark_running(&host.root)?,
+            backup_lock: None,
             host,
             store: Store::open(host)?,
             journal: Journal::load(&host.root)?,
@@ -124,12 +138,12 @@ impl<'a> Restore<'a> {
         })
     }
 
-    fn save(&self) -> Result {
+    pub fn save(&self) -> Result {
         self.journal.save(&self.host.root)
     }
 
     /// The positions of this run's entries.
-    fn indices(&self) -> Vec<usize> {
+    pub fn indices(&self) -> Vec<usize> {
         let position = |step| self.journal.entries.iter().position(|e| e.is_of(step));
         self.steps.iter().filter_map(position).collect()
     }
@@ -145,7 +159,7 @@ impl<'a> Restore<'a> {
     }
 
     /// Verifying takes long, so the choice of files is recorded first: a nightly run must not replace them.
-    fn record(&mut self, options: RestoreOptions) -> Result {
+    pub fn record(&mut self, options: RestoreOptions) -> Result {
         for step in self.steps {
             let entries = &mut self.journal.entries;
             let Some(entry) = entries.iter_mut().find(|entry| entry.is_of(step)) else {
@@ -172,8 +186,6 @@ impl<'a> Restore<'a> {
     fn run(&mut self) -> Result {
         let mut pending = self.indices();
         pending.retain(|&index| self.journal.entries[index].progress < Progress::Written);
-        // The bytes to be written, by volume.
-        let mut needed = BTreeMap::<String, u64>::new();
         let mut sizes = Vec::new();
         for &index in &pending {
             let step = &self.journal.entries[index].step;
@@ -184,6 +196,23 @@ impl<'a> Restore<'a> {
                     .context(format_args!("{file} is unusable"))?,
             });
         }
+        for index in self.prepare(pending, sizes)? {
+            self.write(index)?;
+        }
+        self.close(|entry| entry.progress == Progress::Written)?;
+        for step in self.steps {
+            if let Some(index) = self.journal.entries.iter().position(|e| e.is_of(step)) {
+                self.write(index)?;
+                self.close(|entry| entry.progress == Progress::Written)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the services and takes the snapshots. Returns the entries that are written while services are stopped.
+    pub fn prepare(&mut self, mut pending: Vec<usize>, sizes: Vec<u64>) -> Result<Vec<usize>> {
+        // The bytes to be written, by volume.
+        let mut needed = BTreeMap::<String, u64>::new();
         let stage = Stage::gather(self.host);
         for (&index, size) in pending.iter().zip(sizes) {
             self.locate(&stage, index)?;
@@ -203,18 +232,8 @@ impl<'a> Restore<'a> {
             for (name, wanted) in snapshots {
                 undo::replace(self.host, &stage, &mut self.journal, &name, wanted)?;
             }
-            for index in pending {
-                self.write(index)?;
-            }
         }
-        self.close(|entry| entry.progress == Progress::Written)?;
-        for step in self.steps {
-            if let Some(index) = self.journal.entries.iter().position(|e| e.is_of(step)) {
-                self.write(index)?;
-                self.close(|entry| entry.progress == Progress::Written)?;
-            }
-        }
-        Ok(())
+        Ok(pending)
     }
 
     /// Finds the entry's data and the services that use it.
@@ -315,7 +334,12 @@ impl<'a> Restore<'a> {
             }
         }
         for (peer, _) in stage.reports().filter(|(peer, _)| peer.member.is_some()) {
-            tools::remove_leftover(host, peer);
+            if self.backup_lock.is_some() {
+                tools::remove_leftover(host, peer);
+            }
+            for name in &volumes {
+                receiver::remove_leftover(host, peer, name);
+            }
         }
         wait(TIMEOUT, || {
             let stage = Stage::gather(host);
@@ -446,7 +470,7 @@ impl<'a> Restore<'a> {
     }
 
     /// Ends this run's entries that are `done`, and starts the services that no other entry needs stopped.
-    fn close(&mut self, done: impl Fn(&Entry) -> bool) -> Result {
+    pub fn close(&mut self, done: impl Fn(&Entry) -> bool) -> Result {
         let is_closed = |entry: &Entry| {
             entry.progress == Progress::Written
                 || self.steps.iter().any(|step| entry.is_of(step)) && done(entry)

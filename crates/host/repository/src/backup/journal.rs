@@ -11,7 +11,7 @@ use super::job::{Job, Source};
 use super::place::Place;
 use super::services::Scale;
 use super::{RestoreOptions, RestoreStep};
-use crate::error::Result;
+use crate::error::{Result, log};
 use crate::files;
 use crate::host::below;
 
@@ -59,6 +59,9 @@ impl Entry {
     }
 
     pub fn message(&self) -> String {
+        if let Some(message) = super::transfer::import::message(self) {
+            return message;
+        }
         let RestoreStep { target, file, .. } = &self.step;
         format!(
             "the restore of {target} from {file} is unfinished; resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
@@ -93,10 +96,13 @@ impl Journal {
     }
 }
 
-/// Marks a restore as running until the result is dropped. The caller holds the backup lock.
+/// Marks a restore as running until the result is dropped. Only the holder may change the journal.
 pub fn mark_running(root: &Path) -> Result<File> {
     let file = File::create(below(root, RUNNING))?;
-    file.lock()?;
+    if file.try_lock().is_err() {
+        log("waiting for another restore or import");
+        file.lock()?;
+    }
     Ok(file)
 }
 

@@ -20,6 +20,7 @@ mod state;
 mod store;
 mod stream;
 mod tools;
+pub mod transfer;
 pub(crate) mod undo;
 pub(crate) mod volume;
 

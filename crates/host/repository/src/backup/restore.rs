@@ -6,6 +6,7 @@ use super::job::{self, Job, Source};
 use super::journal::Journal;
 use super::offsite;
 use super::store::Store;
+use super::transfer::import::is_import;
 use crate::error::{Result, fail, log};
 use crate::host::Host;
 
@@ -62,6 +63,16 @@ pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreS
         .collect())
 }
 
+/// Omits imports, which need their source to resume. Fails with the ways to end one if nothing else is unfinished.
+pub(super) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Vec<RestoreStep>> {
+    let (imports, restores): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_import);
+    let entries = Journal::load(&host.root)?.entries;
+    match entries.iter().find(|entry| imports.contains(&entry.step)) {
+        Some(entry) if restores.is_empty() => fail!("{}", entry.message()),
+        _ => Ok(restores),
+    }
+}
+
 pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep>> {
     let (store, mut config) = (Store::open(host)?, host.config()?);
     if let Some(file) = &selection.file {
@@ -69,7 +80,7 @@ pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep
             .volumes
             .extend(Job::volume_of_file(file).map(str::to_owned));
     } else {
-        let steps = unfinished(host, &selection.targets)?;
+        let steps = without_imports(host, unfinished(host, &selection.targets)?)?;
         if !steps.is_empty() {
             log("resuming an unfinished restore with the same files");
             return Ok(steps);

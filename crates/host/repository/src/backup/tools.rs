@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::host::Host;
 
 /// An image that contains only links into `/usr`, which is mounted from the host.
-const IMAGE: &str = "hive-restore";
+pub const IMAGE: &str = "hive-restore";
 /// Backups and restores are serialized, so a container with this name is left from one that was killed.
 const CONTAINER: &str = "hive-backup-tools";
 /// The root directory of the task that [`beside`] joins.
@@ -35,8 +35,12 @@ pub fn remove_leftover(host: &Host, peer: &Peer) {
     );
 }
 
-/// A shell on `peer`, with further options of `docker run`.
-pub fn shell(host: &Host, peer: &Peer, options: &[String]) -> Result<Shell> {
+/// `docker run` on `peer`, to be followed by further options and [`IMAGE`].
+pub fn container(host: &Host, peer: &Peer, name: &str) -> Result<Program> {
+    container_on(host, peer, name, "none")
+}
+
+fn container_on(host: &Host, peer: &Peer, name: &str, network: &str) -> Result<Program> {
     let docker = || host.docker(peer);
     if docker().args(["image", "inspect", IMAGE]).output().is_err() {
         let links = Program::new("tar")
@@ -48,17 +52,24 @@ pub fn shell(host: &Host, peer: &Peer, options: &[String]) -> Result<Shell> {
             .stdin(links.stdout)
             .output()?;
     }
+    Ok(docker()
+        .args(["run", "--name", name])
+        .args(["--network", network, "--log-driver=none"])
+        .arg(format!("--cpu-shares={BATCH_CPU_SHARES}"))
+        // The attributes `trusted.*` and `security.*` need this capability.
+        .args(["--cap-add=SYS_ADMIN", "--volume=/usr:/usr:ro"]))
+}
+
+/// A shell on `peer`, with further options of `docker run`.
+pub fn shell(host: &Host, peer: &Peer, options: &[String]) -> Result<Shell> {
+    shell_on(host, peer, "none", options)
+}
+
+/// The same on a Docker network.
+pub fn shell_on(host: &Host, peer: &Peer, network: &str, options: &[String]) -> Result<Shell> {
+    let run = container_on(host, peer, CONTAINER, network)?.args(["--rm", "-i"]);
     remove_leftover(host, peer);
-    Ok(Shell::new(
-        docker()
-            .args(["run", "--rm", "-i", "--name", CONTAINER])
-            .args(["--network=none", "--log-driver=none"])
-            .arg(format!("--cpu-shares={BATCH_CPU_SHARES}"))
-            // The attributes `trusted.*` and `security.*` need this capability.
-            .args(["--cap-add=SYS_ADMIN", "--volume=/usr:/usr:ro"])
-            .args(options)
-            .arg(IMAGE),
-    ))
+    Ok(Shell::new(run.args(options).arg(IMAGE)))
 }
 
 /// A shell that sees the files of a running container below [`TASK_ROOT`].

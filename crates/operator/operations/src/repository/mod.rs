@@ -5,6 +5,7 @@ pub mod config;
 pub mod kit;
 mod mapping;
 pub(crate) mod restic;
+pub mod transfer;
 mod unheeded;
 pub mod zabbix;
 

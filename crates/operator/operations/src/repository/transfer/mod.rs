@@ -1,0 +1,34 @@
+//! `hive volumes import` and `export`. The data passes through this machine, so the two sides need no access to
+//! each other.
+
+mod archive;
+mod endpoint;
+mod export;
+mod import;
+
+use std::process::{Child, Stdio};
+
+use hive_system::Program;
+
+use crate::error::Result;
+
+pub use export::Export;
+pub use import::Import;
+
+/// The data is encrypted twice on its way. With hardware support, AES takes far less CPU time than ssh's default.
+const PREFER_AES: &str = "-oCiphers=^aes128-gcm@openssh.com";
+
+/// Starts a program whose messages are shown. This process keeps no copy of the two descriptors.
+fn spawn(program: &Program, input: impl Into<Stdio>, output: impl Into<Stdio>) -> Result<Child> {
+    let child = program.command().stdin(input).stdout(output).spawn();
+    Ok(child.map_err(|error| program.start_error(error))?)
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+fn quote(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
