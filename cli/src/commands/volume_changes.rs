@@ -101,7 +101,7 @@ pub struct Adopt {
 /// What is done with snapshots.
 #[derive(Debug, Subcommand)]
 pub enum Snapshot {
-    /// Take a snapshot of a volume while it stays online
+    /// Take an online snapshot of a volume and of those that services use with it
     Create {
         /// Volume name
         #[arg(value_name = "NAME", add = names::mirrored_volumes())]

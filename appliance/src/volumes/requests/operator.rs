@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hive_system::lvm;
+use hive_system::{Program, lvm};
 use hive_volumes::inspection::{Inspection, Request};
 use hive_volumes::repair::{self, Action};
 use hive_volumes::seen::DiskState;
-use hive_volumes::storage::{self, Kind, MAX_POOL_USAGE, SnapshotName};
+use hive_volumes::storage::{self, INCONSISTENT_TAG, Kind, MAX_POOL_USAGE, SnapshotName};
 use hive_volumes::upkeep::Step;
 use hive_volumes::{Record, VolumeName};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::calendar;
@@ -23,6 +24,9 @@ use crate::volumes::storage::Error as StorageError;
 
 /// How long to wait for the volume's lock.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Held while snapshots are created, so that a failed request deletes only its own.
+static CREATING: Mutex<()> = Mutex::const_new(());
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +47,12 @@ pub(crate) enum RequestError {
     Concurrent,
     #[error("this release does not support the request; run `hive upgrade`")]
     Unsupported,
+    /// The CLI shows only one line, and the cause follows the command lines.
+    #[error(
+        "the volumes could not be snapshotted at one instant: {}; run the command again",
+        .0.to_string().trim_end().lines().next_back().unwrap_or_default().trim()
+    )]
+    NotAtomic(StorageError),
     #[error("{action}: {cause}")]
     Action { action: String, cause: Error },
     #[error(transparent)]
@@ -64,6 +74,13 @@ pub(crate) async fn serve(host: Arc<Host>, request: Request) -> Result<Inspectio
         }
         Request::CreateSnapshot { volume, snapshot } => {
             create_snapshot(&host, volume, snapshot).await?;
+        }
+        Request::CreateSnapshotSet {
+            volume,
+            others,
+            snapshot,
+        } => {
+            create_snapshot_set(&host, volume, others, snapshot).await?;
         }
         Request::DeleteSnapshot { volume, snapshot } => {
             delete_snapshot(&host, volume, snapshot).await?;
@@ -124,11 +141,12 @@ async fn accept(
     Ok(())
 }
 
-async fn create_snapshot(
+/// Checks that the snapshot can be taken, and flushes the file system.
+async fn prepare_snapshot(
     host: &Host,
     volume: &VolumeName,
     snapshot: &SnapshotName,
-) -> Result<(), RequestError> {
+) -> Result<Record, RequestError> {
     let record = required(host, volume).await?;
     let (identity, name) = (&record.identity, volume.as_str());
     let seen = observe::quick(host, &record).await?;
@@ -148,15 +166,101 @@ async fn create_snapshot(
     if seen.mount.is_some() {
         host.file_systems.sync(volume).await?;
     }
-    let (instance, created) = (identity.tag(), storage::created_tag(calendar::now()));
-    let create = lvm::snapshot(
-        &identity.group,
-        name,
-        &target,
-        &[&instance, &created],
-        false,
+    Ok(record)
+}
+
+fn snapshot_command(record: &Record, snapshot: &SnapshotName, tags: &[&str]) -> Program {
+    let identity = &record.identity;
+    let (name, instance) = (identity.name.as_str(), identity.tag());
+    let tags = [&[instance.as_str()][..], tags].concat();
+    let target = snapshot.logical_volume(name);
+    lvm::snapshot(&identity.group, name, &target, &tags, false)
+}
+
+async fn create_snapshot(
+    host: &Host,
+    volume: &VolumeName,
+    snapshot: &SnapshotName,
+) -> Result<(), RequestError> {
+    let _creating = CREATING.lock().await;
+    let record = prepare_snapshot(host, volume, snapshot).await?;
+    let create = snapshot_command(&record, snapshot, &[&storage::created_tag(calendar::now())]);
+    Ok(host.lvm.change(volume.as_str(), create).await?)
+}
+
+async fn create_snapshot_set(
+    host: &Host,
+    volume: &VolumeName,
+    others: &[VolumeName],
+    snapshot: &SnapshotName,
+) -> Result<(), RequestError> {
+    let _creating = CREATING.lock().await;
+    let mut records = Vec::new();
+    for member in [volume].into_iter().chain(others) {
+        records.push(prepare_snapshot(host, member, snapshot).await?);
+    }
+    let result = snapshot_frozen(host, volume.as_str(), &records, snapshot).await;
+    if result.is_err() {
+        for record in &records {
+            // It may not have been created.
+            drop(delete_snapshot(host, &record.identity.name, snapshot).await);
+        }
+    }
+    result
+}
+
+/// The snapshots are tagged as inconsistent until all are known to be of one instant, in case the daemon dies.
+async fn snapshot_frozen(
+    host: &Host,
+    volume: &str,
+    records: &[Record],
+    snapshot: &SnapshotName,
+) -> Result<(), RequestError> {
+    let (created, set) = (
+        storage::created_tag(calendar::now()),
+        storage::set_tag(volume),
     );
-    Ok(host.lvm.change(name, create).await?)
+    let tags = [created.as_str(), set.as_str(), INCONSISTENT_TAG];
+    let commands = Vec::from_iter(
+        records
+            .iter()
+            .map(|record| snapshot_command(record, snapshot, &tags).to_string()),
+    );
+    let freeze = Program::new("hived")
+        .args(["repository", "freeze"])
+        .args(records.iter().map(|record| record.identity.name.as_str()))
+        .args(["--", "sh", "-c", &commands.join(" && ")]);
+    let before = mounted(host, records).await?;
+    (host.lvm.change(volume, freeze).await).map_err(RequestError::NotAtomic)?;
+    if mounted(host, records).await? != before {
+        return Err(RequestError::Concurrent);
+    }
+    for Record { identity, .. } in records {
+        let name = identity.name.as_str();
+        let untag = lvm::untag(
+            &identity.group,
+            &snapshot.logical_volume(name),
+            INCONSISTENT_TAG,
+        );
+        host.lvm.change(name, untag).await?;
+    }
+    Ok(())
+}
+
+/// Whether each volume is mounted here. Fails if a peer uses one, since a freeze does not stop its writes.
+async fn mounted(host: &Host, records: &[Record]) -> Result<Vec<bool>, RequestError> {
+    let mut mounted = Vec::new();
+    for record in records {
+        let seen = observe::quick(host, record).await?;
+        if seen
+            .resource
+            .is_none_or(|resource| resource.user().is_some())
+        {
+            return Err(RequestError::Concurrent);
+        }
+        mounted.push(seen.mount.is_some());
+    }
+    Ok(mounted)
 }
 
 /// Works without a record, since a snapshot can outlive its volume on a host that was off.

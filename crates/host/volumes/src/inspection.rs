@@ -31,6 +31,15 @@ pub enum Request {
         /// The new snapshot.
         snapshot: SnapshotName,
     },
+    /// Takes snapshots of several replicas on this host at one instant, or none.
+    CreateSnapshotSet {
+        /// The volume that the operator named.
+        volume: VolumeName,
+        /// The volumes that are used with it.
+        others: Vec<VolumeName>,
+        /// The name of each new snapshot.
+        snapshot: SnapshotName,
+    },
     /// Deletes a snapshot.
     DeleteSnapshot {
         /// The volume.

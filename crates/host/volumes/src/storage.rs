@@ -9,8 +9,10 @@ use crate::record::Identity;
 /// Separates a volume's name from the name of its snapshot. No volume has a `+` in its name.
 const SEPARATOR: &str = "+snap.";
 const CREATED_TAG: &str = "hive.created.";
+const SET_TAG: &str = "hive.snapshot-set.";
 const GENERATION_TAG: &str = "hive.generation.";
-/// On a former replica that was set aside during its resync, and has no usable file system.
+/// On a former replica that was set aside during its resync, and has no usable file system. Also on the snapshots of
+/// a set until all are taken.
 pub const INCONSISTENT_TAG: &str = "hive.inconsistent";
 /// In hundredths of a percent. No new replica or snapshot may take a pool beyond this, as for backups.
 pub const MAX_POOL_USAGE: u32 = 9000;
@@ -76,6 +78,11 @@ pub fn generation_tag(generation: u64) -> String {
 /// The tag that records when a snapshot was taken, in Unix time.
 pub fn created_tag(seconds: u64) -> String {
     format!("{CREATED_TAG}{seconds}")
+}
+
+/// The tag of the snapshots that are taken together with that of `volume`, and of its own.
+pub fn set_tag(volume: &str) -> String {
+    format!("{SET_TAG}{volume}")
 }
 
 /// Why a snapshot exists.
@@ -185,6 +192,12 @@ impl Snapshot<'_> {
     /// When it was taken, in Unix time.
     pub fn created(&self) -> u64 {
         self.storage.number(CREATED_TAG).unwrap_or(0)
+    }
+
+    /// The volume in its [`set_tag`], if it was taken together with others.
+    pub fn set(&self) -> Option<&str> {
+        let mut tags = self.storage.tags.iter();
+        tags.find_map(|tag| tag.strip_prefix(SET_TAG))
     }
 
     /// Whether it holds a whole file system.

@@ -47,6 +47,8 @@ pub struct Observation {
     pub stranded_managers: Vec<String>,
     /// Whether the stage uses DRBD 9.
     pub is_drbd9: bool,
+    /// When the hosts were queried, in Unix time.
+    pub time: u64,
 }
 
 impl Observation {

@@ -1,13 +1,17 @@
 //! `hive volumes snapshot`. A snapshot is a thin snapshot of one replica, as a backup takes it.
+//!
+//! The volumes of a placement set are snapshotted at one instant. Those snapshots are restored and deleted together.
 
 use hive_context::{calendar, output};
-use hive_volumes::VolumeName;
 use hive_volumes::inspection::Request;
-use hive_volumes::replicas;
-use hive_volumes::storage::{Kind, SnapshotName};
+use hive_volumes::storage::{Kind, Snapshot, SnapshotName};
+use hive_volumes::{Record, VolumeName, decision, replicas};
 use serde::Serialize;
 
 use crate::{Error, Goal, Observation, Operation, Plan};
+
+/// Scripts for release 0.3.0 snapshot each volume of a set in turn. Within so many seconds, the first command serves all.
+const SAME_RUN: u64 = 300;
 
 /// A snapshot on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -57,6 +61,7 @@ pub fn text(entries: &[Entry]) -> String {
             (Kind::Former, true) => "former replica",
             (Kind::Former, false) => "former replica, inconsistent",
             (Kind::Resync, _) => "before a resync",
+            (_, false) => "manual, incomplete",
             _ => "manual",
         };
         let (volume, host) = (entry.volume.clone(), entry.host.clone());
@@ -72,7 +77,41 @@ pub fn text(entries: &[Entry]) -> String {
     output::table(&["VOLUME", "SNAPSHOT", "HOST", "CREATED", "KIND"], &rows)
 }
 
-/// Plans a snapshot on the host that uses the volume, or else on one with a current replica.
+/// A snapshot, followed by those that were taken together with it.
+fn taken_with<'a>(observation: &'a Observation, entry: &Entry) -> Vec<Snapshot<'a>> {
+    let groups = observation.inspections[&entry.host].groups.values();
+    let all = groups.flat_map(|group| group.all_snapshots());
+    let (mut own, mut others): (Vec<_>, Vec<_>) = all
+        .filter(|found| found.name == entry.name && found.created() == entry.created)
+        .partition(|found| found.volume == entry.volume);
+    let set = own.first().and_then(Snapshot::set);
+    others.retain(|other| set.is_some() && other.set() == set);
+    own.append(&mut others);
+    own
+}
+
+/// The host on which a volume is in use.
+fn user<'a>(observation: &Observation, record: &'a Record) -> Option<&'a str> {
+    let mut hosts = record.state.copies();
+    hosts.find(|host| observation.replica(record, host).is_some_and(|r| r.primary))
+}
+
+/// Whether `host` has a current replica to which no other host writes.
+fn can_freeze(observation: &Observation, record: &Record, host: &str) -> bool {
+    let own = |other: &str| observation.replica(record, other).filter(|_| other == host);
+    decision::usable_on(&record.state, observation.epoch, own).is_some()
+        && user(observation, record).is_none_or(|user| user == host)
+}
+
+fn unchanged(message: String) -> Plan {
+    Plan {
+        summary: vec![message],
+        ..Plan::default()
+    }
+}
+
+/// Plans a snapshot of a volume and the others of its placement set, on the host that uses them, or else on one with
+/// current replicas.
 ///
 /// # Errors
 /// The volume is unusable, or the name is taken.
@@ -82,30 +121,70 @@ pub fn create(
     snapshot: &SnapshotName,
 ) -> Result<Plan, Error> {
     let record = observation.pair(name)?;
-    let refused = |cause: String| Error::refused(record, cause);
-    let host = observation.usable_on(record);
-    let host =
-        host.ok_or_else(|| refused("it has no usable replica; see `hive doctor volumes`".into()))?;
+    let refused = |cause| Error::refused(record, cause);
+    let usable = observation.usable_on(record);
+    let usable =
+        usable.ok_or_else(|| refused("it has no usable replica; see `hive doctor volumes`"))?;
     if snapshot.kind() != Kind::Manual {
         return Err(refused(
-            "snapshot names that start with `former-` or `resync-` are reserved".into(),
+            "snapshot names that start with `former-` or `resync-` are reserved",
         ));
     }
-    if list(observation, Some(name))
-        .iter()
-        .any(|e| e.name == *snapshot)
+    if let Ok(entry) = find(observation, name, snapshot, None)
+        && entry.consistent
+        && observation.time.abs_diff(entry.created) < SAME_RUN
+        && let Some(first) = taken_with(observation, &entry)
+            .first()
+            .and_then(Snapshot::set)
+        && first != name
     {
-        return Err(refused(format!("snapshot {snapshot} already exists")));
+        return Ok(unchanged(format!(
+            "volume {name}: snapshot {snapshot} was taken with that of {first} at {}",
+            time(entry.created)
+        )));
     }
-    let request = Request::CreateSnapshot {
-        volume: record.identity.name.clone(),
-        snapshot: snapshot.clone(),
+    let set = observation.cluster().set_of(name);
+    let others =
+        || (observation.pairs_of(&set)).filter(|other| other.identity.name.as_str() != name);
+    let count = |host: &str| {
+        others()
+            .filter(|other| can_freeze(observation, other, host))
+            .count()
     };
-    Ok(Plan {
-        summary: vec![format!("volume {name}: snapshot {snapshot} on {host}")],
-        operations: vec![Operation::Request(host.to_owned(), request)],
-        goals: Vec::new(),
-    })
+    let hosts = (record.state.copies()).filter(|host| can_freeze(observation, record, host));
+    let host = hosts.max_by_key(|host| count(host)).unwrap_or(usable);
+    let (others, left_out): (Vec<_>, Vec<_>) =
+        others().partition(|other| can_freeze(observation, other, host));
+    let mut plan = Plan::default();
+    for member in [record].iter().chain(&others) {
+        let name = member.identity.name.as_str();
+        if (list(observation, Some(name)).iter()).any(|entry| entry.name == *snapshot) {
+            return Err(Error::refused(
+                member,
+                format!("snapshot {snapshot} already exists"),
+            ));
+        }
+        plan.summary
+            .push(format!("volume {name}: snapshot {snapshot} on {host}"));
+    }
+    plan.summary.extend(left_out.iter().map(|other| {
+        format!(
+            "volume {} is used with it but gets no snapshot, since it is not usable on {host}; see `hive doctor volumes`",
+            other.identity.name
+        )
+    }));
+    let (volume, snapshot) = (record.identity.name.clone(), snapshot.clone());
+    let others = Vec::from_iter(others.iter().map(|other| other.identity.name.clone()));
+    let request = match others.is_empty() {
+        true => Request::CreateSnapshot { volume, snapshot },
+        false => Request::CreateSnapshotSet {
+            volume,
+            others,
+            snapshot,
+        },
+    };
+    plan.operations = vec![Operation::Request(host.to_owned(), request)];
+    Ok(plan)
 }
 
 fn find(
@@ -127,7 +206,7 @@ fn find(
     Err(Error::Refused { volume, cause })
 }
 
-/// Plans to delete a snapshot.
+/// Plans to delete a snapshot and those that were taken with it.
 ///
 /// # Errors
 /// There is no such snapshot, or several.
@@ -137,36 +216,72 @@ pub fn delete(
     snapshot: &SnapshotName,
     host: Option<&str>,
 ) -> Result<Plan, Error> {
-    let Entry { host, created, .. } = find(observation, volume.as_str(), snapshot, host)?;
-    let request = Request::DeleteSnapshot {
-        volume: volume.clone(),
-        snapshot: snapshot.clone(),
-    };
-    Ok(Plan {
-        summary: vec![format!(
+    let name = volume.as_str();
+    // Scripts for release 0.3.0, and the doctor's steps, delete the snapshot of each volume of a set in turn.
+    if observation.cluster().set_of(name).volumes.len() > 1
+        && (observation.reports.keys()).all(|host| observation.inspections.contains_key(host))
+        && (list(observation, Some(name)).iter()).all(|entry| entry.name != *snapshot)
+    {
+        return Ok(unchanged(format!(
+            "volume {name} has no snapshot {snapshot}"
+        )));
+    }
+    let entry = find(observation, name, snapshot, host)?;
+    let (mut plan, host) = (Plan::default(), &entry.host);
+    // The named one goes last, so that the same command finishes after an interruption.
+    let members = taken_with(observation, &entry).into_iter().rev();
+    for volume in members.filter_map(|member| VolumeName::new(member.volume).ok()) {
+        plan.summary.push(format!(
             "volume {volume}: snapshot {snapshot} of {} is deleted from {host}",
-            time(created)
-        )],
-        operations: vec![Operation::Request(host, request)],
-        goals: Vec::new(),
-    })
+            time(entry.created)
+        ));
+        let snapshot = snapshot.clone();
+        let request = Request::DeleteSnapshot { volume, snapshot };
+        plan.operations
+            .push(Operation::Request(host.clone(), request));
+    }
+    Ok(plan)
 }
 
-/// Plans to return a volume to a snapshot. The present content is kept as a former replica.
+/// Plans to return a volume, and those that were snapshotted with it, to a snapshot. The present content of each is kept
+/// as a former replica.
 ///
 /// # Errors
-/// The volume is in use, or there is no such consistent snapshot.
+/// A volume is in use, or there is no such consistent snapshot.
 pub fn restore(
     observation: &Observation,
     name: &str,
     snapshot: &SnapshotName,
     host: Option<&str>,
 ) -> Result<Plan, Error> {
-    let record = observation.pair(name)?;
-    let Entry { host, created, .. } = find(observation, name, snapshot, host)?;
-    let mut members = record.state.copies();
-    if let Some(user) = members.find(|h| observation.replica(record, h).is_some_and(|r| r.primary))
-    {
+    observation.pair(name)?;
+    let entry = find(observation, name, snapshot, host)?;
+    let mut plan = Plan::default();
+    let mut left_out = observation.cluster().set_of(name).volumes;
+    for member in taken_with(observation, &entry) {
+        // Another volume may have been removed or recreated since.
+        let is_own = |record: &&Record| {
+            member.volume == name || member.storage.has_tag(&record.identity.tag())
+        };
+        let Some(record) = observation.pair(member.volume).ok().filter(is_own) else {
+            continue;
+        };
+        if member.set().is_some() && !member.is_consistent() {
+            let cause = format!("the creation of snapshot {snapshot} was interrupted; delete it");
+            return Err(Error::refused(record, cause));
+        }
+        plan.extend(restore_one(observation, record, &entry)?);
+        left_out.remove(member.volume);
+    }
+    let note = |other| format!("volume {other} is used with it and keeps its present content");
+    plan.summary.extend(left_out.iter().map(note));
+    Ok(plan)
+}
+
+fn restore_one(observation: &Observation, record: &Record, entry: &Entry) -> Result<Plan, Error> {
+    let (name, snapshot) = (record.identity.name.as_str(), &entry.name);
+    let (host, created) = (entry.host.clone(), entry.created);
+    if let Some(user) = user(observation, record) {
         let services = observation.services.get(name).into_iter().flatten();
         let services: Vec<String> = services.map(|service| format!(" {service}=0")).collect();
         let cause = match services.is_empty() {

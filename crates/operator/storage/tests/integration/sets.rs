@@ -2,8 +2,9 @@
 
 use hive_storage::doctor::diagnose;
 use hive_storage::doctor::findings::{Situation, Step};
-use hive_storage::{Goal, Observation, Operation, Plan, accept, relocate, retire};
+use hive_storage::{Goal, Observation, Operation, Plan, accept, relocate, retire, snapshots};
 use hive_volumes::VolumeName;
+use hive_volumes::inspection::Request;
 use hive_volumes::sets::{self, Availability, Node, Service};
 
 use crate::disk_failures::fail_both_disks;
@@ -111,6 +112,30 @@ fn a_set_is_accepted_on_one_host() {
         plan.operations.len() == 2 && plan.operations.iter().all(is_on_b),
         "{plan:?}"
     );
+}
+
+#[test]
+fn a_set_is_snapshotted_where_its_writes_can_be_frozen() {
+    let hosts = |db: &str, log: &str| {
+        let mut observation = observe(&World::new(3, None));
+        for (host, inspection) in &mut observation.inspections {
+            for (volume, replica) in &mut inspection.replicas {
+                replica.primary = host == if volume == TWIN { log } else { db };
+            }
+        }
+        let plan = snapshots::create(&observation, VOLUME, &"s".parse().unwrap()).unwrap();
+        match &plan.operations[..] {
+            [Operation::Request(host, Request::CreateSnapshotSet { .. })] => {
+                format!("both on {host}")
+            }
+            [Operation::Request(host, Request::CreateSnapshot { .. })] => format!("one on {host}"),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(hosts("a", "a"), "both on a");
+    assert_eq!(hosts("", "a"), "both on a");
+    assert_eq!(hosts("", "b"), "both on b");
+    assert_eq!(hosts("a", "b"), "one on a");
 }
 
 #[test]
