@@ -15,6 +15,7 @@ mod interrupted;
 mod invalidated;
 mod leftovers;
 mod one_by_one;
+mod one_host;
 mod pool_notes;
 mod power_out;
 mod rebooted;

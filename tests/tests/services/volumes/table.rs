@@ -64,7 +64,7 @@ fn spread(ours: &[Measured], other: &[Measured], seconds: fn(&Measured) -> f64) 
     format!("{lowest:.2} to {:.2}", ratios.fold(0.0, f64::max))
 }
 
-fn median(mut seconds: Vec<f64>) -> f64 {
+pub fn median(mut seconds: Vec<f64>) -> f64 {
     seconds.sort_by(f64::total_cmp);
     seconds[(seconds.len() - 1) / 2]
 }
