@@ -8,10 +8,11 @@ secrets:
 services:
   web:
     image: IMAGE:1
-    command: [sh, -c, 'echo stored >/data/file; sleep 1d']
+    command: [sh, -c, 'echo stored >/web1/file; sleep 1d']
     environment: {MODE: live}
     secrets: [token]
-    volumes: [SHARED, {source: data, target: /data, type: volume, driver: local}]
+    reservations: {cpus: CPUS}
+    volumes: [SHARED, {source: data, target: !unsafe '/{{.Service.Name}}{{.Task.Slot}}', type: volume, driver: local}]
     ports: [{target_port: 80, published_port: 8081, mode: host}]
     healthcheck: {test: [CMD, sh, -c, 'grep -q 1d /proc/1/cmdline'], interval: 1s, retries: 1}
 ";
@@ -19,12 +20,15 @@ services:
 #[test]
 #[ignore = "suite jobs"]
 fn a_command_runs_with_the_resources_of_its_service() {
-    let Some(team) = super::start("number_of_managers: 1", SERVICES) else {
+    // The service's reservation does not fit on its host twice.
+    let cpus = std::thread::available_parallelism().unwrap().to_string();
+    let services = SERVICES.replace("CPUS", &cpus);
+    let Some(team) = super::start("number_of_managers: 1", &services) else {
         return;
     };
     team.ok("alice", "hive apply --yes");
     let (status, output) = team.run("alice", r#"hive job run web -- sh -c \
-        'cat /data/file /run/secrets/token; echo " $MODE $0"; echo problem >&2; sleep 3; ip -o link | grep -c eth0; exit 7' \
+        'cat /web1/file /run/secrets/token; echo " $MODE $0"; echo problem >&2; sleep 3; ip -o link | grep -c eth0; exit 7' \
         '$(a) "b" {{c}}' 2>errors"#);
     let errors = team.ok("alice", "cat errors");
     assert_eq!(

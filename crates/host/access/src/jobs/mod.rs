@@ -7,9 +7,11 @@
 //! A runner is a replicated service with the restart condition `none`. Swarm's `replicated-job` mode is unsuitable:
 //! each new leader starts a failed job again, whatever its restart condition.
 
+mod cron;
 mod definition;
 mod execution;
 mod logs;
+mod mounts;
 mod objects;
 mod overview;
 pub mod runner;

@@ -79,6 +79,7 @@ pub(super) struct Task {
     pub id: String,
     #[serde(rename = "NodeID")]
     pub node: Option<String>,
+    pub slot: Option<u64>,
     pub spec: Value,
     pub desired_state: TaskState,
     pub status: TaskStatus,

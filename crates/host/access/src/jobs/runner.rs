@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::objects::{NodeState, Service, Swarm, Task, labels};
 use super::state::{Active, State, elapsed};
-use super::{Job, Outcome, Run, logs, template};
+use super::{Job, Outcome, Run, logs, mounts, template};
 use crate::{Engine, Error, Result};
 
 /// Starts the name of a runner for a single command.
@@ -189,8 +189,9 @@ impl Runner {
         if job.command.is_empty() {
             return Err(Error::Refused("the job has no command".into()));
         }
-        let node = neighbor.and_then(|task| task.node);
-        let task = template::of_run(spec, &job.command, &run.id, node.as_deref());
+        let (node, slot) = neighbor.map_or((None, None), |task| (task.node, task.slot));
+        let mut task = template::of_run(spec, &job.command, &run.id, node.as_deref());
+        mounts::expand(&mut task, spec, slot)?;
         self.state.active = Some(run);
         self.write(engine, task, None)
     }

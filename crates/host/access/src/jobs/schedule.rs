@@ -7,6 +7,8 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::cron;
+
 /// The largest change of a clock for daylight saving time.
 const MAX_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 
@@ -40,9 +42,9 @@ pub(super) struct Times {
 }
 
 impl Schedule {
-    /// Validates a five-field cron expression and an IANA time zone. `catch_up` is in seconds.
+    /// Validates a cron expression and an IANA time zone. `catch_up` is in seconds.
     pub fn new(cron: &str, timezone: &str, catch_up: u64) -> Result<Self, ScheduleError> {
-        let cron = cronexpr::normalize_crontab(cron).to_uppercase();
+        let cron = cron::normalize(cron);
         let schedule = Self {
             cron,
             timezone: timezone.to_owned(),
@@ -52,6 +54,11 @@ impl Schedule {
             Some(_) => Ok(schedule),
             None => Err(ScheduleError::Cron("no date matches it".into())),
         }
+    }
+
+    /// The first scheduled time that is later than `time`; `None` if this machine lacks the time zone.
+    pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
+        self.times().ok()?.after(time)
     }
 
     pub(super) fn times(&self) -> Result<Times, ScheduleError> {
@@ -69,8 +76,12 @@ impl Schedule {
             "*" => (self.timezone.as_str(), None),
             _ => ("UTC", Some(zone)),
         };
-        let crontab = cronexpr::parse_crontab(&format!("{} {name}", self.cron))
-            .map_err(|error| invalid(error.to_string().rsplit("^ ").next().unwrap_or_default()))?;
+        let crontab = cronexpr::parse_crontab(&format!("{} {name}", self.cron)).map_err(|_| {
+            match cron::invalid_field(&self.cron) {
+                Some(cause) => ScheduleError::Cron(cause),
+                None => ScheduleError::TimeZone(self.timezone.clone()),
+            }
+        })?;
         Ok(Times {
             crontab,
             wall_clock,
@@ -132,7 +143,9 @@ mod tests {
     #[test]
     fn errors_name_the_cause() {
         for (cron, zone, cause) in [
-            ("@daily", "UTC", "five fields"),
+            ("@reboot", "UTC", "five fields"),
+            ("0 3 ? * MON", "UTC", "day `?`: expected `*`"),
+            ("0 3 * * sunday", "UTC", "weekday `SUNDAY`: expected"),
             ("0 0 * * * *", "UTC", "five fields"),
             ("60 * * * *", "UTC", "found 60"),
             ("é * * * *", "UTC", "invalid schedule"),

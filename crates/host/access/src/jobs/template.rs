@@ -9,6 +9,10 @@ const RUN_LABEL: &str = "hive.job-run";
 pub(super) fn of_run(service: &Value, command: &[String], id: &str, node: Option<&str>) -> Value {
     let mut task = service["TaskTemplate"].clone();
     task["RestartPolicy"] = json!({"Condition": "none"});
+    // The host may not fit the service's reservations twice. Generic resources stay, since they assign devices.
+    if let Some(Value::Object(reserved)) = task.pointer_mut("/Resources/Reservations") {
+        reserved.retain(|key, _| key == "GenericResources");
+    }
     if task["LogDriver"]["Name"] == "none" {
         task["LogDriver"] = Value::Null;
     }
@@ -76,6 +80,7 @@ mod tests {
         let service = json!({"TaskTemplate": {
             "Networks": [{"Target": "kept1", "Aliases": ["dropped"]}],
             "Placement": {"Constraints": ["kept2"]},
+            "Resources": {"Limits": "kept6", "Reservations": {"MemoryBytes": "dropped", "GenericResources": "kept7"}},
             "ContainerSpec": {
                 "Hostname": "dropped", "HealthCheck": {"Test": ["dropped"]}, "Args": ["dropped"], "Labels": {"a": "dropped"},
                 "Command": ["kept3"], "Env": ["kept4"], "AddedByALaterDocker": "kept5",
@@ -85,7 +90,7 @@ mod tests {
         let text = task.to_string();
         assert_eq!(
             (text.matches("kept").count(), text.contains("dropped")),
-            (5, false),
+            (7, false),
             "{text}"
         );
         assert_eq!(task["Placement"]["Constraints"][1], "node.id == n");

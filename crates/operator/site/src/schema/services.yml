@@ -62,7 +62,7 @@ pre_deploy:
 
 job:
   command: [string or list of string, "Required. Replaces the service's command"]
-  schedule: [string, Required. Cron expression with five fields]
+  schedule: [string, Required. Cron expression with five fields or a macro such as `@daily`]
   timezone: [string, "Time zone of the schedule, such as Asia/Tokyo; default UTC"]
   timeout: [string, Time after which a run is stopped; default 1h]
   catch_up: [string, "How late a run may start after an outage; default 10m, at least 1m"]

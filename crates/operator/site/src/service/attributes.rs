@@ -8,13 +8,13 @@ use super::evaluate::{Evaluate, whole};
 use super::https::routes::{self, Routes};
 use super::lifecycle;
 use super::materials::{self, Kind};
-use super::model::{Dns, Placement, Service};
+use super::model::{Dns, Mode, Placement, Service};
 use super::mounts::{self, Declared};
 use super::ports::{self, Wanted};
 use super::surroundings::Surroundings;
 use super::{
-    backup, capabilities, connection, image, jobs, json_text, logging, mode, placement, resources,
-    standalone, ulimits, validate, values,
+    backup, capabilities, compose_keys, connection, image, jobs, json_text, logging, mode,
+    placement, resources, standalone, ulimits, validate, values,
 };
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
@@ -100,7 +100,8 @@ pub(crate) fn check_keys(definition: &Definition<'_>, report: &mut Report<'_>) {
                     "unknown attribute `{}` in service `{}`",
                     entry.key, definition.name
                 ),
-                spelling::advice(&entry.key, &known),
+                compose_keys::replacement(&entry.key)
+                    .map_or_else(|| spelling::advice(&entry.key, &known), str::to_owned),
             );
         }
     }
@@ -241,6 +242,16 @@ pub(crate) fn read(
     }
     if let Some(entry) = fields.entry("sysctls") {
         validate::sysctls(&entry.node, report);
+    }
+    if service.mode == Mode::Replicated(Some(0))
+        && !service.backup_scripts.is_empty()
+        && let Some(entry) = fields.entry("backup_scripts")
+    {
+        report.warn(
+            entry.place,
+            format!("`backup_scripts` of {what} cannot run: with `replicas: 0` it has no task"),
+            "move them to a service that runs, or remove them",
+        );
     }
     let needs = jobs::read(&fields, name, &mut service.labels, report);
     let has_image = image.is_some();

@@ -31,7 +31,7 @@ pub(super) fn read(
     if let Some(entry) = fields.entry("pre_deploy") {
         jobs.push((
             PRE_DEPLOY,
-            entry.place,
+            entry,
             pre_deploy(fields, entry, &mut needs, report),
         ));
     }
@@ -39,14 +39,17 @@ pub(super) fn read(
         && let Some(given) = Fields::open_any(&entry.node, entry.place, "`jobs`", report)
     {
         for entry in given.entries() {
-            jobs.push((entry.key.as_str(), entry.place, scheduled(entry, report)));
+            jobs.push((entry.key.as_str(), entry, scheduled(entry, report)));
         }
     }
-    for (name, place, job) in jobs {
+    for (name, entry, job) in jobs {
+        if fields.entry("entrypoint").is_none() {
+            warn_of_command_list(entry.node.get("command").unwrap_or(entry), report);
+        }
         let excess = runner::name(service, name).len().saturating_sub(MAX_NAME);
         if excess > 0 {
             report.error(
-                place,
+                entry.place,
                 format!("the names of service `{service}` and job `{name}` are too long together"),
                 format!("shorten them by {excess} characters"),
             );
@@ -54,6 +57,22 @@ pub(super) fn read(
         labels.extend(job.iter().flat_map(|job| job.labels(name)));
     }
     needs
+}
+
+fn warn_of_command_list(command: &Entry, report: &mut Report<'_>) {
+    if let Value::List(items) = &command.node.value
+        && let Some(first) = items.first()
+        && first.as_text().is_some_and(|program| program.contains(' '))
+    {
+        report.warn(
+            first.place,
+            format!(
+                "the first item of `{}` has a space, but a list is one program and its arguments",
+                command.key
+            ),
+            "write each argument as an item, or `[sh, -ec, 'FIRST; SECOND']` for several commands",
+        );
+    }
 }
 
 fn pre_deploy(
@@ -147,7 +166,7 @@ fn schedule(fields: &Fields<'_>, report: &mut Report<'_>) -> Option<Schedule> {
     let (key, help) = match error {
         ScheduleError::TimeZone(_) => (
             "timezone",
-            "write a name from the package tzdata, such as `Asia/Tokyo`",
+            "write a name such as `Asia/Tokyo`; this machine needs the package tzdata, and tzdata-legacy for old names",
         ),
         _ => (
             "schedule",
@@ -168,7 +187,7 @@ fn seconds(fields: &Fields<'_>, key: &str, minimum: u64, report: &mut Report<'_>
         report.error(
             fields.entry(key)?.node.place,
             format!("`{key}` must be at least {minimum}s"),
-            "write a duration with a unit, such as `10m`",
+            "write a duration with a unit, such as `10m`; a bare number is nanoseconds",
         );
     }
     Some(seconds)

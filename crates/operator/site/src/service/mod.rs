@@ -7,19 +7,20 @@
 //! |---|---|
 //! | [`model`] | what a service is, once it is read |
 //! | `definitions` | the top level of the files; what is on which stage |
-//! | `attributes`, `standalone` | the attributes of a service and their defaults |
+//! | `attributes`, `standalone`, `compose_keys` | the attributes of a service and their defaults |
 //! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup`, `jobs` | single attributes |
 //! | [`https`] | `domain`, and the proxy that serves it |
 //! | `networks`, `materials`, `volumes` | networks, secrets and configs, volumes |
 //! | [`device_ids`], [`port_numbers`] | numbers that are kept between runs |
 //! | `elsewhere`, `published`, `clashes` | numbers that other stages ask for; ports that two services want |
 //! | `surroundings`, `evaluate` | what comes from elsewhere: hosts, variables of the hive, templates |
-//! | `values`, `quantity`, `words`, `json_text`, `names` | how single values are written |
+//! | `values`, `quantity`, `words`, `shell_syntax`, `json_text`, `names` | how single values are written |
 
 mod attributes;
 mod backup;
 mod capabilities;
 mod clashes;
+mod compose_keys;
 mod connection;
 mod definitions;
 pub mod device_ids;
@@ -45,6 +46,7 @@ mod ports;
 mod published;
 pub(crate) mod quantity;
 mod resources;
+mod shell_syntax;
 mod standalone;
 mod surroundings;
 mod ulimits;

@@ -34,6 +34,9 @@ const KINDS: &[(&str, MountKind)] = &[
     ("bind", MountKind::Bind),
     ("tmpfs", MountKind::Tmpfs),
 ];
+/// The hint for a path on the operator's machine, as Compose files have them.
+const RELATIVE_PATH: &str = "the hosts do not have the site's files; use `configs` with `file` for a file, or a name with `type: volume` for data";
+
 /// A volume as one service declares it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Declared {
@@ -160,6 +163,7 @@ pub(crate) fn read(
                 item.place,
                 format!("`{text}` in `volumes`: a volume is written as a mapping"),
                 match target {
+                    Some(_) if source.starts_with(['.', '~']) => RELATIVE_PATH.to_owned(),
                     Some(target) => format!(
                         "write `- {{source: {source}, target: {target}, type: {}}}`",
                         if source.starts_with('/') {
@@ -310,7 +314,7 @@ fn check_source(
         MountKind::Bind if !source.starts_with('/') => report.error(
             place,
             format!("`{source}` is not an absolute path, which a bind mount requires"),
-            if typed {
+if source.starts_with(['.', '~']) { RELATIVE_PATH.to_owned() } else if typed {
                 format!("write an absolute path; if it is a volume, {volume}")
             } else {
                 format!("without `type` a mount is a bind mount; {volume} if it is a volume")

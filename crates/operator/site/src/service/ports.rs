@@ -98,6 +98,14 @@ fn short(node: &Node, report: &mut Report<'_>) -> Option<Wanted> {
         );
         return None;
     };
+    if numbers.matches(':').count() > 1 {
+        report.error(
+            node.place,
+            format!("`{text}` in `ports` has an address, but Swarm publishes a port on all addresses"),
+            "remove the port if only other services or a `domain` use it; to make it public, remove the address",
+        );
+        return None;
+    }
     let (published, target) = match numbers.split_once(':') {
         Some((published, target)) => (Some(published), target),
         None => (None, numbers),
@@ -105,8 +113,8 @@ fn short(node: &Node, report: &mut Report<'_>) -> Option<Wanted> {
     let mut number = |part: &str| {
         let port = part.trim().parse::<u16>().ok().filter(|port| *port > 0);
         if port.is_none() {
-            let reason = if part.contains(['-', ':']) {
-                "ranges and addresses can't be published by a swarm"
+            let reason = if part.contains('-') {
+                "list each port of a range separately"
             } else {
                 "a port is a number from 1 to 65535"
             };

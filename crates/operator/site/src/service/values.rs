@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::quantity;
-use super::words;
+use super::{shell_syntax, words};
 use crate::StageName;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
@@ -129,6 +129,13 @@ pub(crate) fn command(
     report: &mut Report<'_>,
 ) -> Option<Vec<String>> {
     let node = &fields.entry(key)?.node;
+    if let Some(syntax) = node.as_text().and_then(shell_syntax::find) {
+        report.warn(
+            node.place,
+            format!("`{key}` has {syntax}, but runs as one program without a shell"),
+            "write `[sh, -ec, 'COMMANDS']`; if the text is meant literally, write the arguments as a list",
+        );
+    }
     let words = match node.as_text() {
         Some(text) => match words::split(text) {
             Ok(words) => words,

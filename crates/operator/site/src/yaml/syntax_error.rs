@@ -30,6 +30,7 @@ pub(super) fn report(error: &ScanError, file: usize, text: &str, report: &mut Re
         None if cause.contains("anchor") || cause.contains("alias") => {
             "put a value that starts with `*` or `&` in quotes, or define the anchor first".into()
         }
+        None if cause.contains('@') => "put a value that starts with `@` in quotes".into(),
         None => "check the colons, quotes and indentation here".into(),
     };
     report.error(place, format!("not valid YAML: {cause}"), help);

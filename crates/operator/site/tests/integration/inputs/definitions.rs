@@ -237,3 +237,38 @@ fn ntp_servers_and_mirrors_take_options() {
         }
     );
 }
+
+#[test]
+fn compose_and_crontab_forms_get_their_replacement() {
+    for (attribute, hint) in [
+        ("shm_size: 1g", "target: /dev/shm"),
+        ("ports: ['127.0.0.1:80:80']", "has an address"),
+        ("ports: ['[::1]:80:80']", "has an address"),
+        ("volumes: ['./a:/a']", "`configs` with `file`"),
+        (
+            "volumes: [{source: ./a, target: /a}]",
+            "`configs` with `file`",
+        ),
+        ("jobs: {a: {schedule: @daily}}", "`@` in quotes"),
+        ("jobs: {a: {schedule: */5 * * * *}}", "`&` in quotes"),
+    ] {
+        assert_error(web(attribute), "services.yml:5:", hint);
+    }
+}
+
+#[test]
+fn commands_that_cannot_run_as_intended_get_a_warning() {
+    for (attribute, count) in [
+        ("command: a && b", 1),
+        ("pre_deploy: a && b", 1),
+        ("pre_deploy: [a b, c d]", 1),
+        ("pre_deploy: [a b]\n    entrypoint: [sh, -c]", 0),
+        ("jobs: {a: {schedule: '@daily', command: [a b]}}", 1),
+        (
+            "backup_scripts: [{name: a, directory: /a}]\n    replicas: 0",
+            1,
+        ),
+    ] {
+        assert_eq!(web(attribute).unwrap().warnings.len(), count, "{attribute}");
+    }
+}
