@@ -7,6 +7,7 @@ mod engine;
 mod ignore;
 mod inputs;
 mod order;
+mod stages;
 mod syntax;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

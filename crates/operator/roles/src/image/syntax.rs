@@ -2,29 +2,19 @@
 
 use std::collections::BTreeSet;
 
-/// The options of `RUN`, `COPY` and `ADD` that only BuildKit has.
-const OPTIONS: [&str; 9] = [
-    "--checksum",
-    "--chmod",
-    "--exclude",
-    "--keep-git-dir",
-    "--link",
-    "--mount",
-    "--network",
-    "--parents",
-    "--security",
-];
-/// The arguments that only BuildKit defines.
-const PLATFORMS: [&str; 2] = ["BUILDPLATFORM", "TARGETPLATFORM"];
+use super::stages::{self, Stage};
+
+/// The only options of `RUN`, `COPY` and `ADD` that the classic builder has.
+const CLASSIC_OPTIONS: [&str; 3] = ["--", "--chown", "--from"];
 
 /// A summary of a Dockerfile.
 #[derive(Debug, Default)]
 pub struct Syntax {
     /// Whether it has a `FROM`.
     pub has_base: bool,
-    /// The images that `FROM` lines name literally.
+    /// The images to pull before the build.
     pub(super) bases: Vec<String>,
-    /// Whether the classic builder would reject it.
+    /// Whether the classic builder would reject it, or build something else.
     pub(super) needs_buildkit: bool,
     pub(super) has_here_document: bool,
     pub(super) mounts_secret: bool,
@@ -33,8 +23,10 @@ pub struct Syntax {
 impl Syntax {
     /// Reads a Dockerfile. Errors in it are left to the builder.
     pub fn read(text: &str) -> Self {
-        let (mut syntax, mut stages) = (Self::default(), BTreeSet::from(["scratch".to_owned()]));
+        let (mut syntax, mut stages) = (Self::default(), Vec::<Stage>::new());
+        let (mut platforms, mut defaults) = (BTreeSet::new(), BTreeSet::new());
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        syntax.needs_buildkit = has_custom_frontend(lines.clone());
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         while let Some(line) = lines.next() {
             let mut instruction = line.to_owned();
@@ -47,24 +39,40 @@ impl Syntax {
             let keyword = words.next().unwrap_or_default().to_uppercase();
             let options = Vec::from_iter(words.clone().take_while(|word| word.starts_with("--")));
             let has_option = |part: &str| options.iter().any(|option| option.contains(part));
+            let names = instruction.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            for name in names.filter(|name| is_platform_argument(name)) {
+                let mut assignments = words.clone().filter_map(|word| word.split_once('='));
+                if instruction.contains(&format!("{{{name}:-"))
+                    || keyword == "ARG"
+                        && assignments.any(|(key, value)| key == name && !value.contains(name))
+                {
+                    defaults.insert(name.to_owned());
+                } else if keyword == "ARG" || keyword == "FROM" {
+                    platforms.insert(name.to_owned());
+                }
+            }
             if keyword == "FROM"
                 && let Some(image) = words.nth(options.len())
             {
                 syntax.has_base = true;
-                syntax.needs_buildkit |= PLATFORMS.iter().any(|name| {
-                    has_option(name)
-                        && !text.contains(&format!("{name}="))
-                        && !text.contains(&format!("{name}:-"))
+                stages.push(Stage {
+                    name: words.nth(1).map(str::to_lowercase),
+                    base: image.replace(['"', '\''], ""),
+                    sources: Vec::new(),
                 });
-                if !image.contains('$') && !stages.contains(&image.to_lowercase()) {
-                    syntax
-                        .bases
-                        .push(image.trim_matches(['"', '\'']).to_owned());
-                }
-                stages.extend(words.nth(1).map(str::to_lowercase));
             } else if ["RUN", "COPY", "ADD"].contains(&keyword.as_str()) {
                 let mut names = options.iter().filter_map(|option| option.split('=').next());
-                syntax.needs_buildkit |= names.any(|name| OPTIONS.contains(&name));
+                syntax.needs_buildkit |= names.any(|name| !CLASSIC_OPTIONS.contains(&name));
+                syntax.needs_buildkit |=
+                    keyword == "ADD" && instruction.split([' ', '\t', '"']).any(is_git_url);
+                if let Some(stage) = stages.last_mut() {
+                    let sources = options
+                        .iter()
+                        .filter_map(|option| option.split_once("from=")?.1.split(',').next());
+                    stage
+                        .sources
+                        .extend(sources.map(|source| source.replace(['"', '\''], "")));
+                }
                 syntax.mounts_secret |= has_option("type=secret");
                 for delimiter in words.filter_map(|word| word.strip_prefix("<<")) {
                     let mut after = lines.clone();
@@ -75,13 +83,55 @@ impl Syntax {
                 }
             }
         }
+        syntax.needs_buildkit |= !platforms.is_subset(&defaults);
+        syntax.bases = stages::bases(&stages, syntax.needs_buildkit);
         syntax
     }
+}
+
+/// Whether only BuildKit defines this argument.
+fn is_platform_argument(name: &str) -> bool {
+    let part = name.strip_prefix("TARGET").or(name.strip_prefix("BUILD"));
+    matches!(part, Some("PLATFORM" | "OS" | "ARCH" | "VARIANT"))
+}
+
+fn is_git_url(source: &str) -> bool {
+    let url = source.split(['#', '?']).next().unwrap_or(source);
+    match url.split_once("://") {
+        Some((scheme, path)) => ["git", "ssh"].contains(&scheme) || path.ends_with(".git"),
+        None => url.starts_with("git@"),
+    }
+}
+
+/// Docker's own frontend does not count: many files name it without need, and BuildKit would have to download it.
+fn has_custom_frontend<'t>(lines: impl Iterator<Item = &'t str>) -> bool {
+    lines
+        .map_while(|line| line.strip_prefix('#')?.split_once('='))
+        .any(|(key, image)| {
+            key.trim().eq_ignore_ascii_case("syntax") && !image.contains("docker/dockerfile")
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::Syntax;
+
+    #[test]
+    fn buildkit_needs_only_the_bases_of_used_stages() {
+        for (last, expected) in [
+            ("FROM d", "a b c d"),
+            ("FROM on-${TARGETARCH}", "a"),
+            ("FROM on-$OTHER\nCOPY --link e f", "a b"),
+            ("FROM d\nCOPY --link --from=1 e f", "b d"),
+            (
+                "FROM tools AS e\nFROM d\nRUN --mount=from=E,target=/f g",
+                "c d",
+            ),
+        ] {
+            let text = format!("FROM a AS on-amd64\nFROM b AS on-arm64\nFROM c AS tools\n{last}");
+            assert_eq!(Syntax::read(&text).bases.join(" "), expected, "{last}");
+        }
+    }
 
     #[test]
     fn only_buildkit_syntax_selects_buildkit() {
@@ -95,6 +145,22 @@ mod tests {
                 false,
             ),
             ("from --platform=${BUILDPLATFORM} a", true),
+            (
+                "FROM --platform=$BUILDPLATFORM a\nRUN echo BUILDPLATFORM=b",
+                true,
+            ),
+            ("FROM a\n# ARG TARGETARCH=b\nARG TARGETARCH", true),
+            ("FROM a\nARG TARGETOS=$TARGETOS", true),
+            (
+                "FROM a\nARG TARGETARCH BUILD_ID\nRUN b ${TARGETARCH:-c}",
+                false,
+            ),
+            ("FROM a\nADD https://example.com/b.git#v1 /", true),
+            ("FROM a\nADD [\"git@example.com:b\", \"/\"]", true),
+            ("FROM a\nADD https://example.com/b.tar .git /", false),
+            ("FROM a\nADD --unpack=true b /", true),
+            ("# syntax=docker/dockerfile:1\nFROM a", false),
+            ("# syntax = example.com/frontend\nFROM a", true),
             (
                 "FROM a\r\nrun \\\r\n# note\r\n --mount=type=cache b\r\n",
                 true,
