@@ -72,3 +72,23 @@ fn profiles_select_services_only_with_the_flag() {
         &["exit 1", "--prune is refused"],
     );
 }
+
+#[test]
+fn an_ignored_project_name_or_override_file_gets_a_warning() {
+    let site = Site::empty();
+    site.write("compose.yml", "name: shop\nservices: {a: {image: a}}");
+    site.write("compose.override.yaml", "services: {a: {image: b}}");
+    site.write(".env", "COMPOSE_PROJECT_NAME=staging");
+    assert_has(
+        &site.hive(&["stack", "deploy", "--env-file=.env", "compose.yml"]),
+        &["named `shop`, although", "-f compose.override.yaml"],
+    );
+    let output = site.hive(&[
+        "stack",
+        "deploy",
+        "--env-file=.env",
+        "-fcompose.yml",
+        "shop",
+    ]);
+    assert!(!output.contains("warning"), "{output}");
+}

@@ -33,14 +33,14 @@ impl Config {
     /// A file is unreadable or invalid.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let (more, global) = self.files.resolve(global);
-        let paths: Vec<String> = self.file.into_iter().chain(more).collect();
-        if paths.is_empty() {
+        if self.file.is_none() && more.is_empty() {
             return Err(
                 Usage("no compose file given: use `hive stack config -c FILE`".into()).into(),
             );
         }
+        let words = Vec::from_iter(self.file.into_iter().chain([STACK_NAME.to_owned()]));
         let Sources { files, beside, .. } =
-            Sources::select(&[STACK_NAME.into()], &paths, &self.selection, &global)?;
+            Sources::select(&words, &more, &self.selection, &global)?;
         let text = if self.skip_interpolation {
             hive_compose::config_without_interpolation(&files, &beside)?
         } else {

@@ -155,9 +155,16 @@ impl<'a> Unset<'a> {
         }
     }
 
-    /// Warns if Docker Compose would have taken one of them from `.env`.
+    /// Warns if Docker Compose would have set one of them, or taken it from `.env`.
     pub fn warn_of_dotenv(self, report: &mut Report<'_>) {
         let mut names = self.names.into_inner();
+        // Setting it would change the volume names and paths of deployed stacks.
+        if names.contains("COMPOSE_PROJECT_NAME") {
+            report.warn_anywhere(
+                "unlike Docker Compose, hive does not set COMPOSE_PROJECT_NAME",
+                "set it to the stack's name in the environment or an --env-file",
+            );
+        }
         if names.is_empty() || self.inner.has_env_files() {
             return;
         }

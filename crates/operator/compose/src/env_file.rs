@@ -1,5 +1,9 @@
 //! Files of environment variables, as docker reads them: no quotes, no substitution.
 
+use std::collections::BTreeMap;
+
+use crate::dotenv;
+
 /// Names with values.
 pub(crate) type Variables = Vec<(String, Option<String>)>;
 
@@ -22,6 +26,9 @@ pub(crate) fn read(text: &str) -> Result<Variables, (usize, String)> {
         if name.is_empty() {
             return Err((number + 1, "there is no name before the `=`".into()));
         }
+        if name.starts_with("export ") {
+            return Err((number + 1, "an `env_file` does not support `export`".into()));
+        }
         if name.contains(char::is_whitespace) {
             return Err((number + 1, "the name has a space in it".into()));
         }
@@ -30,9 +37,36 @@ pub(crate) fn read(text: &str) -> Result<Variables, (usize, String)> {
     Ok(variables)
 }
 
+/// The variables to which Docker Compose gives another value, with their line numbers.
+pub(crate) fn differences(text: &str) -> Vec<(&str, usize)> {
+    let mut resolved = BTreeMap::new();
+    // Any value reveals a substitution, and the lines before an invalid one suffice for a warning.
+    dotenv::read(text, &|_| Some("set".into()), &mut resolved).ok();
+    let lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
+    let literal = BTreeMap::from_iter(lines.filter_map(|(line, number)| {
+        let (name, value) = line.trim_start().split_once('=')?;
+        Some((name, (value, number)))
+    }));
+    literal
+        .into_iter()
+        .filter(|(name, (value, _))| resolved.get(*name).is_some_and(|other| other != value))
+        .map(|(name, (_, number))| (name, number))
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::read;
+    use super::{differences, read};
+
+    #[test]
+    fn differences_from_compose_name_no_part_of_a_value() {
+        let text =
+            "A='a'\nB=b # c\nC=${D:?}\nD=$$\nE=\"a\nsecret=\"\nF='old'\nF=a#b 5$\r\n#G='g'\nH";
+        assert_eq!(
+            differences(text),
+            [("A", 1), ("B", 2), ("C", 3), ("D", 4), ("E", 5)]
+        );
+    }
 
     #[test]
     fn lines_are_taken_as_they_are() {

@@ -20,6 +20,7 @@ mod material;
 mod merge;
 mod network;
 mod number;
+mod one_shot;
 mod profiles;
 mod scalar;
 mod service;

@@ -12,7 +12,7 @@ use crate::load::{self, KNOWN, Mode};
 use crate::material::{self, Materials};
 use crate::network::{self, Network};
 use crate::volume::{self, Volume};
-use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, service};
+use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, one_shot, service};
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{self, Value};
 
@@ -154,6 +154,7 @@ fn read(
                 );
             }
         }
+        one_shot::warn(entry, &read.service.spec, services, report);
         used.extend(read.networks);
         images.insert(read.service.name.clone(), read.service.image().to_owned());
         desired.services.push(read.service);

@@ -4,16 +4,11 @@ use std::collections::BTreeMap;
 
 use crate::env_file;
 use crate::fields::Fields;
-use crate::ignored::Ignored;
 use crate::stack::Context;
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Node, Value};
 
-const KNOWN: [&str; 2] = ["path", "required"];
-const FORMAT: [Ignored; 1] = [Ignored {
-    key: "format",
-    instead: "",
-}];
+const KNOWN: [&str; 3] = ["path", "required", "format"];
 
 /// Sorted, as docker's command gives them.
 pub(super) fn read(
@@ -23,15 +18,16 @@ pub(super) fn read(
     report: &mut Report<'_>,
 ) -> Vec<String> {
     let mut variables: BTreeMap<String, Option<String>> = BTreeMap::new();
+    let own = service
+        .pairs("environment", '=', report)
+        .unwrap_or_default();
     for node in service.list("env_file", report) {
-        file(node, what, context, &mut variables, report);
+        file(node, what, context, &own, &mut variables, report);
     }
-    if let Some(said) = service.pairs("environment", '=', report) {
-        for (name, value) in said {
-            // Without a value it is the value out here.
-            let value = value.or_else(|| context.surroundings.variable(&name));
-            variables.insert(name, value);
-        }
+    for (name, value) in own {
+        // Without a value it is the value out here.
+        let value = value.or_else(|| context.surroundings.variable(&name));
+        variables.insert(name, value);
     }
     let lines = variables.into_iter().map(|(name, value)| match value {
         Some(value) => format!("{name}={value}"),
@@ -44,16 +40,18 @@ fn file(
     node: &Node,
     what: &str,
     context: &Context<'_>,
+    overriding: &BTreeMap<String, Option<String>>,
     variables: &mut BTreeMap<String, Option<String>>,
     report: &mut Report<'_>,
 ) {
-    let mut required = true;
+    let (mut required, mut is_raw) = (true, false);
     let path = if let Value::Map(_) = node.value {
         let what = format!("`env_file` of {what}");
-        let Some(fields) = Fields::of(node, what, &KNOWN, &FORMAT, report) else {
+        let Some(fields) = Fields::of(node, what, &KNOWN, &[], report) else {
             return;
         };
         required = fields.flag("required", report).unwrap_or(true);
+        is_raw = fields.get("format").and_then(Node::as_text) == Some("raw");
         fields.text("path", report)
     } else {
         node.as_text().map(str::to_owned)
@@ -84,6 +82,18 @@ fn file(
         );
         return;
     };
+    let differences: Vec<String> = env_file::differences(&text)
+        .into_iter()
+        .filter(|(name, _)| !is_raw && !overriding.contains_key(*name))
+        .map(|(name, line)| format!("{name} (line {line})"))
+        .collect();
+    if !differences.is_empty() {
+        // Without a place, services that share the file share the warning.
+        report.warn_anywhere(
+            format!("{path}: unlike Docker Compose and --env-file, `env_file` keeps the quotes, comments, spaces and `$` in {}", differences.join(", ")),
+            "write the bare value, or set the variable in `environment`; to keep it as it is, write `env_file: [{path: FILE, format: raw}]`",
+        );
+    }
     match env_file::read(&text) {
         Ok(read) => {
             for (name, value) in read {

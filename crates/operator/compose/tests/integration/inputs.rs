@@ -190,3 +190,38 @@ fn values_that_the_engine_rejects_are_errors_with_a_line() {
         );
     }
 }
+
+#[test]
+fn differences_from_docker_compose_get_a_warning_until_they_are_resolved() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/valid/common.env");
+    let waits = "\n  b: {image: b, depends_on: {web: {condition: service_completed_successfully}}}";
+    for (text, warning, expected) in [
+        (format!("env_file: {file}"), "QUOTED (line 4)", true),
+        (
+            format!("env_file: [{{path: {file}, format: raw}}]"),
+            "env_file",
+            false,
+        ),
+        (
+            format!("env_file: {file}\n    environment: [QUOTED=x]"),
+            "env_file",
+            false,
+        ),
+        (waits.to_owned(), "run once", true),
+        (format!("restart: on-failure{waits}"), "run once", false),
+        (
+            format!("deploy: {{mode: replicated-job}}{waits}"),
+            "run once",
+            false,
+        ),
+        (
+            "user: ${COMPOSE_PROJECT_NAME:-a}".to_owned(),
+            "does not set",
+            true,
+        ),
+    ] {
+        let warnings = map(&[&format!("{WEB}{text}")]).unwrap().warnings;
+        let found = warnings.iter().any(|found| found.message.contains(warning));
+        assert_eq!(found, expected, "{text}");
+    }
+}

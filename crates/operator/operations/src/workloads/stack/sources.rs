@@ -13,7 +13,7 @@ use hive_site::{OnDisk, ansible_vault};
 
 use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
-use crate::{outside, site_folder};
+use crate::{output, outside, site_folder};
 
 /// The word for standard input.
 const STDIN: &str = "-";
@@ -176,6 +176,9 @@ impl Sources {
             global: global.clone(),
             read: RefCell::default(),
         };
+        let project = beside
+            .variable("COMPOSE_PROJECT_NAME")
+            .filter(|_| name.is_none());
         let name = match name.or_else(|| hive_compose::name_of(&files, &beside)) {
             Some(name) => name,
             None => from_folder(&beside.folder).ok_or_else(|| {
@@ -183,6 +186,21 @@ impl Sources {
                     .hint("name it: `hive stack deploy FILE NAME`")
             })?,
         };
+        // Following Docker Compose in these two cases would change deployed stacks.
+        if let Some(project) = project.filter(|project| !project.is_empty() && *project != name) {
+            output::warn(&format!(
+                "the stack is named `{name}`, although COMPOSE_PROJECT_NAME is `{project}`; give the intended name on the command line"
+            ));
+        }
+        if more.is_empty()
+            && let Some(file) = override_file(first)
+        {
+            output::warn(&format!(
+                "{1} is not read by default; write `-f {0} -f {1}`, or only `-f {0}` to leave it out",
+                first.display(),
+                file.display()
+            ));
+        }
         Ok(Self {
             name,
             files,
@@ -215,6 +233,19 @@ fn meant(words: &[String], more: &[String]) -> Result<(Vec<String>, Option<Strin
     };
     let paths = first.into_iter().chain(more).cloned().collect();
     Ok((paths, name.cloned()))
+}
+
+/// The file that `docker compose` without `-f` would merge into `first`.
+fn override_file(first: &Path) -> Option<PathBuf> {
+    let stems = ["compose", "docker-compose"];
+    if !stems.contains(&first.file_stem()?.to_str()?) {
+        return None;
+    }
+    stems
+        .into_iter()
+        .flat_map(|stem| ["yml", "yaml"].map(|suffix| format!("{stem}.override.{suffix}")))
+        .map(|name| first.with_file_name(name))
+        .find(|path| path.is_file())
 }
 
 fn text(path: &str) -> Result<String> {
