@@ -37,7 +37,8 @@ extract() {
     find . -mindepth 1 ! -path ./$hold -delete
     # Removes the default ACL, which the files would inherit.
     tar --numeric-owner --no-recursion -cf - . | tar --numeric-owner --acls -xpf -
-    archive --xattrs-exclude=security.selinux --exclude=$hold "$@" -xpf - 2>/messages || { tail /messages; exit 1; }
+    archive --xattrs-exclude=security.selinux --xattrs-exclude='trusted.SGI_ACL_*' --exclude=$hold \
+        "$@" -xpf - 2>/messages || { tail /messages; exit 1; }
     # tar only warns when it cannot set an attribute.
     if grep -m 10 ': Cannot ' /messages; then exit 1; fi
 }

@@ -64,7 +64,8 @@ require_no_writers
 
 if [ "$action" = extract ]; then
     is_empty || fail "it is not empty"
-    messages=$(tar --numeric-owner --xattrs --xattrs-include='*' -xzpf - 2>&1) || fail "$messages"
+    # XFS lists each ACL a second time, under a name of its own.
+    messages=$(tar --numeric-owner --xattrs --xattrs-include='*' --xattrs-exclude='trusted.SGI_ACL_*' -xzpf - 2>&1) || fail "$messages"
     # tar only warns when it cannot set an attribute.
     case $messages in *": Cannot "*) fail "$messages" ;; esac
     exec sync -f .
