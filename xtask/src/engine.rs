@@ -1,4 +1,4 @@
-//! The host image's Docker, for tests with real engines. It is unpacked beside the machine's own, which stays unchanged.
+//! The host image's Docker and restic, for tests with real engines. They are unpacked beside the machine's own, which stay unchanged.
 
 use std::path::Path;
 
@@ -18,14 +18,14 @@ const UNPACK: &str = r#"work=$(mktemp -d "$0.XXXXXX"); trap 'rm -r "$work"' EXIT
             -o Dir::State::Lists="$work/lists" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root "$@"
     }
     apt update --error-on=any
-    apt download docker.io docker-cli docker-buildx containerd
+    apt download docker.io docker-cli docker-buildx containerd restic
     for package in *.deb; do dpkg-deb --extract "$package" root; done
     root/usr/sbin/dockerd --version
-    mv -T root "$0""#;
+    rm -rf "$0"; mv -T root "$0""#;
 
 /// Downloads it, unless that was done before. This needs root, as the tests do.
 pub fn install() -> Result {
-    if Path::new(DIRECTORY).exists() {
+    if Path::new(DIRECTORY).join("usr/bin/restic").exists() {
         return Ok(());
     }
     run(program("sh", &["-ec", UNPACK, DIRECTORY]).env("APT_SOURCE", debian::image_source()?))

@@ -37,7 +37,7 @@ cargo xtask e2e --changed [--list] [COMMIT]  run or list the suites that cover t
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
 cargo xtask docs            write the command reference, and build the manual in target/book
 cargo xtask docs --no-build  only build the manual, without compiling the CLI
-cargo xtask bench backup    time and memory of a 2 GB backup, beside docker exec tar
+cargo xtask bench backup    volumes of 2 and 20 GB beside plain restic; backup_scripts beside docker exec tar
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum

@@ -189,7 +189,7 @@ pub const SUITES: &[Suite] = &[
         all("builder hive_builder").only("over_4_gib"),
     ])
         .covers(&["builder/src/bundle", "crates/operator/registry", "tests/tests/airgap"]),
-    suite("repository", "engines in namespaces and one VM: backups, logs, Zabbix, examples/gslb", &[
+    suite("repository", "engines in namespaces and one VM: backups, imports, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
@@ -290,6 +290,14 @@ pub const SUITES: &[Suite] = &[
         all("appliance access").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
     ])
         .covers(&["crates/operator/roles/src/image", "appliance/tests/access/buildkit.rs"]),
+    suite("registry", "daemons in namespaces: garbage collection of the site registry", &[all("appliance access").only("registry::")])
+        .covers(&["crates/operator/operations/src/workloads/images", "crates/host/repository/src/registry.rs",
+            "images/node/tree/usr/lib/hive/registry", "appliance/tests/access/registry.rs"]),
+    suite("resync", "no VM: a rollout waits for a resync", &[all("upgrade host").only("resync::")])
+        .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
+    suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
+        .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
+            "crates/host/repository/src/backup/freeze.rs", "tests/tests/services/volumes/one_host"]),
     suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance access").only("packages::")])
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/access/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[

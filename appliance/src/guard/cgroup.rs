@@ -110,6 +110,10 @@ impl Cgroups {
         for (name, path) in children(&self.batch).unwrap_or_default() {
             if let Some(unit) = name.strip_suffix(".service") {
                 add(&name, path, Some(unit));
+            } else if let Some((unit, _)) =
+                (name.strip_suffix(".scope")).and_then(|scope| scope.split_once("-run-"))
+            {
+                add(&name, path, Some(unit));
             }
         }
         for (name, path) in children(&self.batch.join("buildkit")).unwrap_or_default() {

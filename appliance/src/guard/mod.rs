@@ -272,6 +272,10 @@ mod tests {
             "containers.slice/containers-batch.slice/hive-backup.service",
             80,
         );
+        cgroup(
+            "containers.slice/containers-batch.slice/hive-backup-run-1.scope",
+            75,
+        );
         cgroup("containers.slice/containers-batch.slice/buildkit/step1", 70);
         cgroup("system.slice/containers.slice:docker:step2", 60);
         cgroup("system.slice/docker.service", 300);
@@ -290,8 +294,14 @@ mod tests {
             kills.push(format!("{} {}", kill.owner(), kill.cause.name()));
             fs::remove_dir_all(group.path).unwrap();
         }
-        let batch = ["build_web", "hive-backup", "image-build", "image-build"]
-            .map(|name| format!("{name} batch"));
+        let batch = [
+            "build_web",
+            "hive-backup",
+            "hive-backup",
+            "image-build",
+            "image-build",
+        ]
+        .map(|name| format!("{name} batch"));
         assert_eq!(
             kills,
             [&batch[..], &["app memory".into(), "db overcommit".into()]].concat()

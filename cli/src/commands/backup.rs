@@ -12,7 +12,7 @@ use hive_operations::repository::kit::{self, secret::Secret};
 use hive_operations::repository::{self, Remote, RequestError};
 use hive_operations::site_folder::SiteFolder;
 use hive_operations::{confirmation, names};
-use hive_repository::backup::{self, Listing, RestoreOptions, RestoreStep, Selection};
+use hive_repository::backup::{self, Listing, Location, RestoreOptions, RestoreStep, Selection};
 use hive_repository::request::Request;
 
 use crate::error::{CommandError, Result};
@@ -34,7 +34,7 @@ pub struct Limit {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
-    /// Run the nightly backups now
+    /// Run the backups now
     Run(Limit),
     /// List backup files and failed backups
     #[command(visible_alias = "ls")]
@@ -110,6 +110,9 @@ pub struct Restore {
     /// Overwrite mirrored volumes without taking a snapshot first
     #[arg(long, conflicts_with_all = ["undo", "abort"])]
     no_undo: bool,
+    /// Leave out the other volumes that were backed up together with the selected ones
+    #[arg(long, conflicts_with = "abort")]
+    only: bool,
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -118,7 +121,9 @@ pub struct Restore {
 impl Restore {
     fn run(self, remote: &Remote, stage: &str) -> Result<ExitCode> {
         let is_plain = !(self.offsite || self.undo || self.abort || self.no_undo);
-        let services = match remote.capabilities() {
+        let capabilities = remote.capabilities();
+        let has_sets = capabilities.as_ref().is_ok_and(|host| host.sets);
+        let services = match capabilities {
             Ok(_) => {
                 "Services that use a directory or volume among them will be stopped meanwhile."
             }
@@ -135,11 +140,15 @@ impl Restore {
             history::announce(["restore aborted".to_owned()]);
             return remote.run(&Request::AbortRestore(targets));
         }
-        let steps: Vec<RestoreStep> = remote.query(&match self.file {
+        let mut plan = match self.file {
             _ if self.offsite => Request::PlanOffsite(targets, self.snapshot),
             _ if self.undo => Request::PlanUndo(targets),
             file => Request::PlanRestore(Selection { targets, file }),
-        })?;
+        };
+        if self.only && has_sets {
+            plan = Request::Only(Box::new(plan));
+        }
+        let steps: Vec<RestoreStep> = remote.query(&plan)?;
         let list: String = steps
             .iter()
             .map(|step| format!("\n  {}: {}", step.target, step.file))
@@ -254,6 +263,14 @@ fn table(listings: &[Listing]) -> String {
                 &output::size(file.bytes),
                 if file.latest { "yes" } else { "" },
             ]);
+        }
+        if files
+            .iter()
+            .any(|file| file.latest && file.snapshot == Some(Location::Offsite))
+        {
+            problems += &format!(
+                "\nthe data of the latest backup of {target} is not on the repository host; a restore reads it from the off-site repository\n"
+            );
         }
         problems.extend(health.problem().map(|problem| format!("\n{problem}\n")));
     }

@@ -40,6 +40,35 @@ fn assert_finding(site: &Site, file: &str, expected: &str) {
 }
 
 #[test]
+fn volumes_that_can_outgrow_the_backup_space_are_reported() {
+    let site = site();
+    site.write(
+        "inventory/services.yml",
+        "plugin: hive_services\nservices:\n  db:\n    image: db:1\n    \
+         volumes: [{source: data, target: /data, type: volume, drbd: {fstype: xfs, size: 10G}}]\n",
+    );
+    for (variables, expected) in [
+        (
+            "{}",
+            "up to 10240 MiB once these are full, but may use 7680 MiB",
+        ),
+        ("hive_backup_max_megabytes: 11000", " 0 warnings"),
+        (
+            "hive_backup_max_megabytes: 11000\nhive_backup_volume_archives: true",
+            "up to 20480 MiB",
+        ),
+        ("hive_backup_ignore: [data]", " 0 warnings"),
+        (
+            "hive_backup_restic: {repository: 'b2:a:b', password: x}",
+            " 0 warnings",
+        ),
+    ] {
+        site.write("inventory/group_vars/all.yml", variables);
+        assert_has(&site.hive(&["check"]), &[expected]);
+    }
+}
+
+#[test]
 fn settings_are_checked_where_they_are_written() {
     let restic = |address: &str, more: &str| {
         format!("hive_backup_restic:\n  repository: '{address}'\n  password: x\n  {more}")
@@ -55,6 +84,26 @@ fn settings_are_checked_where_they_are_written() {
             "",
         ),
         (restic("s3://storage.example.com/a", ""), ""),
+        (
+            "hive_backup_schedule: 0 */6 * * *\nhive_backup_keep: {last: '4', daily: 7}".into(),
+            "",
+        ),
+        (
+            "hive_backup_schedule: 0 25 * * *".into(),
+            "error:1:invalid schedule",
+        ),
+        (
+            "hive_backup_keep:\n  dayly: 7".into(),
+            "error:2:unknown key `dayly`",
+        ),
+        (
+            "hive_backup_keep: {last: 0}".into(),
+            "error:1:keeps nothing",
+        ),
+        (
+            "hive_backup_keep: {last: 1}\nhive_volume_backup_cleanup_days_before: 1".into(),
+            "error:1:remove one",
+        ),
         (restic("", ""), "error:2:`repository` is empty"),
         (restic("example.com/a", ""), "error:2:relative path"),
         (
@@ -309,6 +358,10 @@ fn services_are_checked_for_local_data_and_later_errors() {
         ),
     ] {
         let site = site();
+        site.write(
+            "inventory/group_vars/all.yml",
+            "hive_backup_max_megabytes: 600000",
+        );
         site.services(&format!("services:\n  app:\n    image: app\n    {text}\n"));
         assert_finding(&site, SERVICES, expected);
     }

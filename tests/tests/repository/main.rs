@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod import;
+mod large_volumes;
 mod total_loss;
 
 use std::fs::{self, File};

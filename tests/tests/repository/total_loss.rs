@@ -38,13 +38,33 @@ USER postgres
 CMD ["sh", "-c", "ls /data/db || initdb -N -A scram-sha-256 --pwfile /run/secrets/password; exec postgres -k/tmp -h ''"]
 END"#;
 
-struct Server(Child);
+pub struct Server(Child);
 
 impl Drop for Server {
     fn drop(&mut self) {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
     }
+}
+
+/// Serves a restic repository on a loopback port.
+pub fn serve_restic(directory: &Path) -> (Server, u16) {
+    let port = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
+    let rclone = Command::new("rclone")
+        .args([
+            "--config=",
+            "serve",
+            "restic",
+            &format!("--addr=127.0.0.1:{port}"),
+        ])
+        .arg(directory)
+        .stdin(Stdio::null())
+        .spawn();
+    (Server(rclone.unwrap()), port)
 }
 
 /// Runs a script on a terminal, and confirms one prompt.
@@ -75,22 +95,7 @@ fn the_guide_rebuilds_a_lost_site() {
         return skipped(&format!("{program} is not installed"));
     }
     let elsewhere = tempfile::tempdir().unwrap();
-    let port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
-    let rclone = Command::new("rclone")
-        .args([
-            "--config=",
-            "serve",
-            "restic",
-            &format!("--addr=127.0.0.1:{port}"),
-        ])
-        .arg(elsewhere.path().join("storage"))
-        .stdin(Stdio::null())
-        .spawn();
-    let _storage = Server(rclone.unwrap());
+    let (_storage, port) = serve_restic(&elsewhere.path().join("storage"));
 
     let site = Site::new();
     let host = site.host("p-hive0");

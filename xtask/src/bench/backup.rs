@@ -1,7 +1,7 @@
-//! `cargo xtask bench backup`: time and memory of a 2 GB backup, beside `docker exec … tar`.
+//! `cargo xtask bench backup`: volumes beside plain restic, and `backup_scripts` beside `docker exec … tar`.
 
-use crate::debian;
 use crate::step::{self, Result, cargo};
+use crate::{debian, engine};
 
 /// Measures and prints.
 pub fn run() -> Result {
@@ -9,8 +9,11 @@ pub fn run() -> Result {
         debian::TO_TEST,
         debian::FOR_ENGINES,
         debian::FOR_STORIES,
+        debian::FOR_REPOSITORY,
         debian::TO_MEASURE_MEMORY,
     ])?;
+    engine::install()?;
+    let path = std::env::var("PATH").unwrap_or_default();
     let mut test = cargo(&[
         "test",
         // The profile of the binaries on hosts.
@@ -20,5 +23,6 @@ pub fn run() -> Result {
         "--test",
         "benchmark",
     ]);
-    step::run(test.args(["--", "--ignored", "--nocapture"]))
+    test.env("PATH", format!("{}:{path}", engine::path()));
+    step::run(test.args(["--", "--ignored", "--nocapture", "--test-threads=1"]))
 }

@@ -9,8 +9,7 @@ use super::{VERSION, write};
 use crate::debian;
 use crate::step::{Result, program, read, run};
 
-const PACKAGES: &str =
-    "ansible,ca-certificates,docker-buildx,docker-cli,git,openssh-client,openssl,restic";
+const PACKAGES: &str = "ansible,ca-certificates,docker-buildx,docker-cli,git,openssh-client,openssl,restic,tzdata-legacy";
 /// A mounted site belongs to another user than the container's root. Debian's default sources replace those of the
 /// build machine.
 const CUSTOMIZE: &str = r#"set -e; cd "$1"

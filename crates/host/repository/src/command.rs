@@ -16,6 +16,7 @@ const USAGE: &str = "hived repository COMMAND
   registry         serve the container registry (hive-registry.service)
   check-peers      test the keys of this host and the named ones
   backup           back up or restore (hive-backup.sh)
+  freeze           run a program while mirrored volumes are frozen
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
   receive          write the data of `hive volumes import` from standard input
@@ -45,6 +46,8 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
     match args {
         ["agent"] => agent::serve(host()?),
         ["logs"] => logs::serve(&host()?),
+        ["backup", "--scheduled"] => backup::run_scheduled(&host()?),
+        ["freeze", args @ ..] => backup::freeze::command(&host()?, args),
         ["backup", args @ ..] => backup_script(&host()?, args),
         ["registry"] => crate::registry::serve(root),
         ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),
@@ -72,6 +75,7 @@ fn backup_script(host: &Host, args: &[&str]) -> Result {
                     targets,
                     file: None,
                 },
+                backup::sets::Scope::WholeSets,
             )?;
             apply::apply(host, &steps, RestoreOptions::default())
         }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use hive_access::jobs::Schedule;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::Retention;
 use crate::backup::coverage::Survey;
 use crate::error::{Result, fail};
 use crate::files::{self, is_plain_name};
@@ -65,6 +67,15 @@ pub struct Policy {
     pub ignored: BTreeSet<String>,
     /// The limit for all backup files, in MiB.
     pub max_megabytes: Option<std::num::NonZeroU32>,
+    /// When backups run; by default at 01:00.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Schedule>,
+    /// The retention of volumes, and of the backups without [`Script::keep_days`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<Retention>,
+    /// Whether volumes are saved as complete archives instead of restic snapshots.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub volume_archives: bool,
 }
 
 impl Policy {

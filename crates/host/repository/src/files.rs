@@ -92,6 +92,14 @@ pub fn remove(path: &Path) -> Result {
     }
 }
 
+/// Removes a directory that may be absent, with its content.
+pub fn remove_directory(path: &Path) -> Result {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.context(format_args!("removing {}", path.display())),
+    }
+}
+
 /// The sorted UTF-8 names in a directory that may be absent.
 pub fn names(directory: &Path) -> Result<Vec<String>> {
     let entries = match fs::read_dir(directory) {

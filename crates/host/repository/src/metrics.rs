@@ -60,8 +60,9 @@ metrics! {
     EACH_POOL_METADATA "hive_thin_pool_metadata_used_ratio" ["host", "pool"] "Thin pool metadata usage";
     VIP_HOLDERS "hive_virtual_ip_holders" ["address"] "Hosts that hold the virtual IP";
     BACKUP_AGE "hive_backup_age_seconds" ["backup"] "Time since the last successful backup, or since it was configured";
+    BACKUP_OVERDUE "hive_backup_overdue" ["backup"] "Whether the backup has missed its schedule";
     BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
-    BACKUP_WARNING "hive_backup_warning" ["backup"] "Whether the last backup shrank, or files changed while it ran";
+    BACKUP_WARNING "hive_backup_warning" ["backup"] "Whether the last backup has a warning";
     RESTORE_UNFINISHED "hive_restore_unfinished" ["target"] "Whether a restore failed or was interrupted";
     QUORUM_AT_RISK "hive_swarm_quorum_at_risk" [] "Whether a manager is unreachable and another failure would cost quorum";
     DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
@@ -317,6 +318,7 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         for backup in &report.backups {
             *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
             *samples.at(BACKUP_WARNING, &[&backup.name]) = backup.warning.is_some().into();
+            *samples.at(BACKUP_OVERDUE, &[&backup.name]) = backup.is_overdue(now).into();
             if let Some(time) = backup.last_success.or(backup.since) {
                 *samples.at(BACKUP_AGE, &[&backup.name]) =
                     now.duration_since(time).as_secs().max(0) as f64;

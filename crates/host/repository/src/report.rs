@@ -55,6 +55,8 @@ pub struct Report {
     pub usage: Option<HostUsage>,
     /// Those of the host's HTTPS proxy.
     pub certificates: Vec<https::Certificate>,
+    /// Whether the agent can take the snapshots of a set.
+    pub sessions: bool,
 }
 
 /// A running container of a service.
@@ -80,6 +82,7 @@ impl Report {
             status: status(host),
             usage: usage(host),
             accepts_imports: backup::transfer::receiver::is_available(host),
+            sessions: true,
             ..Self::default()
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));
@@ -159,6 +162,11 @@ impl Stage {
     pub fn is_current(&self, peer: &Peer) -> bool {
         self.reports()
             .any(|(other, report)| other == peer && report.machine.is_some())
+    }
+
+    pub fn has_sessions(&self, peer: &Peer) -> bool {
+        self.reports()
+            .any(|(other, report)| other == peer && report.sessions)
     }
 
     pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {

@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::sets::Scope;
 use crate::backup::{RestoreOptions, apply, offsite};
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Result};
@@ -74,6 +75,8 @@ pub enum Request {
     ConfigureExtendedAlerts(Box<alerts::Settings>),
     /// Import or export the data of mirrored volumes.
     Transfer(backup::transfer::Transfer),
+    /// Plan a restore without the other volumes of a set. It needs [`Capabilities::sets`].
+    Only(Box<Request>),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -83,6 +86,10 @@ pub enum Request {
 pub struct Capabilities {
     /// The [`backup::Kit::digest`] of the site directory that the repository host has.
     pub kit: Option<String>,
+    /// Whether it saves and restores a service's volumes together.
+    pub sets: bool,
+    /// Whether it follows [`Policy::schedule`] and [`Policy::retention`].
+    pub schedule: bool,
 }
 
 impl Request {
@@ -95,6 +102,10 @@ impl Request {
     }
 
     pub(crate) fn serve(self, host: &Host) -> Result {
+        self.serve_with(host, Scope::WholeSets)
+    }
+
+    fn serve_with(self, host: &Host, scope: Scope) -> Result {
         if !matches!(
             self,
             Self::ZabbixAgent(_)
@@ -112,10 +123,11 @@ impl Request {
                 backup::follow_renames(host, &config)?;
                 files::write(&host.path(CONFIG), 0o600, &serde_json::to_vec(&config)?)
             }
+            Self::Only(request) => request.serve_with(host, Scope::Only),
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
-            Self::PlanRestore(selection) => print(&backup::restore::plan(host, &selection)?),
+            Self::PlanRestore(selection) => print(&backup::restore::plan(host, &selection, scope)?),
             Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
                 logs::history::print(host, &query, &mut io::BufWriter::new(io::stdout().lock()))
@@ -127,16 +139,21 @@ impl Request {
             Self::ZabbixAgent(enabled) => zabbix::set_agent(host, enabled),
             Self::Capabilities => print(&Capabilities {
                 kit: offsite::kit_digest(host)?,
+                sets: true,
+                schedule: true,
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {
                 offsite::store_kit(host, &kit, &STANDARD.decode(content).context("decoding")?)
             }
             Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
-            Self::PlanOffsite(targets, id) => {
-                print(&backup::retrieve::plan(host, &targets, id.as_deref())?)
-            }
-            Self::PlanUndo(targets) => print(&backup::restore::plan_undo(host, &targets)?),
+            Self::PlanOffsite(targets, id) => print(&backup::retrieve::plan(
+                host,
+                &targets,
+                id.as_deref(),
+                scope,
+            )?),
+            Self::PlanUndo(targets) => print(&backup::restore::plan_undo(host, &targets, scope)?),
             Self::AbortRestore(targets) => apply::abort(host, &targets),
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),

@@ -10,6 +10,7 @@ use rustls::{ClientConnection, StreamOwned};
 use serde::de::DeserializeOwned;
 
 use super::{Call, PORT, tls};
+use crate::backup::session::Reply;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
 use crate::report::Report;
@@ -20,7 +21,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 
-type Stream = BufReader<StreamOwned<ClientConnection, TcpStream>>;
+pub type Stream = BufReader<StreamOwned<ClientConnection, TcpStream>>;
 
 /// Returns the first line of the response, and the rest as a stream.
 pub(super) fn call<T: DeserializeOwned>(
@@ -30,6 +31,7 @@ pub(super) fn call<T: DeserializeOwned>(
     timeout: Duration,
 ) -> Result<(T, Stream)> {
     let socket = TcpStream::connect_timeout(&(peer.address, PORT).into(), CONNECT_TIMEOUT)?;
+    socket.set_nodelay(true)?;
     socket.set_read_timeout(Some(timeout))?;
     let name = ServerName::try_from(peer.host.clone()).context("host name")?;
     let connection = ClientConnection::new(tls::client(host)?, name).context("starting TLS")?;
@@ -62,6 +64,12 @@ pub fn check_peers(host: &Host, names: &[&str]) -> Result {
             None => fail!("{name} is not in this host's seed"),
         },
     )
+}
+
+pub fn snapshots(host: &Host, peer: &Peer, volumes: &[&str]) -> Result<(Reply, Stream)> {
+    let volumes = volumes.iter().map(|name| name.to_string()).collect();
+    call(host, peer, &Call::Snapshots(volumes), SNAPSHOT_TIMEOUT)
+        .context(format_args!("querying hive-agent on {}", peer.host))
 }
 
 pub fn snapshot(host: &Host, peer: &Peer, volume: &str) -> Result<Stream> {

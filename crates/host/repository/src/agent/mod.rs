@@ -1,7 +1,8 @@
 //! The agent that runs on every host, apart from `hived`, so that a backup cannot stall membership or volumes.
 //!
 //! Its TLS port admits only the current key of each host, from that host's address. A client that negotiates
-//! [`PROTOCOL`] sends one [`Call`] as a line of JSON. Any other client is connected to Docker's socket.
+//! [`PROTOCOL`] sends one [`Call`] as a line of JSON. Any other client is connected to Docker's socket, or restic to the
+//! backup gateway.
 
 pub mod client;
 mod docker_api;
@@ -26,6 +27,8 @@ enum Call {
     Report,
     /// The response is a line with an error message or `null`, then the archive of this volume and the end marker.
     Snapshot(String),
+    /// Starts a [`crate::backup::session`].
+    Snapshots(Vec<String>),
     Operation(operations::Operation),
 }
 

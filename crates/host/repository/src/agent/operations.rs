@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Call, client, may_control};
 use crate::backup::undo::{self, Action};
-use crate::backup::{coverage, volume};
+use crate::backup::{coverage, incremental, schedule, snapshot, volume};
+use crate::config::Policy;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{Host, is_repository};
 use crate::report::Stage;
@@ -19,6 +20,7 @@ use crate::{alerts, logs, machine};
 const ALERTS_TIMEOUT: Duration = Duration::from_secs(10);
 const UNDO_TIMEOUT: Duration = Duration::from_secs(600);
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
+const SCHEDULE_INTERVAL: Duration = Duration::from_secs(10);
 const SMART_INTERVAL: Duration = Duration::from_secs(1800);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(60);
 /// Querying all services is costly, so unless their names change it is done once in this many intervals.
@@ -31,12 +33,15 @@ pub enum Operation {
     Undo(String, Action),
     /// The response is an [`alerts::Shared`].
     Alerts,
+    /// The response is whether the host can read restic snapshots.
+    HasRestic,
 }
 
 impl Operation {
     pub fn serve(&self, host: &Host, out: &mut dyn Write) -> Result {
         match self {
             Self::Undo(volume, action) => undo::serve(host, volume, *action, out),
+            Self::HasRestic => Ok(writeln!(out, "{}", incremental::has_restic())?),
             Self::Alerts => {
                 let shared = serde_json::to_string(&alerts::Shared::load(&host.root))?;
                 Ok(writeln!(out, "{shared}")?)
@@ -52,6 +57,14 @@ pub fn undo(host: &Host, peer: &Peer, volume: &str, action: Action) -> Result<im
         (None, stream) => Ok(stream),
         (Some(error), _) => fail!("the snapshot of volume {volume} on {}: {error}", peer.host),
     }
+}
+
+pub fn has_restic(host: &Host, peer: &Peer) -> Result<bool> {
+    let call = Call::Operation(Operation::HasRestic);
+    let response = client::call(host, peer, &call, UNDO_TIMEOUT);
+    Ok(response
+        .context(format_args!("querying hive-agent on {}", peer.host))?
+        .0)
 }
 
 pub fn alerts(host: &Host, peer: &Peer) -> Result<alerts::Shared> {
@@ -71,6 +84,7 @@ pub fn start_background(host: &Arc<Host>) {
         });
     };
     repeat(SNAPSHOT_INTERVAL, Box::new(undo::expire));
+    repeat(SNAPSHOT_INTERVAL, Box::new(snapshot::remove_unused));
     repeat(SMART_INTERVAL, Box::new(machine::check_disks));
     if host.me.member.is_some() {
         repeat(SURVEY_INTERVAL, Box::new(logs::relay::serve));
@@ -79,17 +93,20 @@ pub fn start_background(host: &Arc<Host>) {
         repeat(SURVEY_INTERVAL, Box::new(alerts::watch));
     }
     if is_repository(&host.me) {
+        repeat(SCHEDULE_INTERVAL, Box::new(schedule::tick));
         let (mut round, mut known) = (0, None);
         let survey = move |host: &Host| {
             let stage = Stage::gather(host);
             let services = stage
                 .services()
                 .map(|all| Vec::from_iter(all.keys().cloned()));
-            let seen = Some((services, volume::names(&stage), host.stored_config()?));
+            let settings = (host.stored_config()?, Policy::load(&host.root)?);
+            let seen = Some((services, volume::names(&stage), settings));
             round = (round + 1) % SURVEY_ROUNDS;
             if round == 0 || seen != known {
                 known = seen;
                 coverage::refresh(host, &stage)?;
+                coverage::update_forecast(host, &stage)?;
             }
             Ok(())
         };

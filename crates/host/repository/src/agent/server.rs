@@ -1,6 +1,6 @@
 //! The agent's listeners.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,22 +15,24 @@ use tokio_rustls::server::TlsStream;
 
 use super::exporter::Exporter;
 use super::{Call, METRICS_PORT, PORT, PROTOCOL, may_control, tls};
-use crate::backup::snapshot::{self, Snapshot};
+use crate::backup::incremental::gateway;
+use crate::backup::session;
+use crate::backup::snapshot::Snapshots;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{DOCKER_SOCKET, Host};
 use crate::report::Report;
 
 const MAX_CONNECTIONS: usize = 128;
-const MAX_CALL_BYTES: u64 = 1024;
+const MAX_CALL_BYTES: u64 = 64 << 10;
 const BUFFER_BYTES: usize = 64 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A stalled client must not hold a snapshot forever.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(2);
 
 pub fn serve(host: Host) -> Result {
     let acceptor = TlsAcceptor::from(tls::server(&host)?);
-    snapshot::remove_leftover(&host).unwrap_or_else(log);
     let host = Arc::new(host);
     super::operations::start_background(&host);
     Builder::new_current_thread()
@@ -90,7 +92,7 @@ async fn connection(host: Arc<Host>, acceptor: TlsAcceptor, socket: TcpStream) -
         .context("TLS handshake")??;
     let (socket, session) = stream.get_ref();
     let caller = tls::caller(&host, session, socket.peer_addr()?.ip())?.clone();
-    let mut call = None;
+    let (mut call, mut start) = (None, Vec::with_capacity(BUFFER_BYTES));
     if stream.get_ref().1.alpn_protocol() == Some(PROTOCOL) {
         let (mut reader, mut line) = (
             BufReader::new((&mut stream).take(MAX_CALL_BYTES)),
@@ -100,22 +102,37 @@ async fn connection(host: Arc<Host>, acceptor: TlsAcceptor, socket: TcpStream) -
             .await
             .context("reading the call")??;
         call = Some(serde_json::from_str(&line)?);
+    } else {
+        let limit = if may_control(&caller) {
+            WRITE_TIMEOUT
+        } else {
+            REQUEST_TIMEOUT
+        };
+        // Go's HTTP client opens connections that it then does not need.
+        let Ok(Ok(1..)) = timeout(limit, stream.read_buf(&mut start)).await else {
+            return Ok(());
+        };
     }
-    if !matches!(call, Some(Call::Report)) && !may_control(&caller) {
+    // A gateway exists only for a host that is saving or restoring a volume.
+    let is_restic = gateway::is_request(&start);
+    if !matches!(call, Some(Call::Report)) && !is_restic && !may_control(&caller) {
         fail!(
             "refused: {} is neither a manager nor the repository host",
             caller.host
         );
     }
     let Some(call) = call else {
-        let mut docker = UnixStream::connect(host.path(DOCKER_SOCKET))
-            .await
-            .context(DOCKER_SOCKET)?;
+        let path = match is_restic {
+            true => gateway::socket(&host, &caller),
+            false => host.path(DOCKER_SOCKET),
+        };
+        let mut server = UnixStream::connect(&path).await.context(path.display())?;
+        server.write_all(&start).await?;
         // The Docker client routinely exits without closing its TLS session.
         drop(
             tokio::io::copy_bidirectional_with_sizes(
                 &mut stream,
-                &mut docker,
+                &mut server,
                 BUFFER_BYTES,
                 BUFFER_BYTES,
             )
@@ -123,7 +140,7 @@ async fn connection(host: Arc<Host>, acceptor: TlsAcceptor, socket: TcpStream) -
         );
         return Ok(());
     };
-    let mut writer = BlockingWriter(stream);
+    let mut writer = BlockingStream(stream);
     let response = spawn_blocking(move || {
         let responded = respond(&host, &call, &mut writer);
         drop(block_on(writer.0.shutdown()));
@@ -132,7 +149,7 @@ async fn connection(host: Arc<Host>, acceptor: TlsAcceptor, socket: TcpStream) -
     response.await.context("responding")?
 }
 
-fn respond(host: &Host, call: &Call, out: &mut dyn Write) -> Result {
+fn respond(host: &Host, call: &Call, out: &mut BlockingStream) -> Result {
     match call {
         Call::Report => Ok(writeln!(
             out,
@@ -140,18 +157,20 @@ fn respond(host: &Host, call: &Call, out: &mut dyn Write) -> Result {
             serde_json::to_string(&Report::local(host))?
         )?),
         Call::Operation(operation) => operation.serve(host, out),
-        Call::Snapshot(volume) => {
-            let snapshot = Snapshot::create(host, volume);
-            let error = snapshot.as_ref().err().map(ToString::to_string);
-            writeln!(out, "{}", serde_json::to_string(&error)?)?;
-            snapshot?.archive(out)
-        }
+        Call::Snapshot(volume) => Snapshots::serve_archive(host, volume, out),
+        Call::Snapshots(volumes) => session::serve(host, volumes, out),
     }
 }
 
-struct BlockingWriter(TlsStream<TcpStream>);
+struct BlockingStream(TlsStream<TcpStream>);
 
-impl Write for BlockingWriter {
+impl Read for BlockingStream {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        Handle::current().block_on(timeout(READ_TIMEOUT, self.0.read(bytes)))?
+    }
+}
+
+impl Write for BlockingStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         block_on(self.0.write(bytes))
     }

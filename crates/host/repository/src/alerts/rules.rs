@@ -53,8 +53,8 @@ const RULES: &[Rule] = rules! {
     HivePoolMetadataFilling POOL_METADATA Above(0.85), Some("host"), "the thin pool metadata on {} is more than 85% full";
     HiveSmartFailure SMART_HEALTHY Is(0.0), Some("host"), "a disk of {} fails its SMART check";
     HiveBackupFailed BACKUP_FAILED Is(1.0), Some("backup"), "backup {} failed";
-    HiveBackupStale BACKUP_AGE Above(36.0 * HOUR), Some("backup"), "backup {} has not succeeded for 36 hours";
-    HiveBackupDoubtful BACKUP_WARNING Is(1.0), Some("backup"), "backup {} shrank, or files changed while it ran";
+    HiveBackupStale BACKUP_OVERDUE Is(1.0), Some("backup"), "backup {} is overdue";
+    HiveBackupDoubtful BACKUP_WARNING Is(1.0), Some("backup"), "backup {} has a warning";
     HiveRestoreUnfinished RESTORE_UNFINISHED Is(1.0), Some("target"), "the restore of {} is unfinished";
     HiveUpgradeRolledBack ROLLED_BACK Is(1.0), Some("host"), "the upgrade of {} was rolled back";
     HiveImageOutdated IMAGE_OUTDATED Is(1.0), None, "a host image is due for an update";

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use hive_access::jobs::runner;
 
+use super::incremental::download::{self, Stored};
 use super::job::{self, Job, Source};
 use super::journal::{self, Entry, Journal, Progress};
 use super::place::{self, Place};
@@ -20,7 +21,7 @@ use super::state::Lock;
 use super::store::Store;
 use super::stream::{END_MARKER, copy_until};
 use super::transfer::receiver;
-use super::{RestoreOptions, RestoreStep, tools, undo, volume};
+use super::{RestoreOptions, RestoreStep, sets, tools, undo, volume};
 use crate::error::{Context as _, Error, Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
@@ -64,7 +65,7 @@ pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions)
 
 /// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
 pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
-    let mut steps = super::restore::unfinished(host, targets)?;
+    let mut steps = super::restore::to_resume(host, targets, sets::Scope::WholeSets)?;
     if targets.is_empty() {
         steps = super::restore::without_imports(host, steps)?;
     }
@@ -188,11 +189,12 @@ impl<'a> Restore<'a> {
         pending.retain(|&index| self.journal.entries[index].progress < Progress::Written);
         let mut sizes = Vec::new();
         for &index in &pending {
-            let step = &self.journal.entries[index].step;
+            let Entry { step, options, .. } = &self.journal.entries[index];
             let script = self.job(step)?.script;
             sizes.push(match step.file.as_str() {
                 SNAPSHOT => 0,
-                file => (self.store.verify(&script, file))
+                file => download::verify(self.host, &self.store, file, options.no_undo)
+                    .and_then(|bytes| bytes.map_or_else(|| self.store.verify(&script, file), Ok))
                     .context(format_args!("{file} is unusable"))?,
             });
         }
@@ -230,7 +232,10 @@ impl<'a> Restore<'a> {
             undo::check_space(&stage, wanted.map(|(name, _)| bytes(name)))?;
             let stage = self.stop_services(&pending)?;
             for (name, wanted) in snapshots {
-                undo::replace(self.host, &stage, &mut self.journal, &name, wanted)?;
+                let mut files = self.steps.iter().map(|step| step.file.as_str());
+                let file = files.find(|file| Job::volume_of_file(file) == Some(&name));
+                let set = file.and_then(|file| sets::key(&self.store, file));
+                undo::replace(self.host, &stage, &mut self.journal, &name, wanted, set)?;
             }
         }
         Ok(pending)
@@ -430,7 +435,16 @@ impl<'a> Restore<'a> {
             let held = place.mount_points();
             let mut args = vec![place::ROOT, &place.directory, method, attempt];
             args.extend(held.iter().map(String::as_str));
+            let snapshot = Stored::find(host, &self.store, &entry.step.file)?;
+            if let Some(snapshot) = &snapshot
+                && snapshot.is_readable_by(stage, peer)?
+            {
+                return snapshot.restore(peer, place, attempt);
+            }
             let shell = tools::shell(host, peer, &place.options(hold))?;
+            if let Some(snapshot) = snapshot {
+                return snapshot.with_archive(|input| shell.run(tools::UNPACK, &args, input));
+            }
             return match &job.source {
                 Source::Volume(name) if entry.step.file == SNAPSHOT => {
                     let mut archive = undo::archive(host, &self.journal, name)?;

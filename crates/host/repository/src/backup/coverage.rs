@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::job::{self, Source};
 use super::services::{Services, Swarm};
-use super::{offsite, place, volume};
+use super::{forecast, offsite, place, sets, volume};
 use crate::config::{Config, Policy};
 use crate::error::Result;
 use crate::files;
@@ -16,6 +16,7 @@ use crate::host::{Host, below};
 use crate::report::Stage;
 
 const SURVEY: &str = "/var/lib/hive/repository/survey-v1.json";
+const FORECAST: &str = "/run/hive/backup-forecast.json";
 
 /// What the swarm looked like when it was last queried. hived's status reads it without waiting for other hosts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,7 @@ pub struct Survey {
     pub without_script: BTreeSet<String>,
     /// When each nightly backup was first due, so that one that never runs becomes overdue.
     pub since: BTreeMap<String, Timestamp>,
+    pub sets: Vec<sets::Set>,
 }
 
 impl Survey {
@@ -53,6 +55,7 @@ pub fn refresh(host: &Host, stage: &Stage) -> Result {
     survey.mirrored.extend(volume::names(stage));
     if let Ok(services) = Swarm::connect(host, stage).and_then(|swarm| swarm.services()) {
         survey.without_script = without_script(&config, &services, &survey.mirrored);
+        survey.sets = sets::of(&services, &survey.mirrored);
         let config = Config {
             volumes: survey.nightly_volumes(&config, &Policy::load(&host.root)?),
             ..config
@@ -72,6 +75,12 @@ pub fn refresh(host: &Host, stage: &Stage) -> Result {
         true => Ok(()),
         false => files::write(&host.path(SURVEY), 0o600, &serde_json::to_vec(&survey)?),
     }
+}
+
+/// Stores which backups may not fit, since hived's status must not wait for the backup directory.
+pub fn update_forecast(host: &Host, stage: &Stage) -> Result {
+    let notices = forecast::notices(host, stage, &host.config()?)?;
+    files::write(&host.path(FORECAST), 0o600, &serde_json::to_vec(&notices)?)
 }
 
 fn without_script(
@@ -102,7 +111,8 @@ fn without_script(
 pub fn notices(root: &Path, config: &Config) -> Vec<String> {
     let (survey, policy) = (Survey::load(root), Policy::load(root).unwrap_or_default());
     let missing = &(&survey.without_script - &config.volumes) - &policy.ignored;
-    let mut notices = Vec::new();
+    let forecast = files::read_json(&below(root, FORECAST));
+    let mut notices: Vec<String> = forecast.ok().flatten().unwrap_or_default();
     if !missing.is_empty() {
         notices.push(format!(
             "no backup covers volume {}; add backup_scripts or hive_backup_volumes, or list it in hive_backup_ignore",

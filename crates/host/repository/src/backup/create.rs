@@ -1,16 +1,18 @@
 //! A backup run. A job that fails does not stop the others.
 
+use std::fs::File;
 use std::process::Stdio;
 
+use super::incremental::{download, upload};
 use super::job::{self, Job, Source};
 use super::journal::Journal;
 use super::shell::Shell;
 use super::state::Lock;
 use super::store::{Doubt, Saved, Store};
 use super::stream::Sink;
-use super::{coverage, offsite, tools, volume};
-use crate::config::Config;
-use crate::error::{Context as _, Result, fail, log};
+use super::{coverage, offsite, schedule, set_backup, sets, tools};
+use crate::config::{Config, Policy};
+use crate::error::{Context as _, Error, Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
 
@@ -21,18 +23,37 @@ const VERSION: &str = concat!(
 );
 
 pub fn run(host: &Host, targets: &[String]) -> Result {
+    run_with(host, targets, false)
+}
+
+/// The run of `hive-backup.service`.
+pub fn run_scheduled(host: &Host) -> Result {
+    host.require_repository()?;
+    run_with(host, &[], Policy::load(&host.root)?.schedule.is_some())
+}
+
+fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     let mut lock = Lock::acquire(&host.root)?;
-    coverage::refresh(host, &Stage::gather(host)).unwrap_or_else(log);
+    download::remove_scratch(host).unwrap_or_else(log);
+    let mut stage = Stage::gather(host);
+    coverage::refresh(host, &stage).unwrap_or_else(log);
     let config = host.config()?;
-    let jobs = job::select(&host.root, &config, targets)?;
+    let mut groups = sets::select(host, &config, targets)?;
+    groups.retain(|group| group[0].has_nightly_work());
     let restores = Journal::load(&host.root)?.entries;
-    let mut failed = Vec::new();
-    if !jobs.iter().any(Job::has_nightly_work) {
+    let (mut failed, mut may_prune) = (Vec::new(), true);
+    if groups.is_empty() {
         log("nothing to back up; define backup_scripts and run `hive deploy-services`");
     }
-    for job in jobs.iter().filter(|job| job.has_nightly_work()) {
+    for (index, group) in groups.iter().enumerate() {
+        let job = &group[0];
+        if skips_recent && lock.is_recent(&job.script.name, schedule::pause(&job.source)) {
+            continue;
+        }
         // Tasks can move while an earlier job runs.
-        let stage = Stage::gather(host);
+        if index > 0 {
+            stage = Stage::gather(host);
+        }
         if let Source::Service(service) = &job.source
             && targets.is_empty()
             && stage
@@ -44,18 +65,23 @@ pub fn run(host: &Host, targets: &[String]) -> Result {
             ));
             continue;
         }
-        let work = |saved: &mut _| match restores.iter().find(|entry| entry.blocks(job)) {
-            Some(entry) => fail!("{}", entry.message()),
-            None => back_up(host, &stage, job, saved),
+        let names = || group.iter().map(|job| job.script.name.as_str());
+        names().for_each(|name| lock.begin(name));
+        let restore = (restores.iter()).find(|entry| group.iter().any(|job| entry.blocks(job)));
+        let outcome = match (restore, &job.source) {
+            (Some(entry), _) => Err(Error::Failed(entry.message())),
+            (None, Source::Volume(_)) => back_up_set(host, &stage, group, &mut lock),
+            (None, _) => back_up(host, &stage, job, &mut lock),
         };
-        if !lock.record(&job.script.name, work) {
-            failed.push(job.script.name.as_str());
-        }
+        may_prune &= !is_unfinished(&outcome);
+        failed.extend(names().filter(|name| !lock.end(name, &outcome)));
     }
-    if let Some(restic) = &config.restic
-        && !lock.record(offsite::NAME, |_| offsite::copy(host, restic))
-    {
-        failed.push(offsite::NAME);
+    coverage::update_forecast(host, &stage).unwrap_or_else(log);
+    if let Some(restic) = &config.restic {
+        lock.begin(offsite::NAME);
+        if !lock.end(offsite::NAME, &offsite::copy(host, restic, may_prune)) {
+            failed.push(offsite::NAME);
+        }
     }
     if !failed.is_empty() {
         fail!("failed backups: {}", failed.join(", "));
@@ -63,13 +89,32 @@ pub fn run(host: &Host, targets: &[String]) -> Result {
     Ok(())
 }
 
-/// Sets `saved` to the new file and its warning.
-fn back_up(
-    host: &Host,
-    stage: &Stage,
-    job: &Job,
-    saved: &mut Option<(String, Option<String>)>,
-) -> Result {
+fn is_unfinished(outcome: &Result) -> bool {
+    let error = outcome.as_ref().err();
+    error.is_some_and(|error| error.to_string().ends_with(upload::UNFINISHED))
+}
+
+fn back_up_set(host: &Host, stage: &Stage, jobs: &[Job], lock: &mut Lock) -> Result {
+    let outcome = set_backup::run(host, stage, jobs).map(|saved| {
+        for (job, file) in jobs.iter().zip(saved.files) {
+            lock.saved(&job.script.name, file, saved.warning.clone());
+        }
+    });
+    if is_unfinished(&outcome) {
+        return outcome;
+    }
+    let cleaned = set_backup::clean_up(host, jobs);
+    outcome.and(cleaned.context("it was saved, but removing old backups failed"))
+}
+
+pub(super) fn shrinkage_warning(job: &Job, file: &str, previous: &str) -> String {
+    format!(
+        "{file} is empty or far smaller than {previous}, which remains the latest backup, and nothing expires; if that is intended, run `hive backup accept -l {}`",
+        job.target()
+    )
+}
+
+fn back_up(host: &Host, stage: &Stage, job: &Job, lock: &mut Lock) -> Result {
     let (store, script, target) = (Store::open(host)?, &job.script, job.target());
     store.remove_partial_files()?;
     // The registry shrinks whenever images are pruned.
@@ -82,16 +127,11 @@ fn back_up(
                 "{}, so {file} may be inconsistent and nothing expires; use a backup_command or a mirrored volume's snapshot for live data",
                 tools::CHANGED
             ),
-            Doubt::Shrunk(previous) => format!(
-                "{file} is empty or far smaller than {previous}, which remains the latest backup, and nothing expires; if that is intended, run `hive backup accept -l {target}`"
-            ),
+            Doubt::Shrunk(previous) => shrinkage_warning(job, &file, &previous),
         });
-        *saved = Some((file, warning));
+        lock.saved(&script.name, file, warning);
         Ok(())
     };
-    if let Source::Volume(name) = &job.source {
-        return add(&mut |sink| volume::archive(host, stage, name, sink).map(|()| true));
-    }
     let shell = Shell::open(host, stage, &job.source)?;
     // Failed maintenance is reported, but is no reason to go without a backup.
     let mut maintenance = Ok(());
@@ -101,6 +141,10 @@ fn back_up(
             maintenance.and(outcome.context(format_args!("item {} of batch_scripts", index + 1)));
     }
     if let Some(directory) = &script.directory {
+        // The registry's garbage collection needs an exclusive lock on the directory.
+        let registry = (job.source == Source::Registry).then(|| File::open(directory));
+        let registry = registry.transpose()?;
+        registry.iter().try_for_each(File::lock_shared)?;
         let (shell, root) = Shell::for_files(host, stage, &job.source)?;
         add(&mut |sink| {
             let messages = shell.messages(tools::PACK, &[root, directory], Stdio::null(), sink)?;
@@ -136,7 +180,7 @@ fn back_up(
 pub fn accept(host: &Host, targets: &[String]) -> Result {
     let (mut lock, store) = (Lock::acquire(&host.root)?, Store::open(host)?);
     let mut accepted = false;
-    for job in job::select(&host.root, &host.config()?, targets)? {
+    for job in sets::select(host, &host.config()?, targets)?.concat() {
         let name = &job.script.name;
         if let Some(file) = store.newest(&job.script).filter(|_| lock.has_warning(name)) {
             store.link_latest(&job.script, &file)?;

@@ -74,6 +74,8 @@ impl Entry {
 pub struct Undo {
     pub host: String,
     pub time: Timestamp,
+    /// Equal for the volumes that were restored from one backup of their set.
+    pub set: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

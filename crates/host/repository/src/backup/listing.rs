@@ -6,8 +6,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::incremental::download::Stored;
+use super::incremental::local::Repository;
 use super::job::{self, Job};
 use super::store::Store;
+use super::stream::END_MARKER;
 use super::{Health, health, offsite, stream};
 use crate::error::{Context as _, Result, fail};
 use crate::files::{self, Partial};
@@ -32,18 +35,32 @@ pub struct Listing {
 pub struct BackupFile {
     /// The file name.
     pub name: String,
-    /// The size.
+    /// The size; for a snapshot, that of its files.
     pub bytes: u64,
-    /// The recorded checksum; files from hive-builder have none.
+    /// The recorded checksum; snapshots and files from hive-builder have none.
     pub sha256: Option<String>,
     /// Whether a restore uses this file by default.
     pub latest: bool,
+    /// Set if the backup is a restic snapshot, which becomes a file only when it is downloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<Location>,
+}
+
+/// Where the data of a restic snapshot is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Location {
+    /// On the repository host, and possibly off site too.
+    Local,
+    /// Not on the repository host.
+    Offsite,
 }
 
 pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
     let (store, mut config, states) = (Store::open(host)?, host.config()?, health(&host.root));
     // Include volumes that were backed up on demand.
-    let names = files::names(&store.directory)?;
+    let names = store.names()?;
     config.volumes.extend(
         names
             .iter()
@@ -61,8 +78,16 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
     for job in job::select(&host.root, &config, targets)? {
         let latest = store.latest(&job.script);
         let describe = |name: String| {
+            let snapshot = store.snapshot(&name)?;
             Ok(BackupFile {
-                bytes: fs::metadata(store.path(&name)?).context(&name)?.len(),
+                bytes: match &snapshot {
+                    Some(snapshot) => snapshot.bytes,
+                    None => fs::metadata(store.path(&name)?).context(&name)?.len(),
+                },
+                snapshot: snapshot.map(|snapshot| {
+                    let id = Repository::of_file(&store, &name).id_of(&snapshot);
+                    id.map_or(Location::Offsite, |_| Location::Local)
+                }),
                 sha256: store.checksum(&name)?,
                 latest: Some(&name) == latest.as_ref(),
                 name,
@@ -90,10 +115,14 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
 }
 
 pub(crate) fn send(host: &Host, file: &str, out: &mut impl Write) -> Result {
-    io::copy(
-        &mut File::open(Store::open(host)?.path(file)?).context(file)?,
-        out,
-    )?;
+    let store = Store::open(host)?;
+    if let Some(snapshot) = Stored::find(host, &store, file)? {
+        // restic verifies the data, and the size of the archive is not known in advance.
+        snapshot.archive(&mut |bytes| Ok(out.write_all(bytes)?))?;
+        out.write_all(END_MARKER.as_bytes())?;
+    } else {
+        io::copy(&mut File::open(store.path(file)?).context(file)?, out)?;
+    }
     Ok(out.flush()?)
 }
 
@@ -107,11 +136,16 @@ pub fn receive(file: &BackupFile, input: &mut dyn Read, directory: &Path) -> Res
         fail!("{name:?} is not the name of a backup file");
     }
     let mut partial = Partial::create(&directory.join(name), 0o600)?;
-    let checksum = stream::copy_hashed(input, &mut |bytes| {
+    let marker = file.snapshot.map_or("", |_| END_MARKER);
+    let download = |sink: stream::Sink<'_>| match stream::copy_until(input, marker, sink)? {
+        true => Ok(()),
+        false => fail!("the download of {name} is incomplete; try again"),
+    };
+    let checksum = stream::hashed(download, &mut |bytes| {
         partial.file.write_all(bytes).context(name)
     })?;
     let received = partial.file.metadata()?.len();
-    if received != file.bytes {
+    if received != file.bytes && file.snapshot.is_none() {
         fail!(
             "received {received} of the {} bytes of {name}; try again",
             file.bytes
@@ -146,6 +180,7 @@ mod tests {
             bytes: 3,
             sha256,
             latest: true,
+            snapshot: None,
         };
         for (data, kept) in [("ab", 0), ("abd", 0), ("abc", 2)] {
             assert_eq!(

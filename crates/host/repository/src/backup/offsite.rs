@@ -8,9 +8,9 @@ use hive_system::{Failure, Program};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::restic_locks;
 use super::state::Lock;
 use super::store::Store;
+use super::{incremental, record, restic_locks};
 use crate::config::Restic;
 use crate::error::{Context as _, Result, fail, log};
 use crate::files;
@@ -26,7 +26,7 @@ const RECORD: &str = "/var/lib/hive/repository/offsite-v1.json";
 const KIT_RECORD: &str = "/var/lib/hive/repository/kit-v1.json";
 const TIME_LIMIT: Duration = Duration::from_secs(12 * 3600);
 /// Slightly under a week, so that the check does not drift by a night.
-const CHECK_INTERVAL: SignedDuration = SignedDuration::from_hours(7 * 24 - 12);
+pub(super) const CHECK_INTERVAL: SignedDuration = SignedDuration::from_hours(7 * 24 - 12);
 const ACCEPT: &str = "`hive backup accept --offsite`";
 
 /// This installation's relation to a repository.
@@ -163,6 +163,10 @@ fn connect(host: &Host, settings: &Restic, accepted: bool) -> Result<Record> {
     Ok(record)
 }
 
+pub(super) fn require_writable(host: &Host, settings: &Restic) -> Result {
+    connect(host, settings, false).map(drop)
+}
+
 /// Lets this installation write to the configured repository, whatever it holds.
 pub(crate) fn accept(host: &Host) -> Result {
     let _lock = Lock::acquire(&host.root)?;
@@ -187,7 +191,7 @@ pub(crate) fn store_kit(host: &Host, kit: &Kit, content: &[u8]) -> Result {
     files::write(&host.path(KIT_RECORD), 0o600, &serde_json::to_vec(kit)?)
 }
 
-pub(super) fn copy(host: &Host, settings: &Restic) -> Result {
+pub(super) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
     let store = Store::open(host)?;
     let (mut names, mut latest) = (BTreeSet::new(), String::new());
     for listing in super::list(host, &[])? {
@@ -219,7 +223,17 @@ pub(super) fn copy(host: &Host, settings: &Restic) -> Result {
     let run = |command: Program| restic_locks::run(&program, &command);
     let scope = ["--tag", "hive", "--host", &host.me.host];
     files::write(&store.path(LATEST_FILE)?, 0o600, latest.as_bytes())?;
-    let backup = restic(&["backup"]).args(scope);
+    let volumes = incremental::offsite::copy(&store, &program, &names)?;
+    for name in names.clone() {
+        names.extend(store.record(&name)?.map(|_| record::name_of(&name)));
+        if store.snapshot(&name)?.is_some() {
+            names.remove(&name);
+        }
+    }
+    let tags = volumes.tags.iter().flat_map(|tag| ["--tag", tag]);
+    let backup = restic(&["backup", "--cleanup-cache"])
+        .args(scope)
+        .args(tags);
     run(backup.args(["--", LATEST_FILE]).args(names)).context("uploading")?;
     if let Some(kit) = files::read_json::<Kit>(&host.path(KIT_RECORD))?
         && record.recovery_password.as_ref() != Some(&kit.password)
@@ -230,6 +244,9 @@ pub(super) fn copy(host: &Host, settings: &Restic) -> Result {
         }
         record.recovery_password = Some(kit.password);
         record.save(host)?;
+    }
+    if let Some(error) = volumes.errors.into_iter().next() {
+        return Err(error);
     }
     log("copied the latest backups off site");
     // This fails if the upload could not delete its own lock. An exclusive lock would then block all later uploads.
@@ -251,11 +268,13 @@ pub(super) fn copy(host: &Host, settings: &Restic) -> Result {
         record.checked = Some(now);
         record.save(host)?;
     }
-    if let Some(days) = settings.keep_daily {
+    if let Some(days) = settings.keep_daily.filter(|_| may_prune) {
         let pruning = "the upload succeeded, but pruning failed (keep_daily needs credentials that can delete)";
         unlocked.context(pruning)?;
-        let forget = restic(&["forget", "--prune", "--group-by", "host", "--keep-daily"]);
+        let forget = restic(&["forget", "--group-by", "host", "--keep-daily"]);
         run(forget.arg(days.to_string()).args(scope)).context(pruning)?;
+        incremental::offsite::forget_unused(host, &store, &program).context(pruning)?;
+        run(restic(&["prune"])).context(pruning)?;
     }
     Ok(())
 }

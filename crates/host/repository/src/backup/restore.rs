@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::job::{self, Job, Source};
 use super::journal::Journal;
 use super::offsite;
+use super::sets::{self, Scope};
 use super::store::Store;
 use super::transfer::import::is_import;
 use crate::error::{Result, fail, log};
@@ -63,6 +64,24 @@ pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreS
         .collect())
 }
 
+/// The same, with those of the other volumes in their sets.
+pub(super) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
+    let (store, journal) = (Store::open(host)?, Journal::load(&host.root)?);
+    let key = |step: &RestoreStep| match step.file.as_str() {
+        _ if scope == Scope::Only => None,
+        SNAPSHOT => journal
+            .undo
+            .get(step.target.strip_prefix("volume:")?)?
+            .set
+            .clone(),
+        file => sets::key(&store, file),
+    };
+    let (named, mut steps) = (unfinished(host, targets)?, unfinished(host, &[])?);
+    let keys = Vec::from_iter(named.iter().filter_map(key));
+    steps.retain(|step| named.contains(step) || key(step).is_some_and(|key| keys.contains(&key)));
+    Ok(steps)
+}
+
 /// Omits imports, which need their source to resume. Fails with the ways to end one if nothing else is unfinished.
 pub(super) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Vec<RestoreStep>> {
     let (imports, restores): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_import);
@@ -73,14 +92,14 @@ pub(super) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Ve
     }
 }
 
-pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep>> {
+pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<Vec<RestoreStep>> {
     let (store, mut config) = (Store::open(host)?, host.config()?);
     if let Some(file) = &selection.file {
         config
             .volumes
             .extend(Job::volume_of_file(file).map(str::to_owned));
     } else {
-        let steps = without_imports(host, unfinished(host, &selection.targets)?)?;
+        let steps = without_imports(host, to_resume(host, &selection.targets, scope)?)?;
         if !steps.is_empty() {
             log("resuming an unfinished restore with the same files");
             return Ok(steps);
@@ -124,11 +143,17 @@ pub(crate) fn plan(host: &Host, selection: &Selection) -> Result<Vec<RestoreStep
             store.directory.display()
         );
     }
+    if scope == Scope::WholeSets {
+        sets::complete(&config, &mut steps, |file| match store.has(file) {
+            true => store.record(file),
+            false => Ok(None),
+        })?;
+    }
     Ok(steps)
 }
 
 /// The steps that return volumes to the snapshots from before their last restore.
-pub(crate) fn plan_undo(host: &Host, targets: &[String]) -> Result<Vec<RestoreStep>> {
+pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
     let journal = Journal::load(&host.root)?;
     let known = Vec::from_iter(journal.undo.keys().map(|name| format!("volume:{name}")));
     let step = |job: &Job| {
@@ -153,6 +178,26 @@ pub(crate) fn plan_undo(host: &Host, targets: &[String]) -> Result<Vec<RestoreSt
         ));
         Ok(RestoreStep::new(job, SNAPSHOT.into()))
     };
-    let jobs = job::select(&host.root, &host.config()?, targets)?;
+    let set = |target: &String| {
+        journal
+            .undo
+            .get(target.strip_prefix("volume:")?)?
+            .set
+            .as_ref()
+    };
+    let mut all = targets.to_vec();
+    for other in known
+        .iter()
+        .filter(|other| scope == Scope::WholeSets && !targets.contains(other))
+    {
+        if let Some(named) = targets
+            .iter()
+            .find(|named| set(named).is_some() && set(named) == set(other))
+        {
+            sets::announce(other, named);
+            all.push(other.clone());
+        }
+    }
+    let jobs = job::select(&host.root, &host.config()?, &all)?;
     jobs.iter().map(step).collect()
 }

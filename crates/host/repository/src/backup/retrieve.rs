@@ -7,7 +7,9 @@ use serde::Deserialize;
 
 use super::job::{self, Job, Source};
 use super::offsite::{self, LATEST_FILE, OffsiteSnapshot, offsite_snapshots};
+use super::record::{self, Record};
 use super::services::{Services, Swarm};
+use super::sets::{self, Scope};
 use super::shell::Shell;
 use super::state::Lock;
 use super::store::{self, Store};
@@ -60,7 +62,12 @@ fn reason_to_skip(
 }
 
 /// Downloads the files of a snapshot into the backup directory, and returns the steps that restore them.
-pub(crate) fn plan(host: &Host, targets: &[String], id: Option<&str>) -> Result<Vec<RestoreStep>> {
+pub(crate) fn plan(
+    host: &Host,
+    targets: &[String],
+    id: Option<&str>,
+    scope: Scope,
+) -> Result<Vec<RestoreStep>> {
     #[derive(Deserialize)]
     struct Node {
         name: String,
@@ -88,6 +95,23 @@ pub(crate) fn plan(host: &Host, targets: &[String], id: Option<&str>) -> Result<
     let latest: Vec<String> = match text(LATEST_FILE) {
         Some(text) => text?.lines().map(str::to_owned).collect(),
         None => sizes.keys().cloned().collect(),
+    };
+
+    let mut records = BTreeMap::<&str, Record>::new();
+    let mut read_record = |file: &str| -> Result<Option<Record>> {
+        let name = record::name_of(file);
+        let Some((name, _)) = sizes
+            .get_key_value(&name)
+            .filter(|_| record::file_of(&name).is_some())
+        else {
+            return Ok(None);
+        };
+        if !records.contains_key(name.as_str())
+            && let Some(json) = text(name)
+        {
+            records.insert(name, serde_json::from_str(&json?).context(name)?);
+        }
+        Ok(records.get(name.as_str()).cloned())
     };
 
     let (mut config, stage) = (host.config()?, Stage::gather(host));
@@ -120,7 +144,10 @@ pub(crate) fn plan(host: &Host, targets: &[String], id: Option<&str>) -> Result<
     for file in unclaimed.iter().filter(|_| targets.is_empty()) {
         log(format_args!("skipped {file}, which no backup defines"));
     }
-    let unfinished = restore::unfinished(host, targets)?;
+    if scope == Scope::WholeSets {
+        sets::complete(&config, &mut steps, &mut read_record)?;
+    }
+    let unfinished = restore::to_resume(host, targets, scope)?;
     if !unfinished.is_empty() && unfinished.iter().all(|step| steps.contains(step)) {
         log("resuming an unfinished restore with the same files");
         steps = unfinished;
@@ -134,6 +161,13 @@ pub(crate) fn plan(host: &Host, targets: &[String], id: Option<&str>) -> Result<
     store.keep.extend(steps.iter().map(|s| s.file.clone()));
     let shell = Shell::new(offsite::with_environment(host, &settings, "env"));
     for RestoreStep { file, .. } in &steps {
+        if let Some(record) = read_record(file)?.filter(|record| record.snapshot.is_some()) {
+            // The restore downloads its data. A record that is here may name a local copy.
+            if !matches!(store.record(file), Ok(Some(_))) {
+                store.save_record(file, &record)?;
+            }
+            continue;
+        }
         let checksum = text(&format!("{file}.sha256")).transpose()?;
         let checksum = checksum.as_ref().and_then(|line| line.split(' ').next());
         let bytes = sizes.get(file).copied().unwrap_or_default();
@@ -143,6 +177,9 @@ pub(crate) fn plan(host: &Host, targets: &[String], id: Option<&str>) -> Result<
                 shell.stream(dump, &[id, file], Stdio::null(), sink)
             })
             .context(format_args!("fetching {file}"))?;
+        if let Some(record) = read_record(file)? {
+            store.save_record(file, &record)?;
+        }
     }
     Ok(steps)
 }

@@ -22,6 +22,7 @@ const STDERR_TAIL_BYTES: usize = 400;
 pub struct Shell {
     prefix: Program,
     container: Option<String>,
+    time_limit: &'static str,
 }
 
 impl Shell {
@@ -29,7 +30,13 @@ impl Shell {
         Self {
             prefix,
             container: None,
+            time_limit: TIME_LIMIT,
         }
+    }
+
+    pub fn without_time_limit(mut self) -> Self {
+        self.time_limit = "0";
+        self
     }
 
     pub fn open(host: &Host, stage: &Stage, source: &Source) -> Result<Self> {
@@ -42,6 +49,7 @@ impl Shell {
         Ok(Self {
             prefix: host.docker(peer).args(["exec", "-i"]),
             container: Some(container.to_owned()),
+            time_limit: TIME_LIMIT,
         })
     }
 
@@ -60,6 +68,7 @@ impl Shell {
         Self {
             prefix: self.prefix.clone().args(user),
             container: self.container.clone(),
+            time_limit: self.time_limit,
         }
     }
 
@@ -85,7 +94,7 @@ impl Shell {
     ) -> Result<String> {
         let prefix = self.prefix.command();
         let program = Program::new("timeout")
-            .args(["--foreground", TIME_LIMIT])
+            .args(["--foreground", self.time_limit])
             .arg(prefix.get_program())
             .args(prefix.get_args())
             .args(&self.container)

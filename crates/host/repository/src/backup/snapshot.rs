@@ -1,5 +1,6 @@
-//! A thin snapshot of this host's replica of a mirrored volume.
+//! Thin snapshots of this host's replicas of mirrored volumes.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::process::Stdio;
@@ -8,31 +9,30 @@ use std::time::Duration;
 
 use hive_system::{Program, lvm};
 
+use super::freeze;
 use super::pool::{CRITICAL_USAGE, PoolWatch};
 use super::shell::Shell;
-use super::stream::END_MARKER;
+use super::stream::{END_MARKER, Sink};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 use crate::{files, report};
 
 /// No mirrored volume can have a `+` in its name.
 const NAME: &str = "hive+backup";
-/// Holds the volume group while a snapshot may exist, so that one left by a crash is removed.
-const MARKER: &str = "/var/lib/hive/backup-snapshot";
+/// Lists the volume groups that may have snapshots, so that those left by a crash are removed.
+const MARKER: &str = "/var/lib/hive/backup-snapshots";
+/// The same of earlier releases, which expect one group.
+const OLD_MARKER: &str = "/var/lib/hive/backup-snapshot";
 const MOUNT_POINT: &str = "/run/hive/snapshot";
 /// In hundredths of a percent. Writes consume pool space while a snapshot exists, and a full pool fails all volumes.
 pub const MAX_POOL_USAGE: u32 = 9000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Archives `$5`, the subdirectory that containers see. A volume that was never mounted lacks it and counts as empty.
-/// With `$6`, it refuses a volume that is partly restored.
+/// Lets writers catch up before the second attempt to freeze a set.
+const FREEZE_PAUSE: Duration = Duration::from_secs(20);
 const ARCHIVE: &str = concat!(
     include_str!("prelude.sh"),
-    r#"set -e
-mount -t "$1" -o "$2" "$3" "$4"
-entries=$(ls "$4")
-case $entries in "" | lost+found) mount -t tmpfs none "$4"; mkdir "$4/$5" ;; esac
-[ -z "$6" ] || require_whole "$4/$5"
-pack "$4/$5""#
+    include_str!("mount.sh"),
+    r#"pack "$4/$5""#
 );
 
 static IN_USE: Mutex<()> = Mutex::new(());
@@ -42,7 +42,7 @@ pub struct Replica {
     name: String,
     pub group: String,
     file_system: String,
-    is_mounted: bool,
+    has_remote_primary: bool,
 }
 
 impl Replica {
@@ -65,71 +65,66 @@ impl Replica {
             name: name.to_owned(),
             group: group.to_owned(),
             file_system: volume.file_system,
-            is_mounted: volume.mounted.is_some(),
+            has_remote_primary: (volume.resource.iter())
+                .any(|resource| resource.peers.values().any(|peer| peer.primary)),
         })
     }
 
-    /// Creates the logical volume `snapshot`.
-    pub fn snapshot(&self, snapshot: &str) -> Result {
+    /// The name of its thin pool, if that has space for a snapshot.
+    fn pool(&self) -> Result<String> {
         let Self { name, group, .. } = self;
         let all = logical_volumes(group)?;
-        let pool = all
-            .iter()
-            .find(|volume| volume.name == *name)
-            .and_then(|volume| volume.pool.as_ref());
-        if all.iter().any(|volume| {
-            Some(&volume.name) == pool && volume.used.max(volume.notes_used) > Some(MAX_POOL_USAGE)
-        }) {
+        let find = |name: &String| all.iter().find(|volume| volume.name == *name);
+        let Some(pool) = find(name).and_then(|volume| find(volume.pool.as_ref()?)) else {
+            fail!("volume {name} has no thin pool on this host");
+        };
+        if pool.used.max(pool.notes_used) > Some(MAX_POOL_USAGE) {
             fail!(
                 "the thin pool in {group} is more than {}% full; free space in it first",
                 MAX_POOL_USAGE / 100
             );
         }
-        Program::new("lvcreate")
-            .args(["--snapshot", "--setactivationskip", "n", "--name", snapshot])
-            .arg(format!("{group}/{name}"))
-            .output()?;
+        Ok(pool.name.clone())
+    }
+
+    /// Creates the logical volume `snapshot`.
+    pub fn snapshot(&self, snapshot: &str) -> Result {
+        self.pool()?;
+        lvm::snapshot(&self.group, &self.name, snapshot, &[], true).output()?;
         Ok(())
     }
 
-    /// Writes a snapshot's files as tar.gz, then the end marker. The mount ends with its namespace.
-    pub fn archive(
-        &self,
-        host: &Host,
-        snapshot: &str,
-        is_backup: bool,
-        out: &mut dyn Write,
-    ) -> Result {
+    /// The arguments of `mount.sh`.
+    fn mount_arguments(&self, host: &Host, snapshot: &str, is_backup: bool) -> Result<[String; 6]> {
         let directory = host.path(MOUNT_POINT).display().to_string();
         fs::create_dir_all(&directory)?;
-        let options = if self.file_system == "xfs" {
-            "ro,nouuid"
-        } else {
-            "ro"
-        };
-        let device = format!("/dev/{}/{snapshot}", self.group);
-        let mut args = vec![self.file_system.as_str(), options, &device, &directory];
-        args.extend([
+        let arguments = [
+            self.file_system.as_str(),
+            if self.file_system == "xfs" {
+                "ro,nouuid"
+            } else {
+                "ro"
+            },
+            &format!("/dev/{}/{snapshot}", self.group),
+            &directory,
             hive_volumes::driver::FOLDER,
             if is_backup { "whole" } else { "" },
-        ]);
-        let mut pool = is_backup.then(|| self.watch_pool()).transpose()?;
-        mount_namespace().stream(ARCHIVE, &args, Stdio::null(), &mut |bytes| {
-            pool.as_mut().map_or(Ok(()), PoolWatch::check)?;
-            Ok(out.write_all(bytes)?)
-        })?;
-        Ok(out.write_all(END_MARKER.as_bytes())?)
+        ];
+        Ok(arguments.map(str::to_owned))
     }
 
-    fn watch_pool(&self) -> Result<PoolWatch> {
-        let Self { name, group, .. } = self;
-        let mut all = logical_volumes(group)?.into_iter();
-        let volume = all.find(|volume| volume.name == *name);
-        let Some(pool) = volume.and_then(|volume| volume.pool) else {
-            fail!("volume {name} has no thin pool on this host");
-        };
-        Ok(PoolWatch::new(group, &pool))
+    /// Writes a snapshot's files as tar.gz, then the end marker.
+    pub fn archive(&self, host: &Host, snapshot: &str, out: &mut dyn Write) -> Result {
+        let mount = self.mount_arguments(host, snapshot, false)?;
+        archive(&mount, &mut |bytes| Ok(out.write_all(bytes)?))?;
+        Ok(out.write_all(END_MARKER.as_bytes())?)
     }
+}
+
+/// The mount ends with its namespace.
+fn archive(mount: &[String; 6], sink: Sink<'_>) -> Result {
+    let args = mount.each_ref().map(String::as_str);
+    mount_namespace().stream(ARCHIVE, &args, Stdio::null(), sink)
 }
 
 /// A shell whose mounts the host does not see. The host's unmounts must reach it: its copies of the mounted volumes
@@ -138,43 +133,116 @@ fn mount_namespace() -> Shell {
     Shell::new(Program::new("nice").args(["unshare", "--mount", "--propagation=slave"]))
 }
 
-/// The snapshot of a backup, removed on drop.
-pub struct Snapshot<'a> {
+/// The snapshots of a backup, removed on drop.
+pub struct Snapshots<'a> {
     host: &'a Host,
-    replica: Replica,
+    /// By the name of the snapshot.
+    replicas: BTreeMap<String, Replica>,
+    pools: BTreeMap<(String, String), PoolWatch>,
+    /// Why the volumes could change while the snapshots were taken.
+    pub unfrozen: Option<String>,
     _exclusive: MutexGuard<'static, ()>,
 }
 
-impl<'a> Snapshot<'a> {
-    pub fn create(host: &'a Host, name: &str) -> Result<Self> {
-        let exclusive = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
-        remove_leftover(host)?;
-        let replica = Replica::find(host, name)?;
-        if replica.is_mounted {
-            // No freeze: a crash before the thaw would block the service indefinitely.
-            let mounted = host.path("/var/lib/hive/volumes").join(name);
-            Program::new("sync")
-                .arg("--file-system")
-                .arg(mounted)
-                .within(TIMEOUT)
-                .output()?;
-        }
-        files::write(&host.path(MARKER), 0o644, replica.group.as_bytes())?;
-        let snapshot = Self {
+impl<'a> Snapshots<'a> {
+    pub fn create(host: &'a Host, volumes: &[String]) -> Result<Self> {
+        let mut snapshots = Self {
             host,
-            replica,
-            _exclusive: exclusive,
+            replicas: BTreeMap::new(),
+            pools: BTreeMap::new(),
+            unfrozen: None,
+            _exclusive: IN_USE.lock().unwrap_or_else(PoisonError::into_inner),
         };
-        snapshot.replica.snapshot(NAME)?;
-        Ok(snapshot)
+        for (index, name) in volumes.iter().enumerate() {
+            let replica = Replica::find(host, name)?;
+            let (group, pool) = (replica.group.clone(), replica.pool()?);
+            let watch = PoolWatch::new(&group, &pool);
+            snapshots.pools.insert((group, pool), watch);
+            if replica.has_remote_primary {
+                snapshots.unfrozen = Some(format!("volume {name} is in use on another host"));
+            }
+            snapshots.replicas.insert(format!("{NAME}{index}"), replica);
+        }
+        let mut outcome = snapshots.take(volumes);
+        if let (Err(error), [_, _, ..]) = (&outcome, volumes) {
+            log(format_args!("{error}; trying again"));
+            remove_leftover(host)?;
+            std::thread::sleep(FREEZE_PAUSE);
+            outcome = snapshots.take(volumes);
+        }
+        if let Err(error) = outcome {
+            log(format_args!("{error}; continuing without a freeze"));
+            snapshots.unfrozen = Some(error.to_string());
+            snapshots.take(&[])?;
+        }
+        for (snapshot, replica) in &snapshots.replicas {
+            let activate = lvm::activate(&replica.group, snapshot);
+            activate.arg("--ignoreactivationskip").output()?;
+        }
+        Ok(snapshots)
     }
 
-    pub fn archive(self, out: &mut dyn Write) -> Result {
-        self.replica.archive(self.host, NAME, true, out)
+    /// Takes all snapshots while those of the volumes `frozen` that are mounted cannot change.
+    fn take(&self, frozen: &[String]) -> Result {
+        remove_leftover(self.host)?;
+        let groups = String::from_iter(self.pools.keys().map(|(group, _)| format!("{group}\n")));
+        files::write(&self.host.path(MARKER), 0o644, groups.as_bytes())?;
+        let mounted = || {
+            let all = frozen
+                .iter()
+                .map(|name| freeze::mount_point(self.host, name));
+            Vec::from_iter(all.filter(|directory| freeze::is_mounted(directory)))
+        };
+        let directories = mounted();
+        freeze::while_frozen(&directories, || {
+            for (snapshot, replica) in &self.replicas {
+                let create = lvm::snapshot(&replica.group, &replica.name, snapshot, &[], false);
+                // Writers would wait for the copy of LVM's metadata.
+                create.arg("--autobackup=n").output()?;
+            }
+            Ok(())
+        })?;
+        if mounted() != directories {
+            fail!("a volume was mounted or unmounted meanwhile");
+        }
+        Ok(())
+    }
+
+    /// Fails if the snapshots must be removed.
+    pub fn check_pools(&mut self) -> Result {
+        self.pools.values_mut().try_for_each(PoolWatch::check)
+    }
+
+    pub fn mount_arguments(&self, volume: &str) -> Result<[String; 6]> {
+        match self
+            .replicas
+            .iter()
+            .find(|(_, replica)| replica.name == volume)
+        {
+            Some((snapshot, replica)) => replica.mount_arguments(self.host, snapshot, true),
+            None => fail!("volume {volume:?} has no snapshot"),
+        }
+    }
+
+    /// Passes on a volume's files as tar.gz.
+    pub fn archive(&mut self, volume: &str, sink: Sink<'_>) -> Result {
+        archive(&self.mount_arguments(volume)?, &mut |bytes| {
+            self.check_pools()?;
+            sink(bytes)
+        })
+    }
+
+    /// Responds to the repository host of an earlier release.
+    pub fn serve_archive(host: &'a Host, volume: &str, out: &mut dyn Write) -> Result {
+        let snapshots = Self::create(host, &[volume.into()]);
+        let error = snapshots.as_ref().err().map(ToString::to_string);
+        writeln!(out, "{}", serde_json::to_string(&error)?)?;
+        snapshots?.archive(volume, &mut |bytes| Ok(out.write_all(bytes)?))?;
+        Ok(out.write_all(END_MARKER.as_bytes())?)
     }
 }
 
-impl Drop for Snapshot<'_> {
+impl Drop for Snapshots<'_> {
     fn drop(&mut self) {
         remove_leftover(self.host).unwrap_or_else(log);
     }
@@ -200,11 +268,27 @@ pub fn remove(group: &str, name: &str) -> Result {
     Ok(())
 }
 
-pub fn remove_leftover(host: &Host) -> Result {
-    if let Some(group) = files::read(&host.path(MARKER))? {
-        remove(&group, NAME)?;
+fn remove_leftover(host: &Host) -> Result {
+    for marker in [OLD_MARKER, MARKER].map(|path| host.path(path)) {
+        for group in files::read(&marker)?.unwrap_or_default().lines() {
+            for volume in logical_volumes(group)? {
+                let index = volume.name.strip_prefix(NAME);
+                if index.is_some_and(|index| index.bytes().all(|byte| byte.is_ascii_digit())) {
+                    lvm::remove(group, &volume.name).output()?;
+                }
+            }
+        }
+        files::remove(&marker)?;
     }
-    files::remove(&host.path(MARKER))
+    Ok(())
+}
+
+/// Removes the snapshots of a backup that was killed, or whose own attempt to remove them failed.
+pub fn remove_unused(host: &Host) -> Result {
+    match IN_USE.try_lock() {
+        Ok(_exclusive) => remove_leftover(host),
+        Err(_) => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::coverage::{self, Survey};
-use super::{job, journal, offsite};
-use crate::config::Config;
+use super::{job, journal, offsite, schedule};
+use crate::config::{Config, Policy};
 use crate::error::{Result, fail, log};
 use crate::files;
 use crate::host::below;
@@ -43,21 +43,30 @@ pub struct Health {
     pub last_complete: Option<String>,
     /// When it was configured.
     pub since: Option<Timestamp>,
+    /// When it is overdue under `hive_backup_schedule`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) deadline: Option<Timestamp>,
 }
 
 impl Health {
+    pub(crate) fn is_overdue(&self, now: Timestamp) -> bool {
+        let last = self.last_success.or(self.since);
+        let default = last.and_then(|time| time.checked_add(OVERDUE).ok());
+        self.deadline.or(default).is_some_and(|time| now > time)
+    }
+
     /// A message for the operator if the backup failed, is overdue or has a warning.
     pub fn problem(&self) -> Option<String> {
         let name = &self.name;
         if let Some(error) = &self.error {
             return Some(format!("backup {name} failed: {}", error.trim_end()));
         }
-        let is_old = |time: &Timestamp| Timestamp::now().duration_since(*time) > OVERDUE;
-        match (self.last_success, self.since.filter(is_old)) {
-            (Some(last), _) if is_old(&last) => Some(format!(
+        let is_overdue = self.is_overdue(Timestamp::now());
+        match (self.last_success, self.since) {
+            (Some(last), _) if is_overdue => Some(format!(
                 "backup {name} is overdue: it last succeeded at {last:.0}"
             )),
-            (None, Some(since)) => Some(format!(
+            (None, Some(since)) if is_overdue => Some(format!(
                 "backup {name} is overdue: it has not run since it was configured at {since:.0}"
             )),
             _ => (self.warning.as_ref()).map(|warning| format!("backup {name}: {warning}")),
@@ -82,6 +91,11 @@ fn load(root: &Path, in_progress: bool) -> State {
     state
 }
 
+/// Whether a backup or restore is in progress.
+pub(super) fn is_locked(root: &Path) -> bool {
+    File::open(below(root, LOCK)).is_ok_and(|lock| lock.try_lock_shared().is_err())
+}
+
 /// The state of all nightly backups.
 pub(crate) fn health(root: &Path) -> Vec<Health> {
     let config = match Config::effective(root) {
@@ -94,26 +108,35 @@ pub(crate) fn health(root: &Path) -> Vec<Health> {
             }];
         }
     };
-    let lock = File::open(below(root, LOCK));
-    let mut state = load(
-        root,
-        lock.as_ref()
-            .is_ok_and(|lock| lock.try_lock_shared().is_err()),
-    );
+    let mut state = load(root, is_locked(root));
     let jobs = job::all(root, &config)
         .into_iter()
         .filter(job::Job::has_nightly_work);
     let names = jobs
-        .map(|job| job.script.name)
-        .chain(config.restic.map(|_| offsite::NAME.to_owned()));
-    let mut survey = Survey::load(root);
-    names
-        .map(|name| Health {
-            since: survey.since.remove(&name),
-            name: name.clone(),
-            ..state.remove(&name).unwrap_or_default()
-        })
-        .collect()
+        .map(|job| (job.script.name, schedule::pause(&job.source)))
+        .chain(
+            config
+                .restic
+                .map(|_| (offsite::NAME.to_owned(), SignedDuration::ZERO)),
+        );
+    let (mut survey, policy) = (Survey::load(root), Policy::load(root).unwrap_or_default());
+    let describe = |(name, pause): (String, SignedDuration)| {
+        let (stored, since) = (
+            state.remove(&name).unwrap_or_default(),
+            survey.since.remove(&name),
+        );
+        let last = stored
+            .last_success
+            .and_then(|time| time.checked_add(pause).ok());
+        let scheduled = policy.schedule.as_ref().zip(last.or(since));
+        Health {
+            deadline: scheduled.and_then(|(times, last)| schedule::deadline(times, last)),
+            since,
+            name,
+            ..stored
+        }
+    };
+    names.map(describe).collect()
 }
 
 /// The files to fall back on while newer ones have warnings.
@@ -171,32 +194,39 @@ impl Lock {
         fail!("another backup or restore is in progress; try again when it has finished");
     }
 
-    /// Runs a backup, records its outcome and returns whether it succeeded. `work` reports a new file and its warning.
-    pub fn record(
-        &mut self,
-        name: &str,
-        work: impl FnOnce(&mut Option<(String, Option<String>)>) -> Result,
-    ) -> bool {
+    pub fn begin(&mut self, name: &str) {
         let health = self.state.entry(name.to_owned()).or_default();
         health.name = name.to_owned();
         health.running = true;
         self.save();
-        let mut saved = None;
-        let outcome = work(&mut saved);
+    }
+
+    pub fn saved(&mut self, name: &str, file: String, warning: Option<String>) {
         let health = self.state.entry(name.to_owned()).or_default();
-        if let Some((file, warning)) = saved {
-            match &warning {
-                Some(warning) => log(format_args!("warning: backup {name}: {warning}")),
-                None => health.last_complete = Some(file),
-            }
-            health.warning = warning;
+        match &warning {
+            Some(warning) => log(format_args!("warning: backup {name}: {warning}")),
+            None => health.last_complete = Some(file),
         }
+        health.warning = warning;
+        self.save();
+    }
+
+    /// Whether the last attempt succeeded, less than `age` ago.
+    pub fn is_recent(&self, name: &str, age: SignedDuration) -> bool {
+        let health = self.state.get(name).filter(|health| health.error.is_none());
+        let last = health.and_then(|health| health.last_success);
+        last.is_some_and(|time| Timestamp::now().duration_since(time).abs() < age)
+    }
+
+    /// Returns whether it succeeded.
+    pub fn end(&mut self, name: &str, outcome: &Result) -> bool {
+        let health = self.state.entry(name.to_owned()).or_default();
         health.running = false;
         health.error = outcome
             .as_ref()
             .err()
             .map(|error| error.to_string().replace(char::is_control, " "));
-        match &outcome {
+        match outcome {
             Ok(()) => health.last_success = Some(Timestamp::now()),
             Err(error) => log(format_args!("backup {name} failed: {error}")),
         }

@@ -10,9 +10,10 @@ use hive_system::Program;
 use jiff::civil::{Date, DateTime};
 use jiff::{ToSpan as _, Zoned};
 
+use super::job::Job;
 use super::journal::Journal;
-use super::state;
 use super::stream::{self, Sink};
+use super::{Retention, record, state};
 use crate::config::{Policy, Script};
 use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, PARTIAL_SUFFIX, Partial};
@@ -26,7 +27,7 @@ const ATTEMPTS: u32 = 3;
 /// Free space is checked, and writeback started, once per this many bytes.
 const CHECK_BYTES: i64 = 4 << 20;
 /// An archive without files is smaller than this.
-const EMPTY_ARCHIVE_BYTES: i64 = 4096;
+const EMPTY_ARCHIVE_BYTES: u64 = 4096;
 /// Prints `top`, `member` or `staged` for each run of such members in archive `$0`, and its uncompressed size.
 const SUMMARY: &str = r#"set -o pipefail; LC_ALL=C tar --totals -tzf - <"$0" 2>&1 | sed -E \
     -e 's|^Total bytes read: ([0-9]+).*|\1|;t' -e 's|^\./$|top|;t' -e 's|^\./\.hive-restore/.*|staged|;t' -e 's|.*|member|' | uniq"#;
@@ -36,8 +37,23 @@ pub struct Store {
     /// Whether Docker and the swarm use the same file system.
     pub shares_var: bool,
     pub max_bytes: Option<u64>,
-    /// Files that are not removed to make space, besides the latest and newest ones.
+    /// Files that are not removed to make space, besides the latest and newest ones, and the IDs of snapshots that have
+    /// no record yet.
     pub keep: BTreeSet<String>,
+    retention: Option<Retention>,
+}
+
+/// A complete file that has no name yet.
+pub struct Staged {
+    partial: Partial,
+    checksum: String,
+    is_consistent: bool,
+}
+
+impl Staged {
+    pub fn content_size(&self) -> Result<u64> {
+        content_size(&self.partial.path)
+    }
 }
 
 /// Why a new file cannot replace the earlier ones.
@@ -62,6 +78,10 @@ fn file_name(script: &Script, stamp: impl std::fmt::Display) -> String {
     format!("backup-{}-{stamp}.{}", script.name, script.ext)
 }
 
+pub fn dated_name(script: &Script, time: DateTime) -> String {
+    file_name(script, time.strftime(STAMP))
+}
+
 fn stamp<'a>(script: &Script, file: &'a str) -> Option<&'a str> {
     file.strip_prefix(&format!("backup-{}-", script.name))?
         .strip_suffix(&format!(".{}", script.ext))
@@ -81,12 +101,16 @@ fn is_expired(script: &Script, file: &str, today: Date) -> bool {
 }
 
 impl Store {
-    pub fn open(host: &Host) -> Result<Self> {
+    pub fn directory(host: &Host) -> Result<PathBuf> {
         let sudoers = files::read(&host.path(ADMIN_SUDOERS))?.unwrap_or_default();
         let Some(admin) = sudoers.split_whitespace().next() else {
             fail!("{ADMIN_SUDOERS} names no administrator, so there is no backup directory");
         };
-        let directory = host.path(&format!("/home/{admin}/backup"));
+        Ok(host.path(&format!("/home/{admin}/backup")))
+    }
+
+    pub fn open(host: &Host) -> Result<Self> {
+        let directory = Self::directory(host)?;
         if !directory.exists() {
             fs::DirBuilder::new()
                 .recursive(true)
@@ -96,7 +120,8 @@ impl Store {
             inherit_owner(&directory);
         }
         let restores = Journal::load(&host.root)?.entries.into_iter();
-        let megabytes = Policy::load(&host.root)?.max_megabytes;
+        let policy = Policy::load(&host.root)?;
+        let megabytes = policy.max_megabytes;
         Ok(Self {
             shares_var: fs::metadata(&directory)?.dev() == fs::metadata(host.path("/var"))?.dev(),
             max_bytes: megabytes.map(|megabytes| u64::from(megabytes.get()) << 20),
@@ -105,6 +130,7 @@ impl Store {
                 .chain(state::last_complete_files(&host.root))
                 .collect(),
             directory,
+            retention: policy.retention,
         })
     }
 
@@ -136,7 +162,7 @@ impl Store {
     /// The script's files, oldest first.
     pub fn files(&self, script: &Script) -> Result<Vec<String>> {
         let latest = self.latest(script);
-        let mut names = files::names(&self.directory)?;
+        let mut names = self.names()?;
         names.retain(|name| time_of(script, name).is_some() || Some(name) == latest.as_ref());
         Ok(names)
     }
@@ -151,23 +177,22 @@ impl Store {
             .into_iter()
             .chain([link])
             .chain(self.newest(script))
-            .find(|name| self.directory.join(name).is_file())
+            .find(|name| self.has(name))
     }
 
     pub fn newest(&self, script: &Script) -> Option<String> {
-        let names = files::names(&self.directory).ok()?;
+        let names = self.names().ok()?;
         names
             .into_iter()
             .rfind(|name| time_of(script, name).is_some())
     }
 
     pub fn remove(&self, file: &str) -> Result {
+        if Job::volume_of_file(file).is_some() {
+            files::remove(&self.path(&record::name_of(file))?)?;
+        }
         files::remove(&self.path(file)?)?;
         files::remove(&self.checksum_path(file))
-    }
-
-    fn size(&self, file: &str) -> Result<i64> {
-        Ok(fs::metadata(self.path(file)?)?.len().cast_signed())
     }
 
     /// Removes what killed backups left. The caller holds the lock.
@@ -182,8 +207,8 @@ impl Store {
 
     fn unused_name(&self, script: &Script, mut time: DateTime) -> String {
         loop {
-            let name = file_name(script, time.strftime(STAMP));
-            if !self.directory.join(&name).exists() {
+            let name = dated_name(script, time);
+            if !self.has(&name) {
                 return name;
             }
             time += 1.second();
@@ -195,7 +220,7 @@ impl Store {
         &self,
         name: &str,
         produce: impl FnOnce(Sink<'_>) -> Result,
-    ) -> Result<Result<(Partial, String), i64>> {
+    ) -> Result<Result<Staged, i64>> {
         let room = self.room()?;
         let (limit, mut size, mut next_check) = (room.limit(), 0, 0);
         let mut partial = Partial::create(&self.path(name)?, 0o600)?;
@@ -224,7 +249,11 @@ impl Store {
         Ok(if size > room.free {
             Err(size)
         } else {
-            Ok((partial, checksum))
+            Ok(Staged {
+                partial,
+                checksum,
+                is_consistent: true,
+            })
         })
     }
 
@@ -235,14 +264,45 @@ impl Store {
         Ok(())
     }
 
-    fn commit(&self, name: &str, partial: Partial, checksum: &str) -> Result {
-        self.write_checksum(name, checksum)?;
-        inherit_owner(&partial.path);
-        partial.commit().context(format_args!("writing {name}"))
+    pub fn commit(&self, name: &str, staged: Staged) -> Result {
+        self.write_checksum(name, &staged.checksum)?;
+        inherit_owner(&staged.partial.path);
+        staged
+            .partial
+            .commit()
+            .context(format_args!("writing {name}"))
+    }
+
+    /// Writes a new file. `produce` returns whether its output is consistent, and may be called again.
+    pub fn stage(
+        &self,
+        script: &Script,
+        name: &str,
+        produce: &mut dyn FnMut(Sink<'_>) -> Result<bool>,
+    ) -> Result<Staged> {
+        let make_room = |bytes: i64| -> Result<bool> {
+            Ok(self.make_room(bytes + bytes / 10)? || self.make_room(bytes)?)
+        };
+        make_room(self.latest(script).map_or(0, |file| self.footprint(&file)))?;
+        let (mut attempt, mut consistent) = (0, true);
+        let mut staged = loop {
+            attempt += 1;
+            match self.write(name, |sink| produce(sink).map(|is| consistent = is))? {
+                Err(bytes) if attempt <= ATTEMPTS && make_room(bytes)? => {}
+                Err(_) => return Err(self.no_space()),
+                Ok(written) if consistent || attempt >= ATTEMPTS => break written,
+                Ok(_) => {}
+            }
+            log(format_args!("{}: trying again", script.name));
+        };
+        if is_empty(&staged.partial.path)? {
+            fail!("the command produced no data");
+        }
+        staged.is_consistent = consistent;
+        Ok(staged)
     }
 
     /// Stores a new backup. Only when it is on disk and beyond doubt do old files expire.
-    /// `produce` returns whether its output is consistent, and may be called again.
     pub fn add(
         &self,
         script: &Script,
@@ -251,43 +311,48 @@ impl Store {
     ) -> Result<Saved> {
         let now = Zoned::now().datetime();
         let (name, previous) = (self.unused_name(script, now), self.latest(script));
-        let make_room = |bytes: i64| -> Result<bool> {
-            Ok(self.make_room(bytes + bytes / 10)? || self.make_room(bytes)?)
-        };
-        make_room(previous.as_ref().map_or(Ok(0), |file| self.size(file))?)?;
-        let (mut attempt, mut consistent) = (0, true);
-        let (partial, checksum) = loop {
-            attempt += 1;
-            match self.write(&name, |sink| produce(sink).map(|is| consistent = is))? {
-                Err(bytes) if attempt <= ATTEMPTS && make_room(bytes)? => {}
-                Err(_) => return Err(self.no_space()),
-                Ok(written) if consistent || attempt >= ATTEMPTS => break written,
-                Ok(_) => {}
-            }
-            log(format_args!("{}: trying again", script.name));
-        };
-        if is_empty(&partial.path)? {
-            fail!("the command produced no data");
-        }
-        let mut doubt = (!consistent).then_some(Doubt::Changed);
+        let staged = self.stage(script, &name, produce)?;
+        let mut doubt = (!staged.is_consistent).then_some(Doubt::Changed);
         if let Some(previous) = previous.filter(|_| !may_shrink)
-            && has_shrunk(script, &self.path(&previous)?, &partial.path)?
+            && has_shrunk(script, &self.path(&previous)?, &staged.partial.path)?
         {
             // Without a link, the new file would count as the latest.
             self.link_latest(script, &previous)?;
             doubt = Some(Doubt::Shrunk(previous));
         }
-        self.commit(&name, partial, &checksum)?;
+        self.commit(&name, staged)?;
         if !matches!(doubt, Some(Doubt::Shrunk(_))) {
             self.link_latest(script, &name)
                 .context("updating the latest link")?;
         }
-        for file in self.files(script)? {
-            if doubt.is_none() && is_expired(script, &file, now.date()) {
-                self.remove(&file)?;
-            }
+        if doubt.is_none() {
+            self.expire(script, now.date())?;
         }
         Ok(Saved { file: name, doubt })
+    }
+
+    /// Removes the files that the retention does not keep. `today` is the day on which the latest one was started.
+    pub fn expire(&self, script: &Script, today: Date) -> Result {
+        let (files, latest) = (self.files(script)?, self.latest(script));
+        let is_volume = files.iter().any(|file| Job::volume_of_file(file).is_some());
+        let times = files
+            .iter()
+            .filter_map(|file| time_of(script, file))
+            .collect();
+        let counts = self
+            .retention
+            .filter(|_| is_volume || script.keep_days.is_none());
+        let kept = counts.map(|counts| counts.select(&times));
+        for file in files.iter().filter(|file| Some(*file) != latest.as_ref()) {
+            let expired = match &kept {
+                Some(kept) => time_of(script, file).is_some_and(|time| !kept.contains(&time)),
+                None => is_expired(script, file, today),
+            };
+            if expired {
+                self.remove(file)?;
+            }
+        }
+        Ok(())
     }
 
     /// Stores a file from elsewhere under its own name, unless it is here already.
@@ -306,11 +371,11 @@ impl Store {
         if !self.make_room(bytes.cast_signed())? {
             return Err(self.no_space());
         }
-        let (partial, checksum) = self.write(name, produce)?.map_err(|_| self.no_space())?;
-        if expected.is_some_and(|expected| expected != checksum) {
+        let staged = self.write(name, produce)?.map_err(|_| self.no_space())?;
+        if expected.is_some_and(|expected| expected != staged.checksum) {
             fail!("its SHA-256 differs from {name}.sha256");
         }
-        self.commit(name, partial, &checksum)
+        self.commit(name, staged)
     }
 
     /// Gives the files of one backup the name of another. It can be repeated after an interruption.
@@ -399,18 +464,24 @@ fn summary(archive: &Path) -> Result<Vec<String>> {
     Ok(text.lines().map(str::to_owned).collect())
 }
 
+/// The size of a directory's archive, or 0 if it has no files.
+pub fn content_size(archive: &Path) -> Result<u64> {
+    let bytes = fs::metadata(archive)?.len();
+    let has_no_files = bytes < EMPTY_ARCHIVE_BYTES
+        && summary(archive).is_ok_and(|kinds| kinds.iter().all(|kind| kind != "member"));
+    Ok(if has_no_files { 0 } else { bytes })
+}
+
 fn has_shrunk(script: &Script, previous: &Path, new: &Path) -> Result<bool> {
-    let size = |path| fs::metadata(path).map(|metadata| metadata.len().cast_signed());
-    let has_no_files = |path| {
-        script.directory.is_some()
-            && size(path).is_ok_and(|bytes| bytes < EMPTY_ARCHIVE_BYTES)
-            && summary(path).is_ok_and(|kinds| kinds.iter().all(|kind| kind != "member"))
+    let size = |path| match script.directory {
+        Some(_) => content_size(path),
+        None => Ok(fs::metadata(path)?.len()),
     };
-    Ok(size(new)? * 2 < size(previous)? || has_no_files(new) && !has_no_files(previous))
+    Ok(size(new)? * 2 < size(previous)?)
 }
 
 /// Lets the administrator copy the file with `scp`. A mounted share may refuse, which does not harm the backup.
-fn inherit_owner(path: &Path) {
+pub fn inherit_owner(path: &Path) {
     if let Some(Ok(parent)) = path.parent().map(fs::metadata) {
         drop(lchown(path, Some(parent.uid()), Some(parent.gid())));
     }
@@ -471,6 +542,7 @@ mod tests {
             shares_var: false,
             max_bytes,
             keep: BTreeSet::new(),
+            retention: None,
         }
     }
 

@@ -67,6 +67,7 @@ pub(super) fn replace(
     journal: &mut Journal,
     name: &str,
     wanted: bool,
+    set: Option<String>,
 ) -> Result {
     if let Some(old) = journal.undo.remove(name) {
         journal.save(&host.root)?;
@@ -83,6 +84,7 @@ pub(super) fn replace(
         let undo = Undo {
             host: peer.host.clone(),
             time: Timestamp::now(),
+            set,
         };
         request(host, &undo, name, Action::Create)?;
         journal.undo.insert(name.to_owned(), undo);
@@ -156,7 +158,7 @@ pub fn serve(host: &Host, volume: &str, action: Action, out: &mut dyn Write) -> 
     let error = prepared.as_ref().err().map(ToString::to_string);
     writeln!(out, "{}", serde_json::to_string(&error)?)?;
     match prepared? {
-        Some(replica) => replica.archive(host, &name, false, out),
+        Some(replica) => replica.archive(host, &name, out),
         None => Ok(()),
     }
 }

@@ -48,8 +48,13 @@ pub fn user<'a>(stage: &'a Stage, name: &'a str) -> Option<&'a Peer> {
     reports(stage, name).find_map(|(peer, volume)| (volume.users > 0).then_some(peer))
 }
 
-/// The host with current data, preferably the primary.
-pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> {
+/// The used bytes of its file system, if that is mounted.
+pub fn used_bytes(stage: &Stage, name: &str) -> Option<u64> {
+    reports(stage, name).find_map(|(_, volume)| Some(volume.mounted.as_ref()?.used))
+}
+
+/// The primary if it has current data, or else all hosts that have.
+fn current_replicas<'a>(stage: &'a Stage, name: &'a str) -> Vec<&'a Peer> {
     let resources = || {
         reports(stage, name).filter_map(|(peer, volume)| Some((peer, volume.resource.as_ref()?)))
     };
@@ -62,8 +67,22 @@ pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> 
             });
         resource.disk == "UpToDate" && !resource.suspended && (resource.primary || connected)
     });
-    match current.max_by_key(|(_, resource)| resource.primary) {
-        Some((peer, _)) => Ok(peer),
+    let (primary, others): (Vec<_>, Vec<_>) = current.partition(|(_, resource)| resource.primary);
+    let best = if primary.is_empty() { others } else { primary };
+    best.into_iter().map(|(peer, _)| peer).collect()
+}
+
+/// A host that can take the snapshots of all of these volumes.
+pub fn common_replica(stage: &Stage, names: &[&str]) -> Option<Peer> {
+    let has_all =
+        |peer: &&Peer| (names.iter()).all(|name| current_replicas(stage, name).contains(peer));
+    stage.reports().map(|(peer, _)| peer).find(has_all).cloned()
+}
+
+/// The host with current data, preferably the primary.
+pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> {
+    match current_replicas(stage, name).pop() {
+        Some(peer) => Ok(peer),
         None => fail!(
             "no host has a current replica of volume {name} (see `hive volumes`){}",
             stage.unreachable()
@@ -71,6 +90,7 @@ pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> 
     }
 }
 
+/// Reads the archive of one volume, with the call that agents of all releases know.
 pub fn archive(host: &Host, stage: &Stage, name: &str, sink: Sink<'_>) -> Result {
     let peer = current_replica(stage, name)?;
     if !copy_until(

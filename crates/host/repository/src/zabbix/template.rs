@@ -51,7 +51,8 @@ const ITEMS: &[(Metric, Option<Trigger>)] = &[
     (metrics::POOL_DATA, high("last(@)>0.9", "Thin pool data on {#HOST} is more than 90% full")),
     (metrics::POOL_METADATA, high("last(@)>0.9", "Thin pool metadata on {#HOST} is more than 90% full")),
     (metrics::VIP_HOLDERS, high("max(@,#2)=0 or min(@,#2)>1", "Virtual IP {#ADDRESS} is not held by exactly one host")),
-    (metrics::BACKUP_AGE, warning("last(@)>36h", "Backup {#BACKUP} is overdue")),
+    (metrics::BACKUP_AGE, None),
+    (metrics::BACKUP_OVERDUE, warning("last(@)=1", "Backup {#BACKUP} is overdue")),
     (metrics::BACKUP_FAILED, high("last(@)=1", "Backup {#BACKUP} failed")),
     (metrics::LOG_ERRORS, warning("last(@)>0", "Service {#SERVICE} logged errors")),
 ];

@@ -11,6 +11,7 @@ mod imports;
 mod logs;
 mod lone_host;
 mod metrics;
+mod mock_lvm;
 mod mock_volumes;
 mod offsite;
 mod restic;
@@ -18,6 +19,7 @@ mod restores;
 mod site;
 mod stage;
 mod task_tools;
+mod volumes;
 mod zabbix;
 
 /// These checks share a stage, because starting one takes longer than most of them.

@@ -38,8 +38,8 @@ tests:
       - {series: 'hive_smart_healthy{job="j", instance="2", host="a"}', values: 1+0x4 0+0x4 1+0x4}
       - {series: 'hive_backup_failed{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_backup_failed{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
-      - {series: 'hive_backup_age_seconds{job="j", instance="1", backup="a"}', values: 129600+0x4 129601+0x4 129600+0x4}
-      - {series: 'hive_backup_age_seconds{job="j", instance="2", backup="a"}', values: 129600+0x4 129601+0x4 129600+0x4}
+      - {series: 'hive_backup_overdue{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_overdue{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_backup_warning{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_backup_warning{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_restore_unfinished{job="j", instance="1", target="a"}', values: 0+0x4 1+0x4 0+0x4}
@@ -124,10 +124,10 @@ tests:
       - {alertname: HiveBackupFailed, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a failed'}}]}
       - {alertname: HiveBackupFailed, eval_time: 13m}
       - {alertname: HiveBackupStale, eval_time: 6m}
-      - {alertname: HiveBackupStale, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a has not succeeded for 36 hours'}}]}
+      - {alertname: HiveBackupStale, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a is overdue'}}]}
       - {alertname: HiveBackupStale, eval_time: 13m}
       - {alertname: HiveBackupDoubtful, eval_time: 6m}
-      - {alertname: HiveBackupDoubtful, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a shrank, or files changed while it ran'}}]}
+      - {alertname: HiveBackupDoubtful, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a has a warning'}}]}
       - {alertname: HiveBackupDoubtful, eval_time: 13m}
       - {alertname: HiveRestoreUnfinished, eval_time: 6m}
       - {alertname: HiveRestoreUnfinished, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, target: a}, exp_annotations: {summary: 'the restore of a is unfinished'}}]}

@@ -39,7 +39,7 @@ const UNDELIVERED: &str = "repository_undelivered";
 #[derive(Debug)]
 pub struct Desired {
     pub(crate) config: Config,
-    policy: Policy,
+    pub(crate) policy: Policy,
     pub(crate) alerts: Option<Settings>,
 }
 
@@ -154,13 +154,7 @@ pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
         }
     }
     config.validate()?;
-    let mut policy = Policy::default();
-    let all = variables
-        .value("hive_backup_volumes")?
-        .map(|value| value == "all");
-    policy.all_volumes = all.filter(|all| *all != config.volumes.is_empty());
-    policy.ignored = setting(&variables, "hive_backup_ignore")?.unwrap_or_default();
-    policy.max_megabytes = setting(&variables, "hive_backup_max_megabytes")?;
+    let policy = super::policy::read(context.stage, &variables, &config)?;
     setting::<Vec<String>>(&variables, "hive_backup_site_exclude")?;
     Ok(Desired {
         config,
@@ -256,6 +250,16 @@ fn send_policy(context: &Context<'_>, remote: &Remote) -> Result<()> {
         return Ok(());
     };
     let needs_new_image = policy.max_megabytes.is_some() || !policy.ignored.is_empty();
+    if policy.schedule.is_some() || policy.retention.is_some() {
+        match remote.capabilities() {
+            Ok(capabilities) if capabilities.schedule => {}
+            Err(error) if !error.is_unsupported() => return Err(error.into()),
+            _ => output::warn(&format!(
+                "hive_backup_schedule and hive_backup_keep have no effect: {}, then `hive setup-hosts`",
+                RequestError::Outdated(remote.host.clone())
+            )),
+        }
+    }
     match remote.call(&Request::ConfigurePolicy(policy)) {
         Err(error) if !error.is_unsupported() => return Err(error.into()),
         Err(error) if needs_new_image => output::warn(&format!(

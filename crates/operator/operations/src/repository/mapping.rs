@@ -10,7 +10,16 @@ use crate::hive_variables::Variables;
 /// Mappings whose values are strings, even if they are written without quotes.
 const STRINGS: [&str; 2] = ["environment", "headers"];
 /// Numbers that may be quoted, as templates often leave them.
-const NUMBERS: [&str; 3] = ["keep_daily", "delay_seconds", "max_image_age_days"];
+const NUMBERS: [&str; 8] = [
+    "keep_daily",
+    "delay_seconds",
+    "max_image_age_days",
+    "last",
+    "hourly",
+    "daily",
+    "weekly",
+    "monthly",
+];
 
 /// Parses the variable `name`, if it is set.
 pub(super) fn read<T>(

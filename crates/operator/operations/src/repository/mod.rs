@@ -4,6 +4,7 @@ pub mod alerts;
 pub mod config;
 pub mod kit;
 mod mapping;
+pub(crate) mod policy;
 pub(crate) mod restic;
 pub mod transfer;
 mod unheeded;

@@ -11,7 +11,8 @@ use crate::yaml::spelling;
 use crate::{Host, Stage};
 
 /// Settings of a whole stage, which are read from its first swarm node.
-const OF_FIRST_NODE: &str = "alerts backup_ignore backup_max_megabytes backup_restic backup_site_exclude \
+const OF_FIRST_NODE: &str = "alerts backup_ignore backup_keep backup_max_megabytes backup_restic backup_schedule \
+    backup_site_exclude backup_volume_archives \
     backup_volumes docker_login_user ext_repositories http_proxy http_proxy_port log_max_megabytes network_attachable \
     nfs_options nfs_server pip_index_url pip_trusted_host proxy registry_backup_cleanup_days_before registry_port \
     syslog_port tls_logging volume_backup_cleanup_days_before zabbix zabbix_backup_cleanup_days_before";

@@ -9,7 +9,7 @@ use super::Finding;
 use crate::hive_variables::Variables;
 use crate::phase_context::Context;
 use crate::repository::config::Desired;
-use crate::repository::restic;
+use crate::repository::{policy, restic};
 
 /// The shortest RSA key that OpenSSH accepts.
 const MIN_RSA_BITS: usize = 1024;
@@ -102,6 +102,9 @@ pub fn repository(
             format!("`repository` of `{}` {cause}", restic::NAME),
             help,
         );
+    }
+    if let Some((message, help)) = policy::space_warning(context.stage, desired, services) {
+        warn(policy::BUDGET, &[], message, help);
     }
     let mirrored = services
         .volumes

@@ -1,0 +1,17 @@
+# Replaces the content of the held volume $1/volume with snapshot $2. $3 is `first` unless an earlier attempt may have
+# changed the data. Standard input has restic's environment, which thus appears in no command line or container.
+set -e
+while IFS= read -r -d '' variable; do export "$variable"; done
+volume=$1/volume
+sync -f "$volume"
+export -f exec_restic
+# restic would retry for 15 minutes.
+if ! timeout 120 bash -c 'exec_restic --no-lock cat config' >/dev/null; then
+    [ "$3" != first ] || release "$volume"
+    echo "the data is unchanged; this host cannot open the restic repository" >&2
+    exit 1
+fi
+find "$volume" -mindepth 1 ! -path "$volume/$hold" -delete
+(exec_restic --no-lock --quiet restore --sparse --target "$1" "$2")
+sync -f "$volume"
+release "$volume"
