@@ -255,11 +255,13 @@ impl Cache {
         Ok(removed)
     }
 
-    /// Removes the outputs of a step that were not used for [`EXPIRY`]. What cannot be removed is left to [`Self::gc`].
-    pub(crate) fn expire(&self, step: &str) {
+    /// Removes the outputs of a step that were last used [`EXPIRY`] before `current`. The system clock is no reference,
+    /// since the file system may have another. What cannot be removed is left to [`Self::gc`].
+    pub(crate) fn expire(&self, step: &str, current: &Path) {
+        let used = |output: &Path| output.join("inputs.json").metadata().ok()?.modified().ok();
+        let age = |output: &Path| used(current)?.duration_since(used(output)?).ok();
         for output in read_dir(&self.root.join("steps").join(step)).unwrap_or_default() {
-            let used = fs::metadata(output.join("inputs.json")).and_then(|file| file.modified());
-            if used.is_ok_and(|used| used.elapsed().is_ok_and(|age| age > EXPIRY))
+            if age(&output) > Some(EXPIRY)
                 && let Ok(scratch) = self.scratch("expired")
             {
                 // After an interruption, no partial output is left under its name.
@@ -526,7 +528,13 @@ mod tests {
     #[test]
     fn only_old_outputs_of_the_named_step_expire() {
         let (_dir, cache) = cache();
-        let steps = [("root", 31), ("root", 29), ("container", 31)];
+        // The file system's clock is 100 days behind.
+        let steps = [
+            ("root", 100),
+            ("root", 131),
+            ("root", 129),
+            ("container", 131),
+        ];
         let outputs = steps.map(|(step, days): (_, u64)| {
             let inputs = Inputs::default().text("age", days.to_string().as_str());
             let output = cache.step(step, &inputs, |_| Ok(())).unwrap();
@@ -535,8 +543,11 @@ mod tests {
             file.set_modified(used).unwrap();
             output
         });
-        cache.expire("root");
-        assert_eq!(outputs.map(|output| output.exists()), [false, true, true]);
+        cache.expire("root", &outputs[0]);
+        assert_eq!(
+            outputs.map(|output| output.exists()),
+            [true, false, true, true]
+        );
         assert_eq!(fs::read_dir(cache.root().join("tmp")).unwrap().count(), 0);
     }
 

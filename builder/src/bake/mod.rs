@@ -192,7 +192,7 @@ impl Bake<'_> {
         self.progress.begin(name, "");
         self.rebuilt.push(name);
         let done = self.cache.step(name, inputs, |out| make(self, out))?;
-        self.cache.expire(name);
+        self.cache.expire(name, &done);
         self.progress.end(name);
         Ok(done)
     }
