@@ -57,6 +57,7 @@ fn signal_during_freeze(host: &Host<'_>, signal: &str) {
         rm -f /run/frozen; mount -t tmpfs none /usr/local/sbin; cp /var/tmp/lvcreate /usr/local/sbin
         systemd-run --collect hived repository backup -l volume:data
         timeout 300 sh -c "until [ -e /run/frozen ]; do sleep 0.2; done" || exit
+        grep batch.slice/hive-backup-run /proc/$(pgrep -f "^[a-z/]*hived repository backup")/cgroup || exit
         size() {{ cat {VOLUMES}/*/data/records | wc -c; }}
         before=$(size); sleep 1; [ $(size) = $before ] || exit
         systemctl kill --signal {signal} hive-agent; umount --lazy /usr/local/sbin

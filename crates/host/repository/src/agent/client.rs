@@ -42,10 +42,15 @@ pub(super) fn call<T: DeserializeOwned>(
     tls::caller(host, &stream.conn, peer.address)?;
     stream.write_all((serde_json::to_string(call)? + "\n").as_bytes())?;
     let (mut stream, mut line) = (BufReader::new(stream), String::new());
-    stream
+    match stream
         .by_ref()
         .take(MAX_RESPONSE_BYTES)
-        .read_line(&mut line)?;
+        .read_line(&mut line)
+    {
+        Err(error) if error.kind() != std::io::ErrorKind::UnexpectedEof => return Err(error.into()),
+        Ok(0) | Err(_) => fail!("the agent closed the connection without a response"),
+        Ok(_) => {}
+    }
     Ok((serde_json::from_str(&line)?, stream))
 }
 

@@ -23,6 +23,7 @@ const VERSION: &str = concat!(
 );
 
 pub fn run(host: &Host, targets: &[String]) -> Result {
+    super::scope::join_batch(&host.root).unwrap_or_else(log);
     run_with(host, targets, false)
 }
 

@@ -1,6 +1,7 @@
 //! Backups of services, mirrored volumes and the repository host's own data.
 
 pub(crate) mod apply;
+mod archive;
 mod budget;
 pub(crate) mod coverage;
 mod create;

@@ -177,7 +177,7 @@ fn shrinkage(store: &Store, members: &[Member<'_>]) -> Result<Option<String>> {
             continue;
         };
         let compressed = |snapshot: &Snapshot| snapshot.stored.min(snapshot.bytes);
-        let archived = || store::content_size(&store.path(previous)?);
+        let archived = || super::archive::content_size(&store.path(previous)?);
         let (before, after) = match (store.snapshot(previous), &member.content) {
             (Ok(Some(old)), Content::Snapshot(new)) => (old.bytes, new.bytes),
             (Ok(Some(old)), Content::Archive(new)) => (compressed(&old), new.content_size()?),

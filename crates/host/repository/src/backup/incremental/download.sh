@@ -12,6 +12,7 @@ if ! timeout 120 bash -c 'exec_restic --no-lock cat config' >/dev/null; then
     exit 1
 fi
 find "$volume" -mindepth 1 ! -path "$volume/$hold" -delete
-(exec_restic --no-lock --quiet restore --sparse --target "$1" "$2")
+# Each connection takes memory, and two are as many as restic uses for a local repository.
+(exec_restic ${HIVE_GATEWAY:+--option=rest.connections=2} --no-lock --quiet restore --sparse --target "$1" "$2")
 sync -f "$volume"
 release "$volume"

@@ -234,8 +234,12 @@ impl<'a> Repository<'a> {
 
     /// Fails unless the snapshot's data is intact. Checksums are several times faster than `check --read-data`.
     pub fn verify(&self, id: &str) -> Result {
-        let corrupt = self.corrupt_packs()?;
-        if corrupt.is_empty() && self.passes(&[])? {
+        let mut passes = Ok(false);
+        let corrupt = std::thread::scope(|scope| {
+            scope.spawn(|| passes = self.passes(&[]));
+            self.corrupt_packs()
+        })?;
+        if corrupt.is_empty() && passes? {
             return Ok(());
         }
         self.repair(&corrupt)?;
