@@ -12,6 +12,7 @@ mod dist;
 mod docs;
 mod emulator;
 mod engine;
+mod layers;
 #[path = "../../builder/node_build.rs"]
 mod node_build;
 mod outcome;

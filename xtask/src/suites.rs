@@ -175,9 +175,9 @@ pub const SUITES: &[Suite] = &[
         all("cli integration").only("inputs::differential::"),
     ])
         .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
-            "crates/operator/operations/src/access/credentials.rs"]),
+            "crates/operator/operations/src/site/credentials.rs"]),
     suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")])
-        .covers(&["crates/host/layers", "appliance/src/boot/layers.rs", "crates/operator/operations/src/hosts/setup",
+        .covers(&["crates/host/layers", "appliance/src/boot/layers.rs", "crates/operator/operations/src/workflow/setup",
             "tests/tests/addons"]),
     suite("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")])
         .covers(&["examples/gslb", "tests/tests/gslb"]),
@@ -256,13 +256,13 @@ pub const SUITES: &[Suite] = &[
         all("tests rollout").only("team::"),
     ])
         .covers(&["crates/host/access", "crates/operator/seeds", "crates/operator/ssh",
-            "crates/operator/operations/src/access", "cli/src/policy.rs", "appliance/tests/access/team"]),
+            "crates/operator/operations/src/access", "crates/operator/operations/src/swarm", "cli/src/policy.rs", "appliance/tests/access/team"]),
     suite("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
         all("appliance access").only("retire::"),
         all("appliance three_engines").only("recovery::"),
         all("tests rollout").only("recovery::").cluster(),
     ])
-        .covers(&["crates/operator/operations/src/hosts/retire.rs", "crates/host/membership", "crates/operator/storage",
+        .covers(&["crates/operator/operations/src/workflow/retire.rs", "crates/host/membership", "crates/operator/storage",
             "appliance/tests/recovery", "appliance/tests/access/retire.rs"]),
     suite("sets", "daemons in namespaces, then three VMs: services with several or shared volumes start and fail over", &[
         all("appliance follow_engines").only("sets::"),
@@ -284,7 +284,7 @@ pub const SUITES: &[Suite] = &[
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance access").only("usage::"),
     ])
-        .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/hosts/site_status",
+        .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/site_status",
             "appliance/tests/access/usage.rs"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance access").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),

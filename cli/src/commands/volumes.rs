@@ -15,7 +15,7 @@ use hive_operations::cluster::{Cluster, session};
 use hive_operations::deployment::connected::Connected;
 use hive_operations::mirrored::reports::Asker;
 use hive_operations::mirrored::there;
-use hive_operations::repository::transfer::{Export, Import};
+use hive_operations::storage::transfer::{Export, Import};
 use hive_site::Stage;
 
 /// Arguments.

@@ -1,36 +1,43 @@
-//! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phase_context::Context`] to:
+//! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phase_context::Context`] to an
+//! operation. Each layer uses only those above it in this table, which `cargo xtask check` reads and enforces.
 //!
-//! | module | subject |
+//! | layer | subject |
 //! |---|---|
-//! | [`invocation`] | options, variables, prompts and progress |
-//! | [`site`] | reads and validates the inventory and its secrets |
-//! | [`workflow`] | plans changes and runs each [`Phase`] |
-//! | [`provisioning`] | builds the host image and creates machines |
-//! | [`hosts`] | sets up, queries, upgrades and retires hosts |
-//! | [`access`] | keys and logins |
+//! | [`invocation`] | options, variables and progress |
+//! | [`site`] | reads the inventory and its secrets |
+//! | [`swarm`] | the connection to the swarm, the stage lock and the history |
+//! | [`repository`] | backups, logs and alerts |
+//! | [`baking`] | builds the host image |
 //! | [`workloads`] | container images, services and stacks |
+//! | [`site_status`] | queries hosts and services |
+//! | [`provisioning`] | creates machines and their media |
 //! | [`storage`] | volumes |
-//! | [`repository`] | backups, logs and monitoring |
+//! | [`hosts`] | applies roles to hosts, and upgrades them |
+//! | [`access`] | keys, seeds and operators |
+//! | [`workflow`] | checks the site, plans changes and runs each [`Phase`] |
 
 pub mod access;
+pub mod baking;
 pub mod hosts;
 pub mod invocation;
 pub mod provisioning;
 pub mod repository;
 pub mod site;
+pub mod site_status;
 pub mod storage;
+pub mod swarm;
 #[cfg(test)]
 mod test_stages;
 pub mod workflow;
 pub mod workloads;
 
-pub use workflow::phase::Phase;
+pub use invocation::phase::Phase;
 
-// The paths of release 0.2.0. New modules are not added here.
+// Released paths, for other crates only. New modules are not added here.
 pub use access::{credentials, keys};
-pub use hosts::{retire, setup, site_status, upgrade};
+pub use hosts::{retire, setup, upgrade};
 pub use invocation::{args, confirmation, moment, names, phase_options, progress, variables};
-pub use provisioning::{baking, cloud, exports, infrastructure, install_media, machines, zones};
+pub use provisioning::{cloud, exports, infrastructure, install_media, machines, zones};
 pub use repository::zabbix;
 pub use site::{
     check, dry_run, hive_variables, hive_wide, outside, proxy, random, secrets, service_names,

@@ -6,38 +6,21 @@ use hive_access::history::{Entry, Outcome};
 use hive_access::lock::Holder;
 use hive_access::operators::Role;
 
-use super::claim::{self, Claim};
-use super::manager::Manager;
-use super::stage_lock::{Acquired, Keeper};
 use super::team::Team;
-use super::{checkout, numbers};
-use crate::args::Global;
-use crate::desired::{self, Purpose};
-use crate::dry_run::Network;
 use crate::error::{CommandError, Interrupted, Result};
-use crate::phase_context::Context;
-use crate::site_folder::SiteFolder;
-use crate::{Phase, output, phases, ssh_files};
-
-/// What a command does to the stage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Effect {
-    /// Nothing, or a recovery, which must work without the lock.
-    Unlocked,
-    /// It compares the site with the stage.
-    Preview,
-    /// It stops machines, and perhaps the swarm that has the lock, so it only waits for the lock.
-    Shutdown,
-    /// It changes the stage.
-    Change,
-    /// It changes the stage, and asks for the lock itself once its input is valid.
-    DeferredChange,
-    /// It makes the stage follow the site, so an outdated checkout would undo changes.
-    Apply,
-    /// It replaces data, and must work without the lock, but is recorded in the history.
-    Recovery,
-}
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::site::phase_context;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
+use crate::swarm::claim::{self, Claim};
+use crate::swarm::manager::Manager;
+use crate::swarm::policy::local_user;
+pub use crate::swarm::policy::{Effect, Options};
+use crate::swarm::stage_lock::{Acquired, Keeper};
+use crate::swarm::{checkout, numbers};
+use crate::workloads::desired::{self, Purpose};
+use crate::{Phase, output, ssh_files};
 
 /// What a command needs on a stage with `operators`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,27 +36,6 @@ pub enum Need {
     Keys,
 }
 
-/// The options of a [`Guard`].
-#[derive(Debug, Clone, clap::Args)]
-#[command(next_help_heading = "Global options")]
-pub struct Options {
-    /// Wait this long for another command that is changing the stage
-    #[arg(
-        long,
-        env = "HIVE_LOCK_TIMEOUT",
-        value_name = "SECONDS",
-        default_value_t = 600,
-        global = true
-    )]
-    pub lock_timeout: u64,
-    /// Change the stage even if the checkout lacks what was applied last
-    #[arg(long, global = true)]
-    pub(super) allow_stale_checkout: bool,
-    /// Take the stage lock from the command that has it, which then stops
-    #[arg(long, global = true)]
-    pub(super) break_lock: bool,
-}
-
 /// One run of a subcommand.
 pub struct Guard<'a> {
     /// The global options.
@@ -87,7 +49,7 @@ pub struct Guard<'a> {
     /// What it needs.
     pub need: Need,
     /// Its `-C`, `-D` and `-l`, if it is a phase.
-    pub phase_options: phases::Options,
+    pub phase_options: phase_context::Options,
 }
 
 impl Guard<'_> {
@@ -161,7 +123,7 @@ impl Guard<'_> {
         let mut claim = claim::locked(&claim);
         // A command that has lost the lock may have overwritten the work of the next holder.
         let result = result.and_then(|code| claim.renew().map(|_| code));
-        let entry = claim.entry(outcome(&result), super::history::take_notes());
+        let entry = claim.entry(outcome(&result));
         if self.effect == Effect::Apply && claim.is_complete && !entry.changes.is_empty() {
             // Confirms the numbers that were deployed. After an error, the next command does.
             drop(numbers::adopt(&context, &mut claim.manager, false));
@@ -216,7 +178,7 @@ fn recorded(claim: Claim, work: impl FnOnce() -> Result<ExitCode>) -> Result<Exi
     let claim = claim.share();
     let result = work();
     let mut claim = claim::locked(&claim);
-    let entry = claim.entry(outcome(&result), super::history::take_notes());
+    let entry = claim.entry(outcome(&result));
     if !entry.changes.is_empty()
         && let Err(error) = claim.append(&entry)
     {
@@ -238,14 +200,4 @@ fn outcome(result: &Result<ExitCode>) -> Outcome {
         Err(error) if error.downcast_ref::<Interrupted>().is_some() => Outcome::Unfinished,
         _ => Outcome::Failed,
     }
-}
-
-/// `USER@MACHINE`.
-pub(super) fn local_user() -> String {
-    let user = std::env::var("USER")
-        .unwrap_or_else(|_| format!("uid {}", rustix::process::getuid().as_raw()));
-    format!(
-        "{user}@{}",
-        rustix::system::uname().nodename().to_string_lossy()
-    )
 }

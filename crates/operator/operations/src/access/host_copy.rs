@@ -15,8 +15,9 @@ use hive_upgrade::client::in_parallel;
 
 use super::team;
 use crate::error::Result;
-use crate::phase_context::Context;
-use crate::{output, ssh_files, upgrade};
+use crate::hosts::upgrade;
+use crate::site::phase_context::Context;
+use crate::{output, ssh_files};
 
 const FILE: &str = "/var/lib/hive/shared-state.json";
 

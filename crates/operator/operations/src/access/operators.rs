@@ -10,10 +10,14 @@ use hive_seeds::rotation::{self, Key, key_data};
 use hive_site::Host;
 use hive_upgrade::client::in_parallel;
 
-use super::{claim, history, team};
+use super::delivery;
+use super::team;
+use crate::access::keys;
 use crate::error::{CommandError, Result, Usage};
-use crate::phase_context::Context;
-use crate::{keys, known_swarm, output, repository, setup, ssh_files, upgrade};
+use crate::hosts::upgrade;
+use crate::site::phase_context::Context;
+use crate::swarm::{claim, history};
+use crate::{known_swarm, output, repository, ssh_files};
 
 /// What a former administrator may know, and hive cannot replace.
 const NOT_ROTATED: &str = "\
@@ -94,7 +98,7 @@ pub fn sync_with(context: &Context<'_>, options: &Options) -> Result<()> {
         Roster::declare_unshared(private)?;
     }
     let roster = Roster::load(private)?.unwrap_or_default();
-    let (reached, missed) = setup::deliver_seeds(context)?;
+    let (reached, missed) = delivery::deliver_seeds(context)?;
     if reached.is_empty() && known_swarm::load(private)?.is_some() {
         let error = anyhow!("no host was updated, so nobody has gained or lost access yet");
         return Err(CommandError::from(error)

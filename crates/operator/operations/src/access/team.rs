@@ -15,14 +15,14 @@ use hive_site::Stage;
 use serde_json::Value;
 
 use super::guard::Need;
-use crate::args::Global;
 use crate::context_folder::write;
-use crate::dry_run::Network;
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
-use crate::site_folder::{self, SiteFolder};
-use crate::variables::GLOBAL;
-use crate::variables::store::Store;
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::invocation::variables::GLOBAL;
+use crate::invocation::variables::store::Store;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::{self, SiteFolder};
 use crate::{Phase, known_swarm, output, ssh_files};
 
 /// In the stage directory: the values of [`VARIABLES`], so that they are shared like a file.

@@ -1,6 +1,9 @@
-//! Sets up, queries, upgrades and retires running hosts.
+//! Applies roles to running hosts, and upgrades them.
 
-pub mod retire;
-pub mod setup;
-pub mod site_status;
+pub mod roles;
 pub mod upgrade;
+
+// Released paths, for other crates only.
+pub use crate::site_status;
+pub use crate::workflow::retire;
+pub use crate::workflow::setup;

@@ -53,7 +53,7 @@ pub struct Global {
     /// Cache directory for packages and build steps [default: ~/.cache/hive]
     #[arg(long, env = "HIVE_CACHE", value_name = "DIR", global = true)]
     pub cache: Option<PathBuf>,
-    /// The subnets that [`crate::zones`] chose for a stage that does not exist yet.
+    /// The subnets that [`crate::workflow::zones`] chose for a stage that does not exist yet.
     #[arg(skip)]
     pub default_subnets: Vec<Subnet>,
 }

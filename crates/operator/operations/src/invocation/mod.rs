@@ -1,9 +1,13 @@
-//! The command line and the terminal: options, variables, prompts and progress.
+//! The command line and the terminal: options, variables and progress.
 
 pub mod args;
-pub mod confirmation;
+pub mod dry_run;
 pub mod moment;
-pub mod names;
-pub mod phase_options;
+pub mod phase;
 pub mod progress;
 pub mod variables;
+
+// Released paths, for other crates only.
+pub use crate::site::names;
+pub use crate::site::phase_options;
+pub use crate::swarm::confirmation;

@@ -5,17 +5,17 @@ use hive_providers::cloud::{Cloud, Environment, Spec, forget_account, is_recorde
 use hive_site::service::model::Port;
 use hive_site::{Provider, Stage};
 
-use crate::args::Global;
 use crate::baking;
-use crate::desired;
-use crate::dry_run::Network;
 use crate::error::{CommandError, Result, Usage};
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::invocation::progress::Reporter;
 use crate::output;
-use crate::outside;
-use crate::phase_context::Context;
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
 use crate::site_status::HostStatus;
+use crate::workloads::desired;
 
 /// Runs `work` on the stage's cloud. `bake` is called if an image is needed and there is none.
 pub fn with<T>(

@@ -14,9 +14,10 @@ use hive_site::{Host, Provider, Stage};
 use serde::Serialize;
 
 use crate::error::{Result, Usage};
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
-use crate::{cloud, output};
+use crate::invocation::progress::Reporter;
+use crate::output;
+use crate::provisioning::cloud;
+use crate::site::site_folder::SiteFolder;
 
 /// A format to export to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

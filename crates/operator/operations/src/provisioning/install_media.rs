@@ -14,13 +14,14 @@ use hive_builder::media::{self, Media, MediaFormat, MediaRequest};
 use hive_inventory::image::KernelFlavour;
 use hive_site::{Host, Stage};
 
-use crate::args::Global;
 use crate::context_folder::make_folder;
 use crate::error::{CommandError, Result};
-use crate::progress::Reporter;
+use crate::invocation::args::Global;
+use crate::invocation::progress::Reporter;
 use crate::seeds::{Machines, Seeder, logins};
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, site_keys};
+use crate::site::site_folder::SiteFolder;
+use crate::swarm::confirmation;
+use crate::{output, site_keys};
 
 const NO_USB: &str = "the cloud kernel has no drivers for USB or physical servers; set `kernel: generic` under `image:` in inventory/hive.yml";
 

@@ -1,10 +1,12 @@
-//! Builds the host image and creates machines.
+//! Creates machines and their media.
 
 pub mod audit;
-pub mod baking;
 pub mod cloud;
 pub mod exports;
 pub mod infrastructure;
 pub mod install_media;
 pub mod machines;
-pub mod zones;
+
+// Released paths, for other crates only.
+pub use crate::baking;
+pub use crate::workflow::zones;

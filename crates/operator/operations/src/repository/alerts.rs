@@ -7,9 +7,10 @@ use hive_site::{Host, Stage};
 
 use super::{RequestError, call_each};
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::{context_folder, output, outside};
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::{context_folder, output};
 
 /// In the context directory; exists once hosts have settings, so that removing the variable reaches them.
 /// It holds their digest once all hosts have accepted them.

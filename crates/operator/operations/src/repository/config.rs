@@ -17,12 +17,13 @@ use serde::de::DeserializeOwned;
 use super::restic::NAME as RESTIC;
 use super::unheeded::unheeded;
 use super::{Remote, RequestError, alerts, call_each, own_repository};
-use crate::dry_run::Network;
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::site_folder::SiteFolder;
-use crate::{context_folder, output, outside};
+use crate::invocation::dry_run::Network;
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
+use crate::{context_folder, output};
 
 /// The configuration of the last deployment. Absent while a stage has only used the defaults.
 const DEPLOYED: &str = "repository.json";
@@ -47,7 +48,7 @@ pub struct Desired {
 pub fn image(folder: &SiteFolder, stage: &Stage) -> Result<ImageSettings> {
     let variables = match stage.name == folder.variables.stage() {
         true => folder.variables.clone(),
-        false => crate::variables::Variables::load(&folder.root, stage.name)?,
+        false => crate::invocation::variables::Variables::load(&folder.root, stage.name)?,
     };
     let evaluation = outside::evaluation(&folder.site, &variables)?;
     let hosts = stage.hosts();

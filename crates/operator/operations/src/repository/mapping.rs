@@ -5,7 +5,7 @@ use hive_site::redact;
 use serde_json::Value;
 
 use crate::error::Result;
-use crate::hive_variables::Variables;
+use crate::site::hive_variables::Variables;
 
 /// Mappings whose values are strings, even if they are written without quotes.
 const STRINGS: [&str; 2] = ["environment", "headers"];

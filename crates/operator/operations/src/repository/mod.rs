@@ -6,9 +6,10 @@ pub mod kit;
 mod mapping;
 pub(crate) mod policy;
 pub(crate) mod restic;
-pub mod transfer;
 mod unheeded;
-pub mod zabbix;
+
+// Released paths, for other crates only.
+pub use crate::workloads::zabbix;
 
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::PathBuf;
@@ -22,11 +23,11 @@ use hive_site::{Host, Stage};
 use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
 
-use crate::args::Global;
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
-use crate::site_folder::SiteFolder;
+use crate::invocation::args::Global;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
 use crate::{output, remote, ssh_files};
 
 const CONNECT_TIMEOUT: u64 = 20;

@@ -9,7 +9,7 @@ use hive_site::service::model::{Services, VolumeKind};
 use super::config::{Desired, setting};
 use super::{mapping, own_repository};
 use crate::error::Result;
-use crate::hive_variables::Variables;
+use crate::site::hive_variables::Variables;
 
 pub const BUDGET: &str = "hive_backup_max_megabytes";
 const SCHEDULE: &str = "hive_backup_schedule";

@@ -4,7 +4,7 @@ use hive_repository::config::Restic;
 
 use super::mapping;
 use crate::error::Result;
-use crate::hive_variables::Variables;
+use crate::site::hive_variables::Variables;
 
 /// The variable's name.
 pub const NAME: &str = "hive_backup_restic";

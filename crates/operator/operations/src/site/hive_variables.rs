@@ -4,7 +4,7 @@ use hive_site::{Diagnostic, Diagnostics, Evaluation, Excerpt, Location, Severity
 use serde_json::Value;
 
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 
 /// Variables of the first hive.
 pub struct Variables<'e> {

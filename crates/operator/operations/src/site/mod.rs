@@ -1,10 +1,12 @@
-//! Reads and validates the site directory: inventory, variables and secrets.
+//! Reads the site directory: inventory, variables and secrets.
 
-pub mod check;
-pub mod dry_run;
+pub mod credentials;
 pub mod hive_variables;
-pub mod hive_wide;
+pub mod names;
 pub mod outside;
+pub mod pending;
+pub mod phase_context;
+pub mod phase_options;
 pub mod proxy;
 pub mod random;
 pub mod secrets;
@@ -12,3 +14,8 @@ pub mod service_names;
 pub mod site_folder;
 pub(crate) mod unread;
 pub mod vault;
+
+// Released paths, for other crates only.
+pub use crate::invocation::dry_run;
+pub use crate::workflow::check;
+pub use crate::workloads::hive_wide;

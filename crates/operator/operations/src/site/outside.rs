@@ -7,7 +7,7 @@ use hive_site::service::Kept;
 use hive_site::{Evaluation, Injected, OnDisk, Outside, Site};
 
 use crate::error::Result;
-use crate::variables::Variables;
+use crate::invocation::variables::Variables;
 
 /// What reading the inventory may use, for the stage that the command works on.
 ///

@@ -9,9 +9,10 @@ use hive_site::Evaluation;
 use serde_json::Value;
 
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::{outside, service_names, ssh_files};
+use crate::site::hive_variables::Variables;
+use crate::site::phase_context::Context;
+use crate::site::{outside, service_names};
+use crate::ssh_files;
 
 /// The stage's proxy, if it has one.
 pub fn of(context: &Context<'_>, evaluation: &Evaluation) -> Result<Option<Proxy>> {

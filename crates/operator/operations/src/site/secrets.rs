@@ -10,8 +10,8 @@ use hive_site::StageName;
 use serde::Serialize;
 
 use crate::error::{CommandError, Result, Usage};
-use crate::phase_context::Context;
-use crate::vault::{SUPPLIED, Vault, stored_names};
+use crate::site::phase_context::Context;
+use crate::site::vault::{SUPPLIED, Vault, stored_names};
 
 /// The swarm's limit, in bytes.
 const MAX_SIZE: u64 = 500 * 1024 - 1;

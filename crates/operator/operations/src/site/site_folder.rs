@@ -9,17 +9,18 @@ use hive_providers::cloud::recorded_subnets;
 use hive_runner::copy::Settings;
 use hive_site::{InMemory, Outside, Site, SourceFile, Stage, StageName, Warning};
 
-use crate::args::Global;
 use crate::context_folder::ContextFolder;
-use crate::dry_run::Network;
 use crate::error::{CommandError, Result, Usage};
-use crate::variables::{Given, Variables, store};
-use crate::{output, outside};
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::invocation::variables::{Given, Variables, store};
+use crate::output;
+use crate::site::outside;
 
 /// The folder with the definitions, inside the site folder.
-pub(super) const INVENTORY: &str = "inventory";
+pub(crate) const INVENTORY: &str = "inventory";
 /// Folders below it that are read to the bottom: files about groups and about hosts.
-pub(super) const VARIABLES: [&str; 2] = ["group_vars", "host_vars"];
+pub(crate) const VARIABLES: [&str; 2] = ["group_vars", "host_vars"];
 
 /// The size limit of a file in the inventory.
 const MAX_FILE_BYTES: u64 = 128 << 20;
@@ -70,7 +71,7 @@ impl SiteFolder {
         Ok(Self::read(global, variables, outside)?.0)
     }
 
-    /// The same for a [dry run](crate::dry_run). Warnings are returned instead of printed.
+    /// The same for a [dry run](crate::invocation::dry_run). Warnings are returned instead of printed.
     ///
     /// # Errors
     /// As [`Self::open`].

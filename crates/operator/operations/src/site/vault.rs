@@ -17,7 +17,7 @@ use ring::hmac;
 
 use crate::context_folder::{ContextFolder, write};
 use crate::error::{CommandError, Result};
-use crate::random;
+use crate::site::random;
 
 const KEY: &str = "secrets.key";
 /// Exists during a rotation, when a file may be encrypted with either key.

@@ -1,4 +1,5 @@
 //! Volumes.
 
 pub mod mirrored;
+pub mod transfer;
 pub mod volumes;

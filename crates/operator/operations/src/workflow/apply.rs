@@ -6,18 +6,23 @@ use std::fs::File;
 use anyhow::{Context as _, anyhow};
 
 use crate::Phase;
-use crate::args::Global;
-use crate::deployment::waiting::Waiting;
-use crate::deployment::{missing_images, networks, services};
-use crate::desired::{self, Purpose};
 use crate::error::{CommandError, Interrupted, Result};
-use crate::pending::Pending;
-use crate::phase_context::{Context, Options};
-use crate::phase_inputs::Inputs;
-use crate::plan::{Action, Kind, Plan};
-use crate::sequence::initialize_started;
-use crate::site_folder::SiteFolder;
-use crate::{baking, infrastructure, output, phases, repository, roles, setup, upgrade, volumes};
+use crate::hosts::upgrade;
+use crate::invocation::args::Global;
+use crate::provisioning::infrastructure;
+use crate::site::pending::Pending;
+use crate::site::phase_context::{Context, Options};
+use crate::site::site_folder::SiteFolder;
+use crate::storage::volumes;
+use crate::workflow::phase_inputs::Inputs;
+use crate::workflow::plan::{Action, Kind, Plan};
+use crate::workflow::sequence::initialize_started;
+use crate::workflow::{phases, setup};
+use crate::workloads::deployment::waiting::Waiting;
+use crate::workloads::deployment::{missing_images, networks, services};
+use crate::workloads::desired::{self, Purpose};
+use crate::workloads::roles;
+use crate::{baking, output, repository};
 
 /// One run of `hive apply`.
 pub struct Apply<'a> {
@@ -58,7 +63,7 @@ impl Apply<'_> {
         let mut _lock = None;
         if plan.changes.iter().any(|change| is_applied(change.kind)) {
             confirm()?;
-            crate::access::claim::before_change()?;
+            crate::swarm::claim::before_change()?;
             let lock = File::create(private.made()?.path("apply.lock"))?;
             lock.try_lock()
                 .context("another `hive apply` is running for this stage")?;
@@ -151,7 +156,7 @@ impl Apply<'_> {
             Options::default(),
         )?;
         if needs(&[Kind::Volume]) {
-            crate::mirrored::sets::finish(&context)?;
+            crate::storage::mirrored::sets::finish(&context)?;
         }
         if needs(&[Kind::ServiceImage]) {
             let errors = missing_images::pull(&context)?;
@@ -200,7 +205,7 @@ impl Apply<'_> {
         }
         if self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
             upgrade::image::install_everywhere(self.global)?;
-            crate::access::history::note("host image upgraded".into());
+            crate::swarm::history::note("host image upgraded".into());
             // The new image may support settings that the old one ignored.
             set_up()?;
             sets_up = true;

@@ -1,10 +1,16 @@
-//! Plans changes and runs the phases that apply them.
+//! Checks the site, plans changes and runs the phases that apply them.
 
 pub mod apply;
-pub mod pending;
-pub mod phase;
-pub mod phase_context;
+pub mod check;
 pub mod phase_inputs;
 pub mod phases;
 pub mod plan;
+pub mod retire;
 pub mod sequence;
+pub mod setup;
+pub mod zones;
+
+// Released paths, for other crates only.
+pub use crate::invocation::phase;
+pub use crate::site::pending;
+pub use crate::site::phase_context;

@@ -16,16 +16,18 @@ use hive_site::service::model::{Material, Services};
 use ring::digest::{SHA256, digest};
 
 use crate::Phase;
-use crate::args::Global;
 use crate::context_folder::{self, ContextFolder};
-use crate::desired::{self, Purpose};
-use crate::dry_run::Network;
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::{Context, Options};
-use crate::site_folder::SiteFolder;
-use crate::vault::SUPPLIED;
-use crate::{images, outside, repository, roles, secrets};
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::repository;
+use crate::site::hive_variables::Variables;
+use crate::site::phase_context::{Context, Options};
+use crate::site::site_folder::SiteFolder;
+use crate::site::vault::SUPPLIED;
+use crate::site::{outside, secrets};
+use crate::workloads::desired::{self, Purpose};
+use crate::workloads::{images, roles};
 
 const FILE: &str = "phase-inputs.json";
 /// A larger file is identified by its size and modification time.
@@ -134,7 +136,7 @@ impl Inputs {
         let revisions = stage
             .hosts()
             .iter()
-            .map(|host| Ok(roles::hosts::settings(context, host)?.revision()));
+            .map(|host| Ok(crate::hosts::roles::settings(context, host)?.revision()));
         let revisions = revisions.collect::<Result<Vec<_>>>()?;
         self.add(
             "proxy or Docker API settings",

@@ -4,12 +4,12 @@
 use std::process::ExitCode;
 
 use crate::Phase;
-use crate::args::Global;
 use crate::error::Result;
-pub use crate::phase_context::{Context, Options, not_here};
-use crate::phase_inputs::Inputs;
-use crate::site_folder::SiteFolder;
-use crate::variables::value::without_password;
+use crate::invocation::args::Global;
+use crate::invocation::variables::value::without_password;
+pub use crate::site::phase_context::{Context, Options, not_here};
+use crate::site::site_folder::SiteFolder;
+use crate::workflow::phase_inputs::Inputs;
 use crate::{calendar, output};
 
 /// The position of a phase in [`Phase::ALL`].
@@ -47,9 +47,9 @@ pub fn run_in(
     let context = Context::for_phase(global, folder, name, options)?;
     // An earlier phase may have created or started the swarm.
     if name as usize > Phase::SetupHosts as usize {
-        crate::access::claim::complete(&context)?;
+        crate::swarm::claim::complete(&context)?;
     } else {
-        crate::access::claim::require_not_lost()?;
+        crate::swarm::claim::require_not_lost()?;
     }
     output::say(&format!(
         "=== PHASE {name} START at {} ===",
@@ -70,7 +70,7 @@ pub fn run_in(
         ));
         return Err(error);
     }
-    crate::access::history::note(format!("phase {name} completed"));
+    crate::swarm::history::note(format!("phase {name} completed"));
     if context.options.is_whole() {
         context
             .variables

@@ -1,14 +1,18 @@
 //! Runs the phases in order, for `hive all`.
 
 use crate::Phase;
-use crate::args::Global;
-use crate::deployment::waiting::NotStarted;
-use crate::deployment::{networks, services};
 use crate::error::{CommandError, Interrupted, Result};
-use crate::phase_inputs::Inputs;
-use crate::phases::{Context, Options, go_on, index, run_in};
-use crate::site_folder::SiteFolder;
-use crate::{check, infrastructure, output, roles, setup, volumes};
+use crate::invocation::args::Global;
+use crate::output;
+use crate::provisioning::infrastructure;
+use crate::site::site_folder::SiteFolder;
+use crate::storage::volumes;
+use crate::workflow::phase_inputs::Inputs;
+use crate::workflow::phases::{Context, Options, go_on, index, run_in};
+use crate::workflow::{check, setup};
+use crate::workloads::deployment::waiting::NotStarted;
+use crate::workloads::deployment::{networks, services};
+use crate::workloads::roles;
 
 /// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
 pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64) -> Result<()> {

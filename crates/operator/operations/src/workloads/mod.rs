@@ -1,11 +1,16 @@
 //! Container images, services and stacks.
 
-pub mod cluster;
 pub mod deployment;
 pub mod desired;
+pub mod hive_wide;
 pub mod https;
 pub mod images;
 pub mod jobs;
 pub mod rebalance;
+pub mod release;
 pub mod roles;
 pub mod stack;
+pub mod zabbix;
+
+// Released paths, for other crates only.
+pub use crate::swarm::cluster;

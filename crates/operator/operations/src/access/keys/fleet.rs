@@ -12,9 +12,9 @@ use hive_upgrade::changes;
 use hive_upgrade::client::{Remote, in_parallel};
 
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
+use crate::hosts::upgrade;
 use crate::seeds::Seeder;
-use crate::upgrade;
+use crate::site::phase_context::Context;
 
 const POLL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::swarm::{DRBD_SECRET, JOIN_TOKENS};
 use crate::admin_key::AdminKey;
 use crate::error::Result;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
+use crate::site::vault::NEXT_KEY;
 use crate::site_keys;
-use crate::vault::NEXT_KEY;
 
 /// A key.
 #[derive(Serialize)]

@@ -14,13 +14,15 @@ use hive_seeds::roster::Roster;
 use hive_seeds::rotation::{self, Key, Rotation};
 use hive_site::{Host, Provider};
 
-use super::{claim, host_copy, operators, team};
+use super::{host_copy, operators, team};
 use crate::context_folder::make_folder;
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
+use crate::output;
+use crate::provisioning::machines;
 use crate::repository::kit;
-use crate::vault::Vault;
-use crate::{machines, output};
+use crate::site::phase_context::Context;
+use crate::site::vault::Vault;
+use crate::swarm::claim;
 use fleet::Fleet;
 pub use listing::list;
 

@@ -10,8 +10,9 @@ use super::fleet::Fleet;
 use super::{Request, swarm};
 use crate::context_folder::{ContextFolder, write};
 use crate::error::Result;
-use crate::phase_context::Context;
-use crate::{output, upgrade};
+use crate::hosts::upgrade;
+use crate::output;
+use crate::site::phase_context::Context;
 
 /// In a host's directory: the machine that has the host's keys.
 const MACHINE_ID: &str = "machine_id";

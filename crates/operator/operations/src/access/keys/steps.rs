@@ -7,11 +7,12 @@ use hive_seeds::rotation::{self, Key, Rotation, Step};
 use hive_upgrade::changes;
 
 use super::fleet::Fleet;
-use crate::access::{claim, host_copy};
+use crate::access::host_copy;
 use crate::admin_key::AdminKey;
 use crate::context_folder::write;
 use crate::error::{CommandError, Result};
-use crate::upgrade::seeds;
+use crate::hosts::upgrade::seeds;
+use crate::swarm::claim;
 use crate::{output, remote, ssh_files};
 
 const LOG_DRIVERS: &str = "set -e; ids=$(docker service ls -q); [ -z \"$ids\" ] || \
@@ -70,7 +71,7 @@ pub fn run(
                 let key = rotation.key.clone();
                 rotation.finish(private)?;
                 output::say(&format!("{key}: replaced"));
-                crate::access::history::note(format!("key {key} replaced"));
+                crate::swarm::history::note(format!("key {key} replaced"));
             }
         }
     }
@@ -89,10 +90,10 @@ fn update_hosts(fleet: &mut Fleet<'_>, seed_key: Option<&Rotation>) -> Result<()
             changes::check_seed(&old, &new)?;
             let is_current = seeds::trust_seed_key(context, agent)?;
             if !is_current || !changes::of_seed(&old, &new).is_empty() {
-                crate::upgrade::stale::check_revert(context, host, agent, &old, &new)?;
+                crate::hosts::upgrade::stale::check_revert(context, host, agent, &old, &new)?;
                 output::say(&format!("{}: delivering a new seed", host.name));
                 agent.deliver_seed(&text, old.interfaces != new.interfaces)?;
-                crate::upgrade::stale::record(context, host, &new)?;
+                crate::hosts::upgrade::stale::record(context, host, &new)?;
             }
             ssh_files::forget_admin_key(&context.private, host.short_name())?;
             let command = match seed_key {

@@ -8,7 +8,8 @@ use hive_records::{SECRET, SECRET_LENGTH};
 use super::fleet::Fleet;
 use crate::context_folder::{ContextFolder, write};
 use crate::error::Result;
-use crate::{output, random};
+use crate::output;
+use crate::site::random;
 
 /// Exists until the tokens have been replaced.
 pub const JOIN_TOKENS: &str = "rotation/join-tokens";

@@ -16,10 +16,10 @@ use hive_upgrade::protocol::{NextImage, Request};
 use hive_upgrade::rollout::rollback_images;
 
 use super::rollout::{Options, Rollout};
-use crate::args::Global;
 use crate::error::{CommandError, Result};
+use crate::invocation::args::Global;
 use crate::output;
-use crate::site_folder::SiteFolder;
+use crate::site::site_folder::SiteFolder;
 use crate::site_keys::SiteKeys;
 
 /// Seconds that a new image gets to rejoin the swarm.

@@ -12,9 +12,10 @@ use hive_upgrade::client::Remote;
 
 use crate::admin_key::AdminKey;
 use crate::error::Result;
-use crate::phase_context::Context;
+use crate::provisioning::machines;
 use crate::seeds::logins;
-use crate::{machines, remote, ssh_files};
+use crate::site::phase_context::Context;
+use crate::{remote, ssh_files};
 
 /// The agent of a host. The second login follows the inventory, which a change may just have put in force.
 pub fn agent(context: &Context<'_>, host: &Host) -> Remote {

@@ -8,7 +8,7 @@ use hive_site::Host;
 use hive_upgrade::changes;
 use hive_upgrade::client::{Probe, in_parallel};
 
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 use crate::site_status::HostStatus;
 
 /// How long `hive status --watch` reuses a host's notices, since they cost a login.

@@ -7,12 +7,13 @@ use hive_upgrade::client::Fleet;
 use hive_upgrade::protocol::NextImage;
 use hive_upgrade::rollout::{self, Goal, Observation, Target};
 
-use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
-use crate::phase_context::Context;
-use crate::phase_options::HostLimit;
-use crate::site_folder::SiteFolder;
-use crate::{confirmation, output, roles, ssh_files};
+use crate::invocation::args::Global;
+use crate::site::phase_context::Context;
+use crate::site::phase_options::HostLimit;
+use crate::site::site_folder::SiteFolder;
+use crate::swarm::confirmation;
+use crate::{output, ssh_files};
 
 /// Seconds that one step may take.
 const STEP_TIMEOUT: u64 = 1800;
@@ -70,7 +71,7 @@ impl<'a> Rollout<'a> {
     pub fn open(global: &'a Global, folder: &'a SiteFolder, options: &'a Options) -> Result<Self> {
         let mut context = Context::outside_phase(global, folder)?;
         context.options.limit.clone_from(&options.limit.names);
-        let selected: Vec<_> = roles::hosts::selected(&context)?
+        let selected: Vec<_> = crate::hosts::roles::selected(&context)?
             .iter()
             .map(|host| host.short_name().to_owned())
             .collect();

@@ -6,9 +6,9 @@ use hive_site::Host;
 use hive_upgrade::client::Remote;
 
 use crate::error::Result;
-use crate::machines;
-use crate::phase_context::Context;
+use crate::provisioning::machines;
 use crate::seeds::{Machines, Seeder};
+use crate::site::phase_context::Context;
 
 /// The seed that a host should have, and its signed text. `None` without the keys of its current seed.
 pub fn wanted(context: &Context<'_>, host: &Host) -> Result<Option<(Seed, String)>> {

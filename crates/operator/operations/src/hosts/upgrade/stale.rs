@@ -17,7 +17,7 @@ use hive_upgrade::client::Remote;
 use crate::context_folder::write;
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 
 const OVERWRITE: &str = "if you intend this change, run `hive setup-hosts --overwrite-seeds`";
 

@@ -24,8 +24,8 @@ use std::sync::Arc;
 use hive_site::StageName;
 use serde_json::Value;
 
-use crate::dry_run::{DryRun, Network};
 use crate::error::{Bug, CommandError, Result};
+use crate::invocation::dry_run::{DryRun, Network};
 use crate::output;
 use definition::{Scope, UnknownVariable};
 use store::Store;

@@ -17,7 +17,7 @@ use hive_upgrade::client::in_parallel;
 use jiff::Timestamp;
 
 use crate::error::Result;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 use crate::{baking, ssh_files};
 pub use ignore::{FILE as IGNORE_FILE, Ignore};
 use packages::{HOST_FILES, Image};

@@ -10,7 +10,7 @@ use hive_builder::lock::archive::SECURITY;
 use hive_builder::lock::{Lock, LockedPackage};
 use hive_builder::{fetch, oci};
 
-use crate::progress::Reporter;
+use crate::invocation::progress::Reporter;
 
 /// The files of a host that [`Image::running`] reads.
 pub const HOST_FILES: [&str; 2] = ["/usr/lib/os-release", "/var/lib/dpkg/status"];

@@ -8,9 +8,10 @@ use hive_builder::media::drives::Drive;
 use hive_site::Kickstart;
 
 use crate::error::{Bug, Result};
-use crate::phase_context::{Context, not_here};
-use crate::progress::Reporter;
-use crate::{install_media, output};
+use crate::invocation::progress::Reporter;
+use crate::output;
+use crate::provisioning::install_media;
+use crate::site::phase_context::{Context, not_here};
 
 /// Bakes and writes the media.
 pub fn build(context: &Context<'_>, yes: bool) -> Result<()> {

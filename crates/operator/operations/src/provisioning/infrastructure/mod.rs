@@ -11,8 +11,11 @@ use hive_site::service::model::Port;
 use hive_site::{Host, Provider};
 
 use crate::error::Result;
-use crate::phase_context::{Context, not_here};
-use crate::{baking, cloud, confirmation, desired, machines, output, ssh_files};
+use crate::provisioning::{cloud, machines};
+use crate::site::phase_context::{Context, not_here};
+use crate::swarm::confirmation;
+use crate::workloads::desired;
+use crate::{baking, output, ssh_files};
 
 /// Runs the phase for `hive all`.
 ///
@@ -28,7 +31,7 @@ pub fn build(context: &Context<'_>) -> Result<()> {
 /// As [`build`], or deleting was not confirmed.
 pub fn build_confirmed(context: &Context<'_>, yes: bool) -> Result<()> {
     if goal(context) == Goal::Running {
-        crate::roles::preflight::warn(context)?;
+        crate::workloads::roles::preflight::warn(context)?;
     }
     match context.stage.provider {
         Provider::Qemu | Provider::Vagrant => qemu(context, yes),

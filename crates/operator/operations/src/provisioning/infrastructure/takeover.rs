@@ -6,8 +6,9 @@ use hive_providers::prepared::Prepared;
 use hive_site::{Host, Provider};
 
 use crate::error::{Result, Usage};
-use crate::phase_context::Context;
-use crate::{install_media, output};
+use crate::output;
+use crate::provisioning::install_media;
+use crate::site::phase_context::Context;
 
 /// Checks the hosts, asks for their names, and installs hive over their systems.
 pub fn run(context: &Context<'_>) -> Result<()> {
@@ -19,7 +20,7 @@ pub fn run(context: &Context<'_>) -> Result<()> {
         ))
         .into());
     }
-    crate::roles::preflight::warn(context)?;
+    crate::workloads::roles::preflight::warn(context)?;
     let private = context.private.clone().made()?;
     let prepared = Prepared::new(&private, stage);
     let candidates = prepared.inspect(&super::limited(context)?)?;

@@ -8,7 +8,7 @@ use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_qemu::Vm;
 
 use crate::context_folder::ContextFolder;
-use crate::progress::Reporter;
+use crate::invocation::progress::Reporter;
 use crate::site_status::{Following, advises_recovery};
 
 /// Between two looks at the machine itself.

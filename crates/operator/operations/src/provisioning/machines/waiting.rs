@@ -9,10 +9,10 @@ use hive_site::Stage;
 
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
-use crate::machines::machine::Machine;
-use crate::machines::readiness::{self, Wanted};
+use crate::invocation::progress::Reporter;
 use crate::output;
-use crate::progress::Reporter;
+use crate::provisioning::machines::machine::Machine;
+use crate::provisioning::machines::readiness::{self, Wanted};
 use crate::site_status::{self, HostStatus};
 
 /// From power-on to ready, on the computer that [`Patience`] compares with.

@@ -18,10 +18,11 @@ use super::Remote;
 use super::config::setting;
 use crate::context_folder::{self, ContextFolder};
 use crate::error::{CommandError, Result};
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::variables::store::Store;
-use crate::{output, outside, ssh_files};
+use crate::invocation::variables::store::Store;
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::{output, ssh_files};
 use archive::Archive;
 use secret::Secret;
 

@@ -10,7 +10,7 @@ use ring::hmac;
 
 use crate::context_folder::{self, ContextFolder};
 use crate::error::Result;
-use crate::random;
+use crate::site::random;
 
 /// In the context directory.
 pub const FILE: &str = "recovery_secret";

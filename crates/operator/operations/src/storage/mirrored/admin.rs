@@ -16,12 +16,13 @@ use hive_volumes::inspection::Request;
 
 use super::reports::{self, Asker};
 use super::{there, writing};
-use crate::cluster::Cluster;
 use crate::context_folder::ContextFolder;
-use crate::deployment::connected::{Connected, told};
-use crate::deployment::missing_images;
 use crate::error::{CommandError, Result, Usage};
-use crate::{confirmation, output};
+use crate::output;
+use crate::swarm::cluster::Cluster;
+use crate::swarm::confirmation;
+use crate::workloads::deployment::connected::{Connected, told};
+use crate::workloads::deployment::missing_images;
 
 /// Between observations, each of which costs every host two logins.
 const INTERVAL: Duration = Duration::from_secs(3);

@@ -14,17 +14,19 @@ use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::relocation::Policy;
 use hive_volumes::sets::pair::Placement;
 
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::{Connected, told};
-use crate::desired::Wanted;
 use crate::error::{CommandError, Result, Usage};
-use crate::mirrored::admin::Admin;
-use crate::mirrored::progress::Goal;
-use crate::mirrored::reports::{Asker, Reports};
-use crate::mirrored::sets::{self, Sets};
-use crate::mirrored::{there, waiting, wanted, writing};
-use crate::phases::Context;
-use crate::{machines, output, random};
+use crate::output;
+use crate::provisioning::machines;
+use crate::site::phase_context::Context;
+use crate::site::random;
+use crate::storage::mirrored::admin::Admin;
+use crate::storage::mirrored::progress::Goal;
+use crate::storage::mirrored::reports::{Asker, Reports};
+use crate::storage::mirrored::sets::{self, Sets};
+use crate::storage::mirrored::{there, waiting, wanted, writing};
+use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::connected::{Connected, told};
+use crate::workloads::desired::Wanted;
 
 /// The mirrored volumes of one run.
 pub struct Mirrored {

@@ -15,12 +15,12 @@ use hive_volumes::sets::{self, Cluster, Node, Service, Set, moves};
 
 use super::admin::Admin;
 use super::{there, waiting};
-use crate::cluster::{self, session};
-use crate::deployment::connected::{Connected, told};
-use crate::desired::{self, Purpose, Wanted};
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
+use crate::swarm::cluster::{self, session};
+use crate::workloads::deployment::connected::{Connected, told};
+use crate::workloads::desired::{self, Purpose, Wanted};
 
 /// How long a move may be impossible before that is reported. A host releases a volume some seconds after its task.
 const GRACE: Duration = Duration::from_secs(45);

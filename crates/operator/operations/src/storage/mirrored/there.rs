@@ -13,9 +13,9 @@ use hive_inventory::volumes::VolumePeerReport;
 use hive_records::Records;
 use hive_volumes::plan::{There, Told};
 
-use crate::deployment::connected::{Connected, told};
 use crate::error::{CommandError, Result};
-use crate::mirrored::reports::Reports;
+use crate::storage::mirrored::reports::Reports;
+use crate::workloads::deployment::connected::{Connected, told};
 
 /// The records, all of which have to read: nobody may act beside one that does not.
 ///

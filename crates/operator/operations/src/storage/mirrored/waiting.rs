@@ -12,10 +12,10 @@ use hive_upgrade::client::Reported;
 use super::progress::{At, Goal, words};
 use super::reports::{Asker, Reports, received};
 use super::there;
-use crate::deployment::account::{Account, State};
 use crate::error::{CommandError, Result};
+use crate::invocation::progress::Reporter;
 use crate::output;
-use crate::progress::Reporter;
+use crate::workloads::deployment::account::{Account, State};
 
 const STEP: &str = "volumes";
 /// How long hosts may take, in seconds.

@@ -6,10 +6,11 @@ use hive_deploy::managers::{Managers, Swarm};
 use hive_records::{SECRET, SECRET_LENGTH, Written};
 use hive_volumes::plan::{Action, Line, Plan};
 
-use crate::deployment::account::Account;
-use crate::deployment::connected::told;
 use crate::error::Result;
-use crate::{output, random};
+use crate::output;
+use crate::site::random;
+use crate::workloads::deployment::account::Account;
+use crate::workloads::deployment::connected::told;
 
 /// Whether a line of a plan writes something.
 pub fn writes(line: &&Line) -> bool {

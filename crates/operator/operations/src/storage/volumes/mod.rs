@@ -15,18 +15,19 @@ use hive_volumes::plan::Line;
 use hive_volumes::sets::moves::Step;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, session};
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::Connected;
-use crate::deployment::reveal::Reveal;
-use crate::deployment::{carrying_out, missing, plan_text};
-use crate::desired::{self, Purpose, Wanted};
 use crate::error::{CommandError, Result, Usage};
-use crate::mirrored::sets::{self, Inventory, Sets, WhenBlocked};
-use crate::mirrored::waiting::Waiting;
-use crate::mirrored::{build as mirrored, plan_text as mirrored_text, wanted as files};
-use crate::phase_context::Context;
-use crate::{confirmation, output};
+use crate::output;
+use crate::site::phase_context::Context;
+use crate::storage::mirrored::sets::{self, Inventory, Sets, WhenBlocked};
+use crate::storage::mirrored::waiting::Waiting;
+use crate::storage::mirrored::{build as mirrored, plan_text as mirrored_text, wanted as files};
+use crate::swarm::cluster::{Cluster, session};
+use crate::swarm::confirmation;
+use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::reveal::Reveal;
+use crate::workloads::deployment::{carrying_out, missing, plan_text};
+use crate::workloads::desired::{self, Purpose, Wanted};
 
 /// Options of the phase, besides those in its context.
 #[derive(Debug, Default)]

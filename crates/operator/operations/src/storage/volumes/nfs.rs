@@ -12,11 +12,13 @@ use hive_site::service::model::VolumeKind;
 use hive_ssh::remote;
 use hive_system::{Failure, Program};
 
-use crate::desired::Wanted;
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::{cloud, machines, output, outside, ssh_files};
+use crate::provisioning::{cloud, machines};
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::workloads::desired::Wanted;
+use crate::{output, ssh_files};
 
 const DEFAULT_OPTIONS: &str = "nfsvers=4.1,hard";
 /// The exit status of ssh if it cannot connect.

@@ -11,14 +11,15 @@ use hive_volumes::record::document::CONFIG_PREFIX;
 
 use super::How;
 use super::nfs::Share;
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::Connected;
-use crate::desired::Wanted;
 use crate::error::{CommandError, Result, Usage};
-use crate::mirrored::build::Mirrored;
-use crate::mirrored::{there, wanted as files};
-use crate::phase_context::Context;
-use crate::{confirmation, output};
+use crate::output;
+use crate::site::phase_context::Context;
+use crate::storage::mirrored::build::Mirrored;
+use crate::storage::mirrored::{there, wanted as files};
+use crate::swarm::confirmation;
+use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::connected::Connected;
+use crate::workloads::desired::Wanted;
 
 /// Removes the volumes that docker's drivers keep, and the mirrored ones. Returns the shares whose
 /// data may now be deleted.

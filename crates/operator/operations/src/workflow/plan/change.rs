@@ -5,7 +5,7 @@ use std::fmt;
 use hive_deploy::plan::{self as deploy, Step};
 use serde::Serialize;
 
-use crate::deployment::plan_text::change_text;
+use crate::workloads::deployment::plan_text::change_text;
 
 /// What differs, in the order in which it is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

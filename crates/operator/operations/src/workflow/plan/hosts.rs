@@ -13,12 +13,14 @@ use hive_upgrade::client::in_parallel;
 
 use super::{Action, Change, Kind, Plan};
 use crate::Phase;
+use crate::baking;
 use crate::error::Result;
-use crate::phase_context::Context;
-use crate::phase_inputs::Inputs;
+use crate::hosts::upgrade;
+use crate::provisioning::{cloud, machines};
 use crate::seeds::Seeder;
+use crate::site::phase_context::Context;
 use crate::site_status::{self, HostStatus};
-use crate::{baking, cloud, machines, roles, upgrade};
+use crate::workflow::phase_inputs::Inputs;
 
 /// The builder's reason for a step whose inputs are unchanged.
 const ONLY_EVICTED: &str = "its output is no longer there";
@@ -246,7 +248,7 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
         if status.ready && !is_forming && !missing.is_empty() {
             plan.facts.usable_hosts.push(host.name.clone());
         }
-        let layers = roles::hosts::missing_layers(context, host, status);
+        let layers = crate::hosts::roles::missing_layers(context, host, status);
         details.extend(
             layers
                 .iter()

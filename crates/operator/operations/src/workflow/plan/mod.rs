@@ -13,14 +13,16 @@ use serde::Serialize;
 pub use change::{Action, Change, Kind};
 
 use crate::Phase;
-use crate::args::Global;
-use crate::deployment::reveal::Reveal;
-use crate::dry_run::Network;
 use crate::error::Result;
-use crate::phase_context::{Context, Options as PhaseOptions};
-use crate::phase_inputs::{BUNDLE, Inputs};
-use crate::site_folder::SiteFolder;
-use crate::{check, roles, site_status, ssh_files};
+use crate::invocation::args::Global;
+use crate::invocation::dry_run::Network;
+use crate::site::phase_context::{Context, Options as PhaseOptions};
+use crate::site::site_folder::SiteFolder;
+use crate::workflow::check;
+use crate::workflow::phase_inputs::{BUNDLE, Inputs};
+use crate::workloads::deployment::reveal::Reveal;
+use crate::workloads::roles;
+use crate::{site_status, ssh_files};
 
 /// What to compare and show.
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,7 +46,7 @@ pub struct Plan {
     pub problems: Vec<String>,
     /// What is kept although the site does not define it, or was not compared.
     pub notes: Vec<String>,
-    /// What [`crate::apply`] needs besides the changes.
+    /// What [`crate::workflow::apply`] needs besides the changes.
     #[serde(skip)]
     pub(crate) facts: Facts,
 }

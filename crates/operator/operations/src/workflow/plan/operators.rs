@@ -9,7 +9,7 @@ use hive_seeds::roster::{Roster, readmission_hint};
 use super::{Action, Change, Kind, Plan};
 use crate::access::operator_changes;
 use crate::error::Result;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 
 /// Compares the inventory with the `running` seeds, which may be newer than the checkout, or else with the roster.
 pub fn compare(plan: &mut Plan, context: &Context<'_>, running: &[Seed]) -> Result<()> {

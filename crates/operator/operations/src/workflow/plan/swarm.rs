@@ -9,18 +9,18 @@ use hive_storage::relocate::Convergence;
 use hive_volumes::sets::moves::Step;
 
 use super::{Action, Change, Kind, Options, Plan};
-use crate::cluster::tasks::Running;
-use crate::cluster::{Cluster, session};
-use crate::deployment::connected::Connected;
-use crate::deployment::missing::{self, Needs};
-use crate::deployment::{local_data, missing_images, pulls, waiting};
-use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
-use crate::mirrored::build::Mirrored;
-use crate::mirrored::sets::{self, Inventory, Sets};
-use crate::pending::Pending;
-use crate::phase_context::Context;
-use crate::volumes::nfs;
+use crate::site::pending::Pending;
+use crate::site::phase_context::Context;
+use crate::storage::mirrored::build::Mirrored;
+use crate::storage::mirrored::sets::{self, Inventory, Sets};
+use crate::storage::volumes::nfs;
+use crate::swarm::cluster::tasks::Running;
+use crate::swarm::cluster::{Cluster, session};
+use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::missing::{self, Needs};
+use crate::workloads::deployment::{local_data, missing_images, pulls, waiting};
+use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
 use crate::workloads::jobs;
 use crate::{repository, site_status};
@@ -33,7 +33,7 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let cluster = Cluster::connect(&context.private, context.stage).await?;
         let mut connected =
             Connected::to_all(&cluster, "its images and volumes are not compared").await;
-        crate::access::release::keep_tags(
+        crate::workloads::release::keep_tags(
             context,
             &mut connected.swarm,
             &mut wanted.desired.services,

@@ -8,9 +8,9 @@ use hive_deploy::plan::{Action, Plan, Step};
 use super::account::{Account, State};
 use super::connected::told;
 use super::plan_text::step_words;
-use crate::access::claim;
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::swarm::claim;
 
 /// Carries it out; each step is in `ended` as soon as it is done, whatever comes after.
 ///
@@ -58,7 +58,7 @@ pub(crate) async fn carry_out_part<M: Managers>(
         Progress::Ended(step) => {
             account.ended();
             tell(step);
-            crate::access::history::note_step(step);
+            crate::swarm::history::note_step(step);
             ended.push(step.clone());
         }
     };

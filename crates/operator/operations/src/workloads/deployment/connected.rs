@@ -6,10 +6,10 @@ use bollard::Docker;
 use hive_deploy::actual::Actual;
 use hive_deploy::managers::Swarm;
 
-use crate::cluster::Cluster;
-use crate::cluster::everyone::Everyone;
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::swarm::cluster::Cluster;
+use crate::swarm::cluster::everyone::Everyone;
 
 /// A swarm that can be asked and changed.
 pub struct Connected<'c> {

@@ -12,11 +12,12 @@ use hive_volumes::sets::readiness::has_image;
 
 use super::connected::{Connected, told};
 use super::pulls;
-use crate::cluster::{Cluster, session};
-use crate::desired::{self, Purpose};
 use crate::error::Result;
-use crate::phase_context::Context;
-use crate::{credentials, output};
+use crate::output;
+use crate::site::credentials;
+use crate::site::phase_context::Context;
+use crate::swarm::cluster::{Cluster, session};
+use crate::workloads::desired::{self, Purpose};
 
 /// An image that a host would have to pull before it could run a service.
 pub(crate) struct Missing {
@@ -90,7 +91,7 @@ pub(crate) fn pull(context: &Context<'_>) -> Result<Vec<String>> {
         }
         let (_, evaluation, registry) = desired::reading(context, Purpose::WithoutContents)?;
         let credentials = &credentials::for_services(context, &evaluation, &registry)?;
-        let _tunnels = crate::proxy::forward(context)?;
+        let _tunnels = crate::site::proxy::forward(context)?;
         let pulls = by_host.iter().map(|(host, images)| {
             output::say(&format!(
                 "pulling {} missing images on {host}",

@@ -9,11 +9,11 @@ use super::account::Account;
 use super::connected::Connected;
 use super::reveal::Reveal;
 use super::{carrying_out, plan_text};
-use crate::cluster::{Cluster, session};
-use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
+use crate::swarm::cluster::{Cluster, session};
+use crate::workloads::desired::{self, Purpose, Wanted};
 
 /// Plans the networks, prints the plan and applies it.
 pub fn build(context: &Context<'_>, json: bool) -> Result<()> {

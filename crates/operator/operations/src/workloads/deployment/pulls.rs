@@ -11,10 +11,10 @@ use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{self, Pull, PullState, registry_of};
 use hive_deploy::plan::Images;
 
-use crate::deployment::connected::{Connected, told};
 use crate::error::{CommandError, Result};
+use crate::invocation::progress::Reporter;
 use crate::output;
-use crate::progress::Reporter;
+use crate::workloads::deployment::connected::{Connected, told};
 
 const STEP: &str = "images";
 /// Words of docker when a registry is not there at all.

@@ -5,7 +5,7 @@ use hive_deploy::reachability;
 
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
 
 /// Checks the services selected by `--limit`, and prints the warnings.
 pub fn check(services: &[DesiredService], context: &Context<'_>) -> Result<()> {

@@ -113,7 +113,7 @@ fn matches(patterns: &[&str], path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::deployment::plan_text::text;
+    use crate::workloads::deployment::plan_text::text;
     use serde_json::json;
 
     #[test]

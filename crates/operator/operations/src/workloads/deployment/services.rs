@@ -16,14 +16,15 @@ use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
 use super::{carrying_out, local_data, plan_text, pulls};
-use crate::cluster::{Cluster, session};
-use crate::desired::{self, Purpose, Wanted};
 use crate::error::{Result, Usage};
-use crate::pending::Pending;
-use crate::phase_context::Context;
+use crate::site::pending::Pending;
+use crate::site::phase_context::Context;
+use crate::swarm::cluster::{Cluster, session};
+use crate::swarm::confirmation;
+use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
-use crate::{confirmation, output, repository};
+use crate::{output, repository};
 
 /// How a deployment went, for programs.
 #[derive(Debug, Default, Serialize)]
@@ -78,11 +79,11 @@ pub fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
     };
     let wanted = desired::of(context, purpose)?;
     if !options.destroy {
-        crate::deployment::reachability::check(&wanted.desired.services, context)?;
+        crate::workloads::deployment::reachability::check(&wanted.desired.services, context)?;
         desired::limited(context, "service", wanted.services.services.keys())?;
-        crate::roles::preflight::warn_of_docker_api(context)?;
+        crate::workloads::roles::preflight::warn_of_docker_api(context)?;
     }
-    let _tunnels = crate::proxy::forward(context)?;
+    let _tunnels = crate::site::proxy::forward(context)?;
     let account = Account::default();
     let mut report = Report {
         stage: context.stage.name.to_string(),
@@ -118,7 +119,7 @@ async fn in_swarm(
 
     let start = Instant::now();
     let mut all = std::mem::take(&mut wanted.desired.services);
-    crate::access::release::keep_tags(context, &mut connected.swarm, &mut all).await?;
+    crate::workloads::release::keep_tags(context, &mut connected.swarm, &mut all).await?;
     let mut limit = options.limit.clone();
     // The proxy does not start without the certificates of its issuer.
     if !options.destroy

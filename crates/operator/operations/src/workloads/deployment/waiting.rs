@@ -16,8 +16,8 @@ use hive_upgrade::client::Reported;
 use super::account::{Account, State};
 use super::connected::told;
 use crate::error::{CommandError, Result};
+use crate::invocation::progress::Reporter;
 use crate::output;
-use crate::progress::Reporter;
 
 const STEP: &str = "services";
 /// How long services may take, in seconds.

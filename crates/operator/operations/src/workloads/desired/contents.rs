@@ -10,8 +10,8 @@ use hive_site::service::model::Material;
 
 use super::Purpose;
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
-use crate::vault::Vault;
+use crate::site::phase_context::Context;
+use crate::site::vault::Vault;
 
 /// Even encrypted by ansible-vault, which quadruples the size, no valid content is larger.
 const MAX_FILE_BYTES: u64 = 8 << 20;
@@ -39,7 +39,7 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
     }
     let vault = Vault::open(
         &context.private,
-        crate::secrets::directory(context),
+        crate::site::secrets::directory(context),
         purpose == Purpose::Make,
     )?;
     let all = |kind: &str, materials: &BTreeMap<String, Material>| {
@@ -91,7 +91,7 @@ pub fn read_file(context: &Context<'_>, what: &str, path: &str) -> Result<Vec<u8
 
 /// Decrypts the content of such a file, if ansible-vault encrypted it.
 pub fn decrypt(context: &Context<'_>, what: &str, bytes: Vec<u8>) -> Result<Vec<u8>> {
-    let surroundings = crate::outside::of(&context.variables)?.surroundings;
+    let surroundings = crate::site::outside::of(&context.variables)?.surroundings;
     hive_site::ansible_vault::content(&format!("the file of {what}"), bytes, surroundings.as_ref())
         .map_err(|error| {
             CommandError::from(anyhow!("{}", error.message()))

@@ -15,9 +15,10 @@ use hive_site::service::{Kept, Reading};
 use hive_site::{Evaluation, Stage};
 
 use crate::error::{Bug, CommandError, Result, Usage};
-use crate::hive_wide;
-use crate::phase_context::Context;
-use crate::{credentials, output, outside, secrets};
+use crate::output;
+use crate::site::phase_context::Context;
+use crate::site::{credentials, outside, secrets};
+use crate::workloads::hive_wide;
 
 /// What the files are read for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +76,7 @@ pub(crate) fn convert(
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     if !context.options.destroy {
-        crate::access::release::check_kept(context, &desired.services)?;
+        crate::workloads::release::check_kept(context, &desired.services)?;
     }
     if matches!(purpose, Purpose::Look | Purpose::Make) {
         secrets::supply(context, &mut desired, "")?;
@@ -125,7 +126,7 @@ pub(crate) fn reading(
     let site = &context.folder.site;
     let read = |evaluation: Evaluation| {
         let mut hive = hive_wide::of(context, &evaluation)?;
-        crate::images::redirect(context, &mut hive)?;
+        crate::workloads::images::redirect(context, &mut hive)?;
         let none = || Bug(format!("stage {} no longer exists", context.stage.name));
         let reading = site.services(&evaluation, &hive).ok_or_else(none)??;
         Ok::<_, CommandError>((reading, evaluation, hive.registry))

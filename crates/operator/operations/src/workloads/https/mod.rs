@@ -16,9 +16,9 @@ use bollard::models::ServiceSpec;
 use hive_deploy::plan::{Action, Kind, Plan};
 use hive_site::service::https::{CADDYFILE_LABEL, ISSUER, SERVICE};
 
-use crate::desired::{self, Purpose};
 use crate::error::{Result, Usage};
-use crate::phase_context::Context;
+use crate::site::phase_context::Context;
+use crate::workloads::desired::{self, Purpose};
 pub(crate) use running::Proxy;
 pub(crate) use validation::validate;
 

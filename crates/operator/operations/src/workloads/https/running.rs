@@ -12,9 +12,9 @@ use hive_site::service::https::{ISSUER, SERVICE, certificate_names};
 
 use super::container::Container;
 use super::{action, caddyfile_of};
-use crate::deployment::connected::{Connected, told};
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::workloads::deployment::connected::{Connected, told};
 
 /// How long a deployment waits for certificates after the issuer has started to request them.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(60);

@@ -11,9 +11,9 @@ use hive_site::service::https::{CADDYFILE_VARIABLE, ISSUER, SERVICE};
 
 use super::caddyfile_of;
 use super::container::{Container, Outcome};
-use crate::deployment::connected::Connected;
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::workloads::deployment::connected::Connected;
 
 /// The container removes itself after this many seconds, should the command be interrupted.
 const LIFETIME: &str = "900";

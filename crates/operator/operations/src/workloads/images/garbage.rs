@@ -10,13 +10,14 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::registry;
-use crate::access::claim;
-use crate::access::manager::Manager;
-use crate::cluster::json;
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::{output, outside};
+use crate::output;
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::swarm::claim;
+use crate::swarm::cluster::json;
+use crate::swarm::manager::Manager;
 
 const AUTOMATIC: &str = "hive_registry_gc";
 const KEEP_TAGS: &str = "hive_registry_keep_tags";

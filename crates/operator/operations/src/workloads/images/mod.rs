@@ -14,16 +14,16 @@ use hive_site::Stage;
 use hive_site::service::model::{ImageBuild, Services};
 use hive_site::service::{HiveWide, ImageBase};
 
-use crate::args::Global;
 use crate::baking;
 pub use crate::baking::from_lock;
 use crate::error::Result;
-use crate::hive_wide;
-use crate::outside;
-use crate::phase_context::{Context, Options};
-use crate::progress::Reporter;
-use crate::site_folder::SiteFolder;
-use crate::variables::Variables;
+use crate::invocation::args::Global;
+use crate::invocation::progress::Reporter;
+use crate::invocation::variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::{Context, Options};
+use crate::site::site_folder::SiteFolder;
+use crate::workloads::hive_wide;
 pub use publish::publish;
 
 /// The context of any stage, for commands that are not phases.
@@ -117,7 +117,9 @@ fn complete_spec(service: &str, build: &ImageBuild) -> Option<ImageSpec> {
 
 /// Images that hive itself runs on the stage.
 fn built_in(context: &Context<'_>) -> Result<Vec<ImageSpec>> {
-    Ok(Vec::from_iter(crate::zabbix::wanted_image(context)?))
+    Ok(Vec::from_iter(crate::workloads::zabbix::wanted_image(
+        context,
+    )?))
 }
 
 /// Everything that the stage builds from the lock, including bases for roles.

@@ -8,8 +8,8 @@ use hive_site::service::model::Services;
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
 use crate::error::Result;
 use crate::output;
-use crate::pending::Pending;
-use crate::phase_context::Context;
+use crate::site::pending::Pending;
+use crate::site::phase_context::Context;
 
 /// Pushes the images of an imported bundle and those that consist only of locked packages.
 /// Returns the services that need no further build.

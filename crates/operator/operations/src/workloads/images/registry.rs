@@ -11,12 +11,13 @@ use hive_site::service::HiveWide;
 use hive_system::Failure;
 
 use crate::context_folder::{self, ContextFolder};
-use crate::credentials::HAS_PULL_LOGIN;
 use crate::error::{CommandError, Result};
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::progress::Reporter;
-use crate::{output, outside, random, remote, site_keys, ssh_files};
+use crate::invocation::progress::Reporter;
+use crate::site::credentials::HAS_PULL_LOGIN;
+use crate::site::hive_variables::Variables;
+use crate::site::phase_context::Context;
+use crate::site::{outside, random};
+use crate::{output, remote, site_keys, ssh_files};
 
 const SCRIPT: &str = "/usr/lib/hive/registry";
 /// The script's exit status on a host without a registry.

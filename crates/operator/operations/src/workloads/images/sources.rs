@@ -12,11 +12,11 @@ use hive_site::StageName;
 use hive_site::service::model::Services;
 
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
-use crate::credentials;
 use crate::error::{Result, Usage};
-use crate::outside;
-use crate::phase_context::Context;
-use crate::progress::Reporter;
+use crate::invocation::progress::Reporter;
+use crate::site::credentials;
+use crate::site::outside;
+use crate::site::phase_context::Context;
 
 /// Where images come from, if not from their own registry.
 #[derive(Debug, Default, clap::Args)]

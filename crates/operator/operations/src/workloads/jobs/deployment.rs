@@ -19,11 +19,11 @@ use hive_site::Stage;
 use hive_site::service::model::Services;
 
 use super::follow::{self, call};
-use crate::cluster::Cluster;
-use crate::deployment::account::{Account, State};
-use crate::deployment::{carrying_out, waiting};
 use crate::error::{CommandError, Result};
 use crate::output;
+use crate::swarm::cluster::Cluster;
+use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::{carrying_out, waiting};
 
 const PROBE: &str = "hived jobs supported 2>/dev/null; echo $?";
 /// The exit status of a `hived` that does not know the arguments.

@@ -9,9 +9,9 @@ use hive_context::terminal;
 use hive_deploy::managers::Managers as _;
 use tokio::task::spawn_blocking;
 
-use crate::access::{claim, history};
-use crate::cluster::Cluster;
 use crate::error::Result;
+use crate::swarm::cluster::Cluster;
+use crate::swarm::{claim, history};
 
 const RETRIES: usize = 3;
 

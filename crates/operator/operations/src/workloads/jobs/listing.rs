@@ -3,7 +3,8 @@
 use hive_access::jobs::Overview;
 use jiff::Timestamp;
 
-use crate::{moment, output};
+use crate::invocation::moment;
+use crate::output;
 
 /// One row per job, followed by the problems.
 pub fn text(jobs: &[Overview]) -> String {

@@ -12,10 +12,12 @@ use jiff::Timestamp;
 
 pub use listing::text;
 
-use crate::cluster::{Cluster, session};
 use crate::error::Result;
-use crate::phase_context::Context;
-use crate::{credentials, hive_wide, output, outside};
+use crate::output;
+use crate::site::phase_context::Context;
+use crate::site::{credentials, outside};
+use crate::swarm::cluster::{Cluster, session};
+use crate::workloads::hive_wide;
 use follow::{Follower, Streams, call};
 
 /// What [`run`] runs.

@@ -8,7 +8,7 @@ use bollard::errors::Error;
 use bollard::models::ServiceUpdateStatus;
 use serde_json::Value;
 
-use crate::cluster::json::ask;
+use crate::swarm::cluster::json::ask;
 
 /// Tells the swarm through the engine at `socket`; gives when the update before this one began.
 ///

@@ -8,8 +8,8 @@ use bollard::models::{
 use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
-use crate::cluster::tasks::{Running, is_current, node_name, service_name, state};
 use crate::output;
+use crate::swarm::cluster::tasks::{Running, is_current, node_name, service_name, state};
 
 /// What was found of a service.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn global_services_are_not_looked_at() {
-        let mut running = crate::cluster::tasks::tests::running();
+        let mut running = crate::swarm::cluster::tasks::tests::running();
         running.services.retain(|s| service_name(s) == "agent");
         assert!(findings(&running).is_empty());
     }

@@ -11,12 +11,14 @@ use hive_site::Host;
 use hive_site::service::model::{ImageBuild, Service};
 use hive_site::service::{HiveWide, ImageBase, built_name};
 
-use crate::cluster::{Link, session};
-use crate::credentials;
 use crate::error::{Bug, CommandError, Result};
-use crate::pending::Pending;
-use crate::phase_context::Context;
-use crate::{images, output, outside, secrets, service_names, ssh_files};
+use crate::site::credentials;
+use crate::site::pending::Pending;
+use crate::site::phase_context::Context;
+use crate::site::{outside, secrets, service_names};
+use crate::swarm::cluster::{Link, session};
+use crate::workloads::images;
+use crate::{output, ssh_files};
 
 /// The phase as `hive all` runs it.
 pub fn phase(context: &Context<'_>) -> Result<()> {
@@ -124,7 +126,7 @@ fn build(
         .context("another `hive build-images` is running for this stage")?;
     let ansible = super::prepare(context)?;
     images::garbage::collect_if_due(context);
-    let _tunnels = crate::proxy::forward(context)?;
+    let _tunnels = crate::site::proxy::forward(context)?;
     let before_push = |job: &Job| {
         let services = builds
             .iter()
@@ -175,7 +177,7 @@ fn with_builder<T>(
     };
     let logins = credentials::of(context, &evaluate(), &hive.registry)?;
     let mut environment = hive.proxies.clone();
-    if let Some(proxy) = crate::proxy::of(context, &evaluate())? {
+    if let Some(proxy) = crate::site::proxy::of(context, &evaluate())? {
         environment.extend(proxy.environment(repository.private_ip, &[]));
     }
     let sockets = tempfile::tempdir()?;

@@ -7,12 +7,12 @@ use bollard::models::Task;
 use hive_roles::ansible::{Ansible, Container, Play};
 use hive_site::service::model::Service;
 
-use crate::cluster::tasks::Running;
-use crate::cluster::{Cluster, session};
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::pending::Pending;
-use crate::phase_context::Context;
+use crate::site::pending::Pending;
+use crate::site::phase_context::Context;
+use crate::swarm::cluster::tasks::Running;
+use crate::swarm::cluster::{Cluster, session};
 
 /// The selected services that have `initialize_roles`, in order of definition.
 pub fn services(context: &Context<'_>) -> Result<Vec<Service>> {
@@ -50,7 +50,7 @@ pub fn phase(context: &Context<'_>) -> Result<()> {
     let installed = super::ansible(context.folder, &context.variables).require_for_containers();
     installed.map_err(|error| needed(error.into()))?;
     let ansible = super::prepare(context)?;
-    let _tunnels = crate::proxy::forward(context)?;
+    let _tunnels = crate::site::proxy::forward(context)?;
     let work = async {
         let cluster = Cluster::connect(&context.private, context.stage)
             .await

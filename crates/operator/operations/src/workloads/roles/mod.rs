@@ -1,20 +1,23 @@
 //! Connects the phases that apply roles to `hive_roles`.
 
 pub mod build;
-pub mod hosts;
 pub mod initialize;
 pub mod preflight;
+
+// Released paths, for other crates only.
+pub use crate::hosts::roles as hosts;
 
 use hive_roles::ansible::{Ansible, SETTINGS};
 use hive_site::service::HiveWide;
 use hive_site::service::model::Services;
 
 use crate::error::Result;
-use crate::hive_wide;
-use crate::phase_context::Context;
-use crate::site_folder::SiteFolder;
-use crate::variables::Variables;
-use crate::{output, outside};
+use crate::invocation::variables::Variables;
+use crate::output;
+use crate::site::outside;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
+use crate::workloads::hive_wide;
 
 /// Ansible's view of the stage.
 pub fn ansible(folder: &SiteFolder, variables: &Variables) -> Ansible {
@@ -63,10 +66,10 @@ pub fn ansible(folder: &SiteFolder, variables: &Variables) -> Ansible {
 }
 
 /// Writes Ansible's configuration and inventory, and creates the secrets that roles expect.
-fn prepare(context: &Context<'_>) -> Result<Ansible> {
+pub(crate) fn prepare(context: &Context<'_>) -> Result<Ansible> {
     let private = context.private.clone().made()?;
     crate::site_keys::find_or_make_public(&private, &context.folder.site.name)?;
-    crate::images::registry::password(&private)?;
+    crate::workloads::images::registry::password(&private)?;
     // `openssl x509 -CA` fails without this file in OpenSSL 1.
     let serial = private.path("ca/cacert.srl");
     if !serial.exists() {

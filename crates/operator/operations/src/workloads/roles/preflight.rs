@@ -7,9 +7,10 @@ use hive_roles::hosts::docker_api;
 use hive_roles::hosts::unsupported::{self, RPM_GUARD};
 
 use crate::error::Result;
-use crate::hive_variables::Variables;
-use crate::phase_context::Context;
-use crate::{output, outside};
+use crate::output;
+use crate::site::hive_variables::Variables;
+use crate::site::outside;
+use crate::site::phase_context::Context;
 
 /// Prints all warnings, before machines are created.
 pub fn warn(context: &Context<'_>) -> Result<()> {

@@ -12,19 +12,21 @@ use serde::Serialize;
 
 use super::sources::Sources;
 use super::{conflicts, host_ports, volumes};
-use crate::args::Global;
-use crate::cluster::{Cluster, session};
-use crate::deployment::account::{Account, State};
-use crate::deployment::connected::Connected;
-use crate::deployment::reveal::Reveal;
-use crate::deployment::waiting::{self, Waiting};
-use crate::deployment::{carrying_out, local_data, plan_text, pulls};
 use crate::error::{Result, Usage};
-use crate::phase_context::Context;
-use crate::site_folder::SiteFolder;
-use crate::vault::Vault;
-use crate::{credentials, desired, hive_wide};
-use crate::{output, outside, secrets};
+use crate::invocation::args::Global;
+use crate::output;
+use crate::site::credentials;
+use crate::site::phase_context::Context;
+use crate::site::site_folder::SiteFolder;
+use crate::site::vault::Vault;
+use crate::site::{outside, secrets};
+use crate::swarm::cluster::{Cluster, session};
+use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::reveal::Reveal;
+use crate::workloads::deployment::waiting::{self, Waiting};
+use crate::workloads::deployment::{carrying_out, local_data, plan_text, pulls};
+use crate::workloads::{desired, hive_wide};
 
 /// A deployment of a stack.
 #[derive(Debug)]
@@ -114,7 +116,7 @@ impl Deployment {
         }
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
-        crate::deployment::reachability::check(&stack.desired.services, &context)?;
+        crate::workloads::deployment::reachability::check(&stack.desired.services, &context)?;
         host_ports::spare(&stack.desired.services, context.stage)?;
         let mut stack = self.with_contents(stack, sources, &context)?;
         let mut report = Report {
@@ -126,7 +128,7 @@ impl Deployment {
             true => logins(&context)?,
             false => BTreeMap::new(),
         };
-        crate::access::claim::complete(&context)?;
+        crate::swarm::claim::complete(&context)?;
         credentials::label(&context, &mut stack.desired.services, &logins, !self.plan);
         let account = Account::default();
         let work = self.in_swarm(&context, stack, &logins, &account, &mut report);

@@ -7,11 +7,11 @@ use hive_deploy::actual::{Actual, Found};
 use hive_deploy::desired::Owner;
 use serde::Serialize;
 
-use crate::args::Global;
-use crate::cluster::tasks::Running;
-use crate::cluster::{self, Cluster, session};
-use crate::deployment::connected::Connected;
 use crate::error::{Result, Usage};
+use crate::invocation::args::Global;
+use crate::swarm::cluster::tasks::Running;
+use crate::swarm::cluster::{self, Cluster, session};
+use crate::workloads::deployment::connected::Connected;
 
 /// A stack in the list.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]

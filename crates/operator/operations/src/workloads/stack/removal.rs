@@ -8,13 +8,14 @@ use hive_deploy::plan::{self, Images, Plan, Request};
 use serde::Serialize;
 
 use super::{conflicts, listing};
-use crate::args::Global;
-use crate::cluster::{self, session};
-use crate::deployment::account::Account;
-use crate::deployment::connected::Connected;
-use crate::deployment::{carrying_out, plan_text};
 use crate::error::{Result, Usage};
-use crate::{confirmation, output};
+use crate::invocation::args::Global;
+use crate::output;
+use crate::swarm::cluster::{self, session};
+use crate::swarm::confirmation;
+use crate::workloads::deployment::account::Account;
+use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::{carrying_out, plan_text};
 
 /// A removal of a stack.
 #[derive(Debug)]

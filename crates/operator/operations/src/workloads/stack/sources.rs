@@ -11,9 +11,10 @@ use hive_compose::{SourceFile, Surroundings};
 
 use hive_site::{OnDisk, ansible_vault};
 
-use crate::args::Global;
 use crate::error::{CommandError, Result, Usage};
-use crate::{output, outside, site_folder};
+use crate::invocation::args::Global;
+use crate::output;
+use crate::site::{outside, site_folder};
 
 /// The word for standard input.
 const STDIN: &str = "-";

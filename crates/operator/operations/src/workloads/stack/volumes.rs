@@ -6,10 +6,10 @@ use hive_deploy::actual::Actual;
 use hive_deploy::desired::Desired;
 use hive_deploy::from_site::mirrored::{self, Reach};
 
-use crate::deployment::missing;
 use crate::error::{CommandError, Result};
-use crate::phase_context::Context;
-use crate::service_names;
+use crate::site::phase_context::Context;
+use crate::site::service_names;
+use crate::workloads::deployment::missing;
 
 /// To the file a volume that the inventory mirrors is an external one; only the swarm's records tell.
 pub fn complete(desired: &mut Desired, actual: &Actual, reach: Reach) {

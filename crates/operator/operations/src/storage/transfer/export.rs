@@ -1,0 +1,86 @@
+//! Copying a snapshot of a volume to an archive or another host.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{ChildStdout, ExitCode, Stdio};
+
+use anyhow::{Context as _, anyhow};
+use hive_repository::backup::transfer::Transfer;
+use hive_repository::request::Request;
+
+use super::endpoint::Endpoint;
+use super::spawn;
+use crate::error::Result;
+use crate::output;
+use crate::repository::Remote;
+use crate::site::names;
+use crate::site::phase_context::Context;
+
+/// Arguments of `hive volumes export`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Reads a snapshot, so services keep running. A file must not exist yet, and a directory or \
+     Docker volume must be empty."
+)]
+pub struct Export {
+    /// Volume name
+    #[arg(value_name = "NAME", add = names::mirrored_volumes())]
+    name: String,
+    /// Write to a tar.gz FILE, to HOST:/PATH or to HOST:DOCKER-VOLUME
+    #[arg(long, value_name = "DESTINATION")]
+    to: String,
+    /// Connect to HOST with this ssh configuration instead of your own
+    #[arg(long, value_name = "FILE")]
+    ssh_config: Option<PathBuf>,
+}
+
+impl Export {
+    /// Exports the volume.
+    pub fn run(&self, context: &Context<'_>) -> Result<ExitCode> {
+        let Self { name, to, .. } = self;
+        let endpoint = Endpoint::parse(to, self.ssh_config.as_deref())?;
+        let remote = Remote::repository(&context.private, context.stage)?;
+        remote.call(&Request::Transfer(Transfer::Find(vec![name.clone()])))?;
+        let written = match endpoint {
+            Some(endpoint) => self.extract(&remote, &endpoint),
+            None => self.save(&remote, Path::new(to)),
+        };
+        written.map_err(|error| error.about(&format!("exporting volume {name} to {to}")))?;
+        output::say(&format!("volume {name}: exported to {to}"));
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn read(&self, remote: &Remote, write: impl FnOnce(ChildStdout) -> Result<()>) -> Result<()> {
+        let request = Request::Transfer(Transfer::Export(self.name.clone()));
+        match remote.stream(&request, write)? == ExitCode::SUCCESS {
+            true => Ok(()),
+            false => Err(anyhow!("the volume could not be read").into()),
+        }
+    }
+
+    fn save(&self, remote: &Remote, path: &Path) -> Result<()> {
+        if path.symlink_metadata().is_ok() {
+            return Err(anyhow!("it already exists").into());
+        }
+        let mut file = tempfile::Builder::new()
+            .prefix("hive-export-")
+            .suffix(".partial")
+            .tempfile_in(path.with_file_name("."))?;
+        self.read(remote, |mut data| {
+            io::copy(&mut data, file.as_file_mut())?;
+            Ok(file.as_file().sync_all()?)
+        })?;
+        file.persist_noclobber(path).context("renaming the file")?;
+        Ok(())
+    }
+
+    fn extract(&self, remote: &Remote, endpoint: &Endpoint) -> Result<()> {
+        self.read(remote, |data| {
+            let status = spawn(&endpoint.extractor(), data, Stdio::null())?.wait()?;
+            match status.success() {
+                true => Ok(()),
+                false => Err(anyhow!("the destination has no complete copy ({status})").into()),
+            }
+        })
+    }
+}

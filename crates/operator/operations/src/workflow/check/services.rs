@@ -1,0 +1,267 @@
+//! Checks services, volumes and networks for what the swarm or the hosts would reject.
+
+use hive_deploy::desired::DesiredService;
+use hive_repository::config::{Logs, Patterns};
+use hive_site::service::DEFAULT_NETWORK;
+use hive_site::service::model::{Service, Services, VolumeKind};
+use hive_site::service::validate::{SWARM_TEMPLATE_HELP, swarm_template};
+use hive_site::{Host, Location};
+use ipnet::IpNet;
+
+use super::Finding;
+use crate::error::Result;
+use crate::site::hive_variables::Variables;
+use crate::site::phase_context::Context;
+use crate::storage::volumes::nfs;
+use crate::workloads::deployment::local_data;
+
+/// The services of one stage.
+pub struct Stage<'a> {
+    pub context: &'a Context<'a>,
+    pub services: &'a Services,
+}
+
+impl Stage<'_> {
+    pub(super) fn locate(&self, service: &Service, keys: &[&str]) -> Option<Location> {
+        self.context
+            .folder
+            .site
+            .locate(Some(&service.defined.0), "services", &service.name, keys)
+    }
+
+    /// Checks one service, given as the swarm gets it.
+    pub fn service(&self, desired: &DesiredService) -> Vec<Finding> {
+        let service = &self.services.services[&desired.name];
+        let risks = local_data::of_site(desired, self.services, self.context.stage).into_iter();
+        let risks = risks.map(|risk| {
+            let place = self.locate(service, &["volumes", &risk.target]);
+            Finding::warning(risk.message)
+                .help(risk.help)
+                .located(place)
+        });
+        let errors = [
+            Self::templates,
+            Self::patterns,
+            Self::virtual_ips,
+            Self::reservations,
+        ];
+        errors
+            .iter()
+            .flat_map(|check| check(self, service))
+            .chain(risks)
+            .collect()
+    }
+
+    /// Warns of services that a deployer may release but the stage lacks. Those of stacks are `STACK_SERVICE`.
+    pub fn deployers(&self) -> Vec<Finding> {
+        let (stage, known) = (self.context.stage, &self.services.services);
+        let mut findings = Vec::new();
+        for operator in &stage.operators {
+            let unknown = |name: &&String| !known.contains_key(*name) && !name.contains('_');
+            for name in operator.services.iter().filter(unknown) {
+                let deployer = &operator.name;
+                let help = match name == "all" {
+                    true => "list each service by its name".to_owned(),
+                    false => hive_site::yaml::spelling::advice(name, known.keys()),
+                };
+                let message = format!(
+                    "deployer `{deployer}` may release `{name}`, which is not a service of the stage"
+                );
+                findings.push(Finding::warning(message).help(help));
+            }
+        }
+        findings
+    }
+
+    fn templates(&self, service: &Service) -> Vec<Finding> {
+        let environment = service
+            .environment
+            .iter()
+            .map(|(name, value)| ("environment", name, value));
+        let mounts = service
+            .mounts
+            .iter()
+            .map(|mount| ("volumes", &mount.target, &mount.source));
+        let error = |(key, name, value): (&str, &String, &String)| {
+            let reason = swarm_template(value).err()?;
+            let finding = Finding::error(format!(
+                "Swarm rejects `{name}` in `{key}` of service `{}`: {reason}",
+                service.name
+            ));
+            Some(
+                finding
+                    .help(SWARM_TEMPLATE_HELP)
+                    .located(self.locate(service, &[key, name])),
+            )
+        };
+        environment.chain(mounts).filter_map(error).collect()
+    }
+
+    fn patterns(&self, service: &Service) -> Vec<Finding> {
+        // The hosts get `ignore_error` only together with `monitor_error`.
+        let ignored = service
+            .ignore_error
+            .iter()
+            .filter(|_| !service.monitor_error.is_empty());
+        let monitored = service
+            .monitor_error
+            .iter()
+            .map(|pattern| ("monitor_error", pattern));
+        let error = |(key, pattern): (&str, &String)| {
+            let mut patterns = Patterns::default();
+            match key {
+                "monitor_error" => patterns.monitor.push(pattern.clone()),
+                _ => patterns.ignore.push(pattern.clone()),
+            }
+            let logs = Logs {
+                alerts: [(service.name.clone(), patterns)].into(),
+                ..Logs::default()
+            };
+            let error = hive_repository::logs::validate(&logs).err()?;
+            Some(Finding::error(error.to_string()).located(self.locate(service, &[key, pattern])))
+        };
+        // Each check starts a process, which plain words do not need.
+        let has_syntax =
+            |(_, pattern): &(&str, &String)| pattern.contains(|c: char| "([{\\*+?".contains(c));
+        monitored
+            .chain(ignored.map(|pattern| ("ignore_error", pattern)))
+            .filter(has_syntax)
+            .filter_map(error)
+            .collect()
+    }
+
+    fn virtual_ips(&self, service: &Service) -> Vec<Finding> {
+        let error = |wish: hive_links::wish::Wish| {
+            let ip = wish.address.ip;
+            let holder = self.context.stage.hosts().iter().find_map(|host| match ip {
+                ip if ip == host.private_ip => Some(format!("the address of {}", host.name)),
+                ip if ip == host.network.network() || ip == host.network.broadcast() => {
+                    Some(format!("reserved in the network {}", host.network))
+                }
+                _ => None,
+            });
+            let holder = holder.or_else(|| {
+                (wish.router == Some(ip)).then(|| "the address of its router".into())
+            })?;
+            let mut labels = service.labels.iter();
+            let (label, _) = labels.find(|(label, value)| {
+                label.starts_with("HIVE_VIP") && value.contains(&ip.to_string())
+            })?;
+            let finding = Finding::error(format!(
+                "`{label}` of service `{}` is {ip}, which is {holder}",
+                service.name
+            ));
+            Some(
+                finding
+                    .help("choose an unused address")
+                    .located(self.locate(service, &["labels", label])),
+            )
+        };
+        hive_links::wish::wishes(&service.labels)
+            .addresses
+            .into_iter()
+            .filter_map(error)
+            .collect()
+    }
+
+    /// The inventory decides the size of a host only if it is a local VM.
+    fn reservations(&self, service: &Service) -> Vec<Finding> {
+        let (stage, reserved) = (self.context.stage, service.reservations);
+        let exceeds = |wanted: Option<i64>, capacity: fn(&Host) -> Option<u64>| {
+            let mut nodes = stage.hosts().iter().filter(|host| host.is_hive());
+            stage.provider.is_local()
+                && nodes.all(|host| {
+                    wanted
+                        .zip(capacity(host))
+                        .is_some_and(|(wanted, has)| wanted.unsigned_abs() > has)
+                })
+        };
+        let resources = [
+            (
+                "memory",
+                exceeds(reserved.memory, |host| Some(host.memory_mb? << 20)),
+            ),
+            (
+                "cpus",
+                exceeds(reserved.nano_cpus, |host| Some(host.cpus? * 1_000_000_000)),
+            ),
+        ];
+        let error = |(key, _): (&str, bool)| {
+            Finding::error(format!(
+                "service `{}` reserves more `{key}` than any node has, so no task starts",
+                service.name
+            ))
+            .help("reserve less, or enlarge the hosts")
+            .located(self.locate(service, &["reservations", key]))
+        };
+        resources
+            .into_iter()
+            .filter(|(_, exceeds)| *exceeds)
+            .map(error)
+            .collect()
+    }
+
+    /// Warns of `nfs` volumes that have no server.
+    pub fn nfs_volumes(&self, variables: &Variables<'_>) -> Result<Vec<Finding>> {
+        let volumes = self.services.volumes.values();
+        let shares =
+            Vec::from_iter(volumes.filter(|volume| matches!(volume.kind, VolumeKind::Nfs { .. })));
+        if shares.is_empty() || nfs::has_server(self.context, variables)? {
+            return Ok(Vec::new());
+        }
+        let warnings = shares.iter().map(|volume| {
+            Finding::warning(format!(
+                "the nfs volume {} has no server, so it cannot be created",
+                volume.name
+            ))
+            .help("set `hive_nfs_server`, or use a mirrored volume")
+            .at(&volume.defined.0, volume.defined.1)
+        });
+        Ok(warnings.collect())
+    }
+
+    /// Finds subnets that collide with the hosts' or with Docker's own.
+    pub fn networks(&self) -> Vec<Finding> {
+        let stage = self.context.stage;
+        let subnets = |name: &str| {
+            let pools = self.services.networks[name].ipam.config.iter();
+            Vec::from_iter(pools.filter_map(|pool| pool.subnet.parse::<IpNet>().ok()))
+        };
+        // Swarm refuses overlapping overlays. Other overlaps only break routes from containers.
+        let mut taken = vec![(IpNet::from(stage.cidr), "the hosts' network", false)];
+        if let Some(internal) = &stage.internal {
+            taken.push((internal.ingress.into(), "the ingress network", true));
+            taken.push((internal.gwbridge.into(), "docker_gwbridge", false));
+            if subnets(DEFAULT_NETWORK) == [internal.default_network.into()] {
+                taken.push((internal.default_network.into(), DEFAULT_NETWORK, true));
+            }
+        }
+        let mut findings = Vec::new();
+        for name in self.services.networks.keys() {
+            for subnet in subnets(name) {
+                let overlaps = |other: &IpNet| subnet.contains(other) || other.contains(&subnet);
+                for (other, holder, is_refused) in taken
+                    .iter()
+                    .filter(|(other, holder, _)| holder != name && overlaps(other))
+                {
+                    let message = format!(
+                        "the subnet {subnet} of network `{name}` overlaps {holder}, {other}"
+                    );
+                    let finding = if *is_refused {
+                        Finding::error(message)
+                    } else {
+                        Finding::warning(message)
+                    };
+                    let place = self.context.folder.site.locate(
+                        None,
+                        "networks",
+                        name,
+                        &["ipam", "config"],
+                    );
+                    findings.push(finding.help("choose another subnet").located(place));
+                }
+            }
+        }
+        findings
+    }
+}
