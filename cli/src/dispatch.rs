@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use hive_operations::access::guard::Guard;
 use hive_operations::args::Global;
+use hive_ssh::sharing::SharedConnections;
 
 use crate::command_line::{Args, Command};
 use crate::commands::proxy;
@@ -22,6 +23,10 @@ pub fn run(args: Args, subcommand: &Subcommand) -> Result<ExitCode> {
         output::warn("-P has no effect: hive has no playbooks");
     }
     let (need, effect) = subcommand.policy(&command);
+    // If this fails, each session logs in by itself.
+    let _connections = subcommand
+        .shares_connections(&command)
+        .then(SharedConnections::start);
     let guard = Guard {
         global: &global,
         options: &guard,

@@ -53,6 +53,23 @@ impl Subcommand {
         )
     }
 
+    /// Whether it logs in to each host only once. Commands that test logins, or that watch hosts fail, need new ones.
+    pub fn shares_connections(&self, command: &Command) -> bool {
+        use Command as C;
+        let deploys = matches!(
+            command,
+            C::Plan(_)
+                | C::Apply(_)
+                | C::Deploy(_)
+                | C::BuildImages(_)
+                | C::BuildVolumes(_)
+                | C::BuildNetworks(_)
+                | C::DeployServices(_)
+                | C::Stack(_)
+        );
+        deploys || matches!(command, C::Status(_)) && !self.has("watch")
+    }
+
     /// What `command` needs and does, given its options.
     pub fn policy(&self, command: &Command) -> (Need, Effect) {
         let (options, (need, effect)) = (self.phase_options(), policy(command));

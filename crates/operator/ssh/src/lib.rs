@@ -4,6 +4,7 @@
 pub mod cluster;
 pub mod copy;
 pub mod remote;
+pub mod sharing;
 pub mod ssh_files;
 pub mod support;
 

@@ -51,7 +51,7 @@ const STATUS: [&str; 3] = ["hived", "status", "--json"];
 
 /// A program on a host. A host that does not take the connection within `timeout` seconds is an error.
 pub fn on_host(config: &Path, host: &str, timeout: u64, words: &[&str]) -> Program {
-    ssh(config)
+    crate::sharing::ssh(config, host)
         .args(["-o", "BatchMode=yes", "-o", "LogLevel=ERROR"])
         .args(["-o", &format!("ConnectTimeout={timeout}")])
         .args([

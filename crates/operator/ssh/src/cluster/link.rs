@@ -16,7 +16,7 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::timeout;
 
 use super::relay::Relay;
-use crate::{remote, ssh_files};
+use crate::{remote, sharing, ssh_files};
 
 /// Where docker listens on every host.
 const DOCKER: &str = "/run/docker.sock";
@@ -54,14 +54,17 @@ impl Link {
     /// ssh is missing, the host can't be reached or lets nobody in; the error says what ssh said.
     pub async fn open(config: &Path, host: &str, socket: PathBuf) -> anyhow::Result<Self> {
         let forward = format!("{}:{DOCKER}", socket.display());
-        let program = remote::ssh(config)
+        // ssh uses the first value of each option, so those of a shared connection take precedence.
+        let program = sharing::ssh(config, host)
             .args(["-T", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR"])
             .args(["-o", &format!("ConnectTimeout={CONNECT}")])
             .args(["-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"]);
-        let control = ssh_files::is_restricted(config).then(|| socket.with_extension("m"));
+        let control = ssh_files::is_restricted(config).then(|| {
+            sharing::control_path(config, host).unwrap_or_else(|| socket.with_extension("m"))
+        });
         let program = match &control {
             Some(control) => program
-                .args(["-M", "-o", "ControlPersist=no", "-S"])
+                .args(["-o", "ControlMaster=yes", "-o", "ControlPersist=no", "-S"])
                 .arg(control)
                 .args([host, gate::HOLD]),
             None => program

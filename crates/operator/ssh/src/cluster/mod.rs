@@ -12,7 +12,7 @@ pub mod json;
 mod link;
 mod relay;
 pub mod session;
-mod socket_folder;
+pub(crate) mod socket_folder;
 mod standing;
 
 use std::collections::BTreeMap;

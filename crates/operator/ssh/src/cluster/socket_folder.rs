@@ -65,6 +65,10 @@ impl SocketFolder {
             .into())
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// A path for a socket, never given before.
     pub fn socket(&self) -> PathBuf {
         let number = self.next.fetch_add(1, Ordering::Relaxed);

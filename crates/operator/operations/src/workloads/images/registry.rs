@@ -183,7 +183,7 @@ pub fn connect(context: &Context<'_>) -> Result<Registry> {
             "run `hive lock` and `hive bake`, then reinstall the stage's hosts one at a time",
         ));
     }
-    let relay = remote::ssh(&config)
+    let relay = hive_ssh::sharing::ssh(&config, &host.name)
         .args([
             "-o",
             "BatchMode=yes",
