@@ -11,7 +11,7 @@ const ALL: &str = "inventory/group_vars/all.yml";
 const SERVICES: &str = "inventory/services.yml";
 
 /// Three nodes, of which the last is also the repository host.
-fn site() -> Site {
+pub fn site() -> Site {
     let site = Site::empty();
     site.write(
         "inventory/hive.yml",

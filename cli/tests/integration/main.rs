@@ -21,6 +21,7 @@ mod reference;
 mod secret;
 mod seed;
 mod site;
+mod site_stacks;
 mod ssh;
 mod stack_config;
 mod test_copy;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
+mod declared;
 #[allow(dead_code, reason = "the other test needs more of it")]
 #[path = "../cluster/machine.rs"]
 mod machine;
@@ -200,6 +201,7 @@ fn a_stack_is_deployed_changed_listed_and_removed() {
         none.then_some(())
     });
     assert_eq!(operator.swarm.left(), [""; 0]);
+    declared::adoption(&operator);
 }
 
 /// Docker would put an empty volume in the place of one that the inventory mirrors.

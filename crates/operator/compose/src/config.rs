@@ -94,7 +94,7 @@ fn quote(text: &str) -> String {
 }
 
 /// Whether a later file replaces this item of the list under `key`.
-fn is_overridden(key: &str, item: &Node, later: &[Node]) -> bool {
+pub(crate) fn is_overridden(key: &str, item: &Node, later: &[Node]) -> bool {
     let own = identity(key, item);
     own.is_some()
         && later

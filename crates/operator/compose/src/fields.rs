@@ -58,7 +58,7 @@ impl<'n> Fields<'n> {
                         false => help,
                     };
                     let help = match key.as_str() {
-                        "domain" => "a stack cannot have a `domain`; define the service in the inventory, or route to it in `sites` of `hive_https`".into(),
+                        "domain" => "declare the stack under `stacks` in the inventory, and set `domain` there".into(),
                         _ => help,
                     };
                     report.error(*place, format!("unknown key `{key}` in {what}"), help);

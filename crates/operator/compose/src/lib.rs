@@ -5,7 +5,8 @@
 //! ```
 //!
 //! [`map`] does all of it; files and variables come through [`Surroundings`]. What docker does with a
-//! file, `docker stack deploy`, is the measure; where hive does otherwise, the place says so.
+//! file, `docker stack deploy`, is the measure; where hive does otherwise, the place says so. [`project`] reads the
+//! stacks of a site.
 
 mod attachment;
 mod config;
@@ -22,6 +23,7 @@ mod network;
 mod number;
 mod one_shot;
 mod profiles;
+pub mod project;
 mod scalar;
 mod service;
 mod shell;
@@ -65,6 +67,14 @@ pub trait Surroundings {
     /// Whether the operator chose the files that variables come from.
     fn has_env_files(&self) -> bool {
         false
+    }
+    /// Whether to follow Docker Compose where `docker stack deploy` differs: in `env_file` and `version`.
+    fn follows_compose(&self) -> bool {
+        false
+    }
+    /// With [`Self::follows_compose`], the value that replaces a variable's in an `env_file`.
+    fn replacement(&self, _name: &str) -> Option<String> {
+        None
     }
     /// Decrypts the content of a file that ansible-vault encrypted.
     ///

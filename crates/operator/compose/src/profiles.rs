@@ -16,7 +16,7 @@ fn of(service: &Entry) -> impl Iterator<Item = &str> {
         .filter_map(Node::as_text)
 }
 
-fn unused(whole: &Node, active: &[String]) -> Vec<String> {
+pub(crate) fn unused(whole: &Node, active: &[String]) -> Vec<String> {
     let services = whole
         .get("services")
         .map_or(&[][..], |entry| entry.node.entries());

@@ -14,7 +14,7 @@ use crate::network::{self, Network};
 use crate::volume::{self, Volume};
 use crate::{Diagnostics, IMAGE_LABEL, Stack, Surroundings, ignored, one_shot, service};
 use hive_site::yaml::report::Report;
-use hive_site::yaml::tree::{self, Value};
+use hive_site::yaml::tree::{self, Node, Value};
 
 /// What services refer to.
 pub(crate) struct Context<'a> {
@@ -59,7 +59,8 @@ pub(crate) fn map(
 ) -> Result<Stack, Diagnostics> {
     let mut report = Report::new(files);
     let recorder = Unset::record(surroundings);
-    let stack = read(name, files, &recorder, key, &mut report);
+    let whole = load::stack(files, Mode::Resolve(&recorder), &mut report);
+    let stack = whole.and_then(|whole| convert(name, &whole, &recorder, key, &mut report));
     recorder.warn_of_dotenv(&mut report);
     let warnings = report.finish_with_warnings()?;
     let mut stack = stack.unwrap_or_else(|| Stack {
@@ -72,9 +73,10 @@ pub(crate) fn map(
     Ok(stack)
 }
 
-fn read(
+/// Converts the merged files.
+pub(crate) fn convert(
     name: &str,
-    files: &[SourceFile],
+    whole: &Node,
     surroundings: &dyn Surroundings,
     key: &[u8],
     report: &mut Report<'_>,
@@ -86,8 +88,7 @@ fn read(
             "it begins with a letter or digit; these, `-`, `_` and `.` may follow",
         );
     }
-    let whole = load::stack(files, Mode::Resolve(surroundings), report)?;
-    let fields = Fields::of(&whole, "the file", &KNOWN, &ignored::TOP, report)?;
+    let fields = Fields::of(whole, "the file", &KNOWN, &ignored::TOP, report)?;
     let context = Context {
         name,
         surroundings,

@@ -26,6 +26,10 @@ pub fn read_definition(
     };
     remove(&mut root, |entry| {
         is_extension(entry) || properties.is_anchor_block(entry, known)
+            // Before these keys had a meaning, they could hold anchors like any other.
+            || ["stacks", "volumes"].contains(&entry.key.as_str())
+                && properties.is_anchor_block(entry, &[])
+                && !entry.node.entries().iter().any(is_declaration)
     });
     for section in root.entries_mut() {
         match section.key.as_str() {
@@ -35,7 +39,7 @@ pub fn read_definition(
                     && properties.is_anchor_block(entry, &[])
                     && entry.node.get("image").is_none()
             }),
-            "networks" | "secrets" | "configs" => {}
+            "networks" | "secrets" | "configs" | "stacks" | "volumes" => {}
             _ => continue,
         }
         for entry in section.node.entries_mut() {
@@ -43,6 +47,13 @@ pub fn read_definition(
         }
     }
     Some(root)
+}
+
+/// Whether it looks like a stack or a mirrored volume.
+fn is_declaration(entry: &Entry) -> bool {
+    let node = &entry.node;
+    node.get("file").or(node.get("size")).is_some()
+        || node.as_text().and_then(service::quantity::bytes).is_some()
 }
 
 fn is_extension(entry: &Entry) -> bool {

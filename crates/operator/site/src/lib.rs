@@ -9,6 +9,7 @@
 //! | `neighbours` | files that lie beside the definitions and are none |
 //! | [`expanded`] | the whole inventory as one document |
 //! | `variables` | `group_vars/` and `host_vars/`, groups, computed variables, templates |
+//! | [`stacks`] | Compose files whose services belong to the site |
 //! | `yaml` | reading YAML with good errors |
 //! | [`sample`] | the small site that `hive init` writes |
 
@@ -22,6 +23,7 @@ pub mod retirement;
 pub mod sample;
 pub mod schema;
 pub mod service;
+pub mod stacks;
 pub mod test_copy;
 mod variables;
 mod vault;
@@ -99,6 +101,11 @@ impl Site {
     /// A stage, if the site has it.
     pub fn stage(&self, name: &StageName) -> Option<&Stage> {
         self.stages.get(name)
+    }
+
+    /// Each file of [`Self::services`] with its tree, which has the outlines of its stacks and unevaluated templates.
+    pub fn service_definitions(&self) -> impl Iterator<Item = (&SourceFile, &Node)> {
+        self.services.iter().zip(&self.world.services)
     }
 
     /// The variables while this stage is worked on: templates are evaluated when a value is asked for.
@@ -230,10 +237,19 @@ pub fn parse(files: &[SourceFile]) -> Result<Parsed, Diagnostics> {
 
 /// Reads a site as [`parse`] does, with lookups and variables from outside.
 pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Diagnostics> {
+    parse_with_stacks(files, outside, None)
+}
+
+/// Like [`parse_with`]. Without `expand`, the services of a site that has `stacks` cannot be read.
+pub fn parse_with_stacks(
+    files: &[SourceFile],
+    outside: &Outside,
+    expand: Option<stacks::Expand>,
+) -> Result<Parsed, Diagnostics> {
     let mut order: Vec<SourceFile> = files.to_vec();
     order.sort_by(|a, b| a.path.cmp(&b.path));
     let locked = vault::decrypt(&mut order, outside);
-    let parsed = parse_decrypted(order, outside);
+    let parsed = parse_decrypted(order, outside, expand);
     // A locked file explains the errors that its absence causes.
     vault::check(
         locked,
@@ -243,7 +259,11 @@ pub fn parse_with(files: &[SourceFile], outside: &Outside) -> Result<Parsed, Dia
     parsed
 }
 
-fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Parsed, Diagnostics> {
+fn parse_decrypted(
+    mut order: Vec<SourceFile>,
+    outside: &Outside,
+    expand: Option<stacks::Expand>,
+) -> Result<Parsed, Diagnostics> {
     let own = order.len();
     order.extend([
         service::https::source(&StageName::ALL),
@@ -253,6 +273,7 @@ fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Pars
     let mut world = World {
         sources: order.clone(),
         defaults: world::read_defaults(&order),
+        expand,
         ..World::default()
     };
     let about_variables = layers::counting(&order[..own], &mut report);
@@ -281,14 +302,19 @@ fn parse_decrypted(mut order: Vec<SourceFile>, outside: &Outside) -> Result<Pars
             }
             Some(SERVICES_PLUGIN) => {
                 services.push(file.clone());
-                world.services.push(node);
+                let surroundings = outside.surroundings.as_ref();
+                world
+                    .services
+                    .push(stacks::outline(&node, &order, expand, surroundings));
+                world.definitions.push(node);
             }
             _ => strangers.push(node),
         }
     }
     if let Some((file, node)) = service::https::definition(&world.services, &order, own) {
         services.push(file);
-        world.services.push(node);
+        world.services.push(node.clone());
+        world.definitions.push(node);
     }
     let readable = report.errors() == 0;
     // What templates decide is read when they have values, with errors of both times.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::objects::{NodeState, Service, Swarm, Task, labels};
 use super::state::{Active, State, elapsed};
-use super::{Job, Outcome, Run, logs, mounts, template};
+use super::{COMMAND_PREFIX, Job, Outcome, PRE_DEPLOY, Run, logs, mounts, template};
 use crate::{Engine, Error, Result};
 
 /// Starts the name of a runner for a single command.
@@ -185,8 +185,9 @@ impl Runner {
         run: Active,
         neighbor: Option<Task>,
     ) -> Result<()> {
-        // Docker would run the image's default command.
-        if job.command.is_empty() {
+        // Docker runs the image's default command, which is meant only for a stack's one-shot service.
+        let is_one_shot = spec["Labels"][format!("{COMMAND_PREFIX}{PRE_DEPLOY}")] == "[]";
+        if job.command.is_empty() && (!is_one_shot || job.schedule.is_some()) {
             return Err(Error::Refused("the job has no command".into()));
         }
         let (node, slot) = neighbor.map_or((None, None), |task| (task.node, task.slot));

@@ -188,6 +188,12 @@ impl<'l> Loader<'l, '_> {
     /// One file with what it includes and extends, and with paths that start from the stack's directory.
     fn file(&mut self, document: &Document, project: Project<'_>) -> Option<Node> {
         let mut root = document.root.clone();
+        if self
+            .surroundings()
+            .is_some_and(Surroundings::follows_compose)
+        {
+            take(&mut root, "version");
+        }
         if !check_top(&root, &self.sources[root.place.file].path, self.report) {
             return None;
         }
@@ -234,7 +240,7 @@ pub(crate) fn items(node: &Node) -> &[Node] {
 }
 
 /// A network, volume, secret or config named `x-…` is real only if a service refers to it.
-fn without_unused_extensions(mut whole: Node) -> Node {
+pub(crate) fn without_unused_extensions(mut whole: Node) -> Node {
     let services = whole
         .get("services")
         .map_or(Vec::new(), |entry| entry.node.entries().to_vec());

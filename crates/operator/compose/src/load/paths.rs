@@ -46,6 +46,14 @@ pub(super) fn rebase_service(service: &mut Node, directory: &Path) {
             _ => rebase(Some(file), directory),
         }
     }
+    match child(service, "build") {
+        Some(build) if build.as_text().is_some() => rebase(Some(build), directory),
+        Some(build) if !directory.as_os_str().is_empty() => rebase(
+            build.get_or_insert("context", Value::Text(".".into())),
+            directory,
+        ),
+        _ => {}
+    }
     for volume in items(child(service, "volumes")) {
         if volume.get("type").and_then(|entry| entry.node.as_text()) == Some("bind") {
             rebase(child(volume, "source"), directory);
@@ -81,7 +89,11 @@ fn rebase(node: Option<&mut Node>, directory: &Path) {
 
 fn rebased(path: &str, directory: &Path) -> String {
     // A path that starts with a variable may turn out to be absolute.
-    if directory.as_os_str().is_empty() || path.is_empty() || path.starts_with(['/', '~', '$']) {
+    if directory.as_os_str().is_empty()
+        || path.is_empty()
+        || path.starts_with(['/', '~', '$'])
+        || path.contains("://")
+    {
         return path.to_owned();
     }
     // Without the dot, a mount's source would be the name of a volume.

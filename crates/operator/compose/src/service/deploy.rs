@@ -117,7 +117,7 @@ pub(super) fn read(service: &Fields<'_>, what: &str, report: &mut Report<'_>) ->
     deploy
 }
 
-fn replicated(replicas: i64) -> ServiceSpecMode {
+pub(crate) fn replicated(replicas: i64) -> ServiceSpecMode {
     ServiceSpecMode {
         replicated: Some(ServiceSpecModeReplicated {
             replicas: Some(replicas),
@@ -396,11 +396,13 @@ fn restart(
             None
         }
         Some(condition) => {
-            report.warn(
-                place,
-                format!("`restart: {word}` is taken as restart_policy: {instead}"),
-                format!("a swarm has deploy.restart_policy.condition: {instead}"),
-            );
+            if condition == Condition::NONE {
+                report.warn(
+                    place,
+                    format!("`restart: {word}` is taken as restart_policy: {instead}"),
+                    format!("a swarm has deploy.restart_policy.condition: {instead}"),
+                );
+            }
             Some(TaskSpecRestartPolicy {
                 condition: Some(condition),
                 max_attempts: attempts,

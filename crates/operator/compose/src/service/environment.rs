@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::env_file;
 use crate::fields::Fields;
 use crate::stack::Context;
+use crate::{dotenv, env_file};
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Node, Value};
 
@@ -26,7 +26,8 @@ pub(super) fn read(
     }
     for (name, value) in own {
         // Without a value it is the value out here.
-        let value = value.or_else(|| context.surroundings.variable(&name));
+        let value =
+            value.or_else(|| Some(escape_templates(&context.surroundings.variable(&name)?)));
         variables.insert(name, value);
     }
     let lines = variables.into_iter().map(|(name, value)| match value {
@@ -34,6 +35,14 @@ pub(super) fn read(
         None => name,
     });
     lines.collect()
+}
+
+/// Keeps braces literal unless they are a template that Swarm can expand.
+pub(crate) fn escape_templates(value: &str) -> String {
+    match hive_site::service::validate::swarm_template(value) {
+        Ok(()) => value.to_owned(),
+        Err(_) => value.replace("{{", "{{\"{{\"}}"),
+    }
 }
 
 fn file(
@@ -82,6 +91,34 @@ fn file(
         );
         return;
     };
+    if surroundings.follows_compose() {
+        let mut read = BTreeMap::new();
+        let outcome = match is_raw {
+            true => env_file::read(&text)
+                .map(|lines| {
+                    read.extend(
+                        lines
+                            .into_iter()
+                            .filter_map(|(name, value)| Some((name, value?))),
+                    )
+                })
+                .map_err(|(line, cause)| format!("line {line}: {cause}")),
+            false => dotenv::read(&text, &|name| surroundings.variable(name), &mut read)
+                .map_err(|error| error.to_string()),
+        };
+        if let Err(error) = outcome {
+            report.error(
+                node.place,
+                format!("{path}, {error}"),
+                "lines are NAME=VALUE",
+            );
+        }
+        for (name, value) in read {
+            let value = surroundings.replacement(&name).unwrap_or(value);
+            variables.insert(name, Some(escape_templates(&value)));
+        }
+        return;
+    }
     let differences: Vec<String> = env_file::differences(&text)
         .into_iter()
         .filter(|(name, _)| !is_raw && !overriding.contains_key(*name))

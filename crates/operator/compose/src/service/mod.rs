@@ -13,6 +13,8 @@ use bollard::models::{
 };
 use hive_deploy::desired::{DesiredService, Owner};
 
+pub(crate) use self::deploy::replicated;
+pub(crate) use self::environment::escape_templates;
 use crate::attachment;
 use crate::fields::Fields;
 use crate::ignored::{self, Ignored};

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{self, Node};
 use hive_site::{Site, SourceFile, StageName};
 use serde::Serialize;
@@ -56,8 +55,16 @@ impl ServiceName {
 /// A definition does not read.
 pub fn of_stage(site: &Site, stage: StageName) -> Result<Vec<ServiceName>> {
     let mut found = BTreeMap::new();
-    for file in &site.services {
-        for (service, on) in read(file)? {
+    let declared = declared(site, stage, "volumes");
+    for (file, tree) in site.service_definitions() {
+        for (mut service, on) in of_file(file, tree) {
+            for volume in service
+                .volumes
+                .iter_mut()
+                .filter(|volume| declared.contains(&volume.name))
+            {
+                volume.kind = "drbd";
+            }
             if on.is_none_or(|stages| stages.iter().any(|name| name == stage.name())) {
                 found.insert(service.name.clone(), service);
             }
@@ -66,15 +73,26 @@ pub fn of_stage(site: &Site, stage: StageName) -> Result<Vec<ServiceName>> {
     Ok(found.into_values().collect())
 }
 
+/// The names under the top-level key `stacks` or `volumes` that a stage has.
+pub(crate) fn declared(site: &Site, stage: StageName, key: &str) -> Vec<String> {
+    let stages = |node: &Node| words(Some(&json(&node.get("available_on")?.node)));
+    let mut names = Vec::new();
+    for (_, tree) in site.service_definitions() {
+        for entry in tree.get(key).iter().flat_map(|all| all.node.entries()) {
+            let on = stages(&entry.node).or_else(|| stages(tree));
+            if on.is_none_or(|on| on.iter().any(|name| name == stage.name())) {
+                names.push(entry.key.clone());
+            }
+        }
+    }
+    names
+}
+
 /// The services of a file, each with the stages that it is for; `None` for all.
-fn read(file: &SourceFile) -> Result<Vec<(ServiceName, Option<Vec<String>>)>> {
-    let sources = std::slice::from_ref(file);
-    let mut report = Report::new(sources);
-    let document = hive_site::read_definition(sources, 0, &mut report);
-    report.finish()?;
-    let document = document.as_ref().map(json).unwrap_or_default();
+fn of_file(file: &SourceFile, tree: &Node) -> Vec<(ServiceName, Option<Vec<String>>)> {
+    let document = json(tree);
     let Some(Value::Object(services)) = document.get("services") else {
-        return Ok(Vec::new());
+        return Vec::new();
     };
     let general = words(document.get("available_on"));
     let one = |(name, attributes): (&String, &Value)| {
@@ -96,7 +114,7 @@ fn read(file: &SourceFile) -> Result<Vec<(ServiceName, Option<Vec<String>>)>> {
             words(attributes.get("available_on")).or_else(|| general.clone()),
         )
     };
-    Ok(services.iter().map(one).collect())
+    services.iter().map(one).collect()
 }
 
 /// Converts a tree to JSON with every scalar as a string.
@@ -157,6 +175,14 @@ fn words(list: Option<&Value>) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(file: &SourceFile) -> Result<Vec<(ServiceName, Option<Vec<String>>)>> {
+        let sources = std::slice::from_ref(file);
+        let mut report = hive_site::yaml::report::Report::new(sources);
+        let tree = hive_site::read_definition(sources, 0, &mut report);
+        report.finish()?;
+        Ok(of_file(file, &tree.unwrap()))
+    }
 
     const TEXT: &str = "\
 plugin: hive_services

@@ -116,7 +116,8 @@ impl SiteFolder {
             outside.injected = outside.injected.with_default_subnets(stage, subnets);
         }
         let files = Self::sources(&variables)?;
-        let parsed = hive_site::parse_with(&files, &outside)?;
+        let parsed =
+            hive_site::parse_with_stacks(&files, &outside, Some(hive_compose::project::expand))?;
         let folder = Self {
             root,
             site: parsed.site,

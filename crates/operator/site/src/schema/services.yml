@@ -7,6 +7,37 @@ file:
   networks: [map of network, Overlay networks by name]
   secrets: [map of content, Secrets by name]
   configs: [map of content, Configs by name]
+  stacks: [map of stack, Compose applications by name]
+  volumes: [map of string/volume, Mirrored volumes by name; a string is the size]
+
+stack:
+  file: [string or list of string, "Required. Compose files or their directory, relative to the site"]
+  env_file: [string or list of string, "Variable files, relative to the site; default `.env` beside the first file"]
+  variables: [map of any, Values that replace those in all variable files]
+  profiles: [string or list of string, Active profiles; default `COMPOSE_PROFILES` of the variables]
+  volumes: [map of string/stack_volume, "For each volume or path in the file: a size to mirror it, `local`, `files` or `none`"]
+  one_shot: [string or list of string, Services that run once when they change]
+  services: [map of service, "Attributes to add or override, by the name in the file"]
+  available_on: [string or list of string, Stages that have this stack]
+
+volume:
+  size: [string, "Required. Size, such as 20G"]
+  owner: [string, "UID or UID:GID of the new, empty volume; default that of the image's directory, else root"]
+  fstype: ["'xfs' or 'ext4'", File system; default ext4]
+  diskless: [string or list of string, Hosts without a replica]
+  device_id: [integer, "DRBD minor, 1 to 255; default the lowest free"]
+  vgname: [string, LVM volume group; default drbdvg]
+  available_on: [string or list of string, Stages that mirror the volume]
+
+stack_volume:
+  name: [string, Name of the mirrored volume; default STACK_NAME]
+  size: [string, "Required. Size, such as 20G"]
+  owner: [string, "UID or UID:GID of the new, empty volume; default that of the image's directory, else root"]
+  fstype: ["'xfs' or 'ext4'", File system; default ext4]
+  diskless: [string or list of string, Hosts without a replica]
+  device_id: [integer, "DRBD minor, 1 to 255; default the lowest free"]
+  vgname: [string, LVM volume group; default drbdvg]
+  available_on: [string or list of string, Stages that mirror the volume]
 
 service:
   image: [string or image, "Required. Image reference, or how to build the image"]

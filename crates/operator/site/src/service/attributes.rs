@@ -253,7 +253,8 @@ pub(crate) fn read(
             "move them to a service that runs, or remove them",
         );
     }
-    let needs = jobs::read(&fields, name, &mut service.labels, report);
+    let mut needs = jobs::of_stack(&mut service, definition.place);
+    needs.extend(jobs::read(&fields, name, &mut service.labels, report));
     let has_image = image.is_some();
     service.image = image.unwrap_or(service.image);
     let routes = routes::read(&fields, &mut service, &ports, report);
@@ -326,7 +327,11 @@ fn environment(
     around: &Surroundings<'_>,
     report: &mut Report<'_>,
 ) -> BTreeMap<String, String> {
-    let mut environment = around.hive.proxies.clone();
+    // `no_proxy` lacks the short names by which a stack's services reach each other.
+    let mut environment = match fields.place.is_generated() {
+        true => BTreeMap::new(),
+        false => around.hive.proxies.clone(),
+    };
     environment.extend(values::map_field(fields, "environment", report));
     environment
 }

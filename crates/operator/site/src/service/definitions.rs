@@ -15,6 +15,8 @@ pub(crate) const KEYS: &[&str] = &[
     "available_on",
     "secrets",
     "configs",
+    "stacks",
+    "volumes",
 ];
 
 /// Something with a name in one of the files.
@@ -48,7 +50,10 @@ impl<'t> Definitions<'t> {
             Some(entry) => values::stages(&entry.node, "available_on", report),
             None => StageName::ALL.to_vec(),
         };
-        fields.required("services", "{web: {image: nginx}}", report);
+        if fields.entry("stacks").or(fields.entry("volumes")).is_none() {
+            fields.required("services", "{web: {image: nginx}}", report);
+        }
+        crate::stacks::refuse_unexpanded(tree, report);
         for (key, list) in [
             ("services", &mut self.services),
             ("networks", &mut self.networks),

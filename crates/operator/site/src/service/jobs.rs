@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hive_access::jobs::{Job, PRE_DEPLOY, Schedule, ScheduleError, runner};
 
 use super::attributes::Draft;
+use super::model::Service;
 use super::values;
+use crate::stacks::ONE_SHOT_LABEL;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::{Place, Report};
 use crate::yaml::spelling;
@@ -57,6 +59,21 @@ pub(super) fn read(
         labels.extend(job.iter().flat_map(|job| job.labels(name)));
     }
     needs
+}
+
+/// Makes the command of a one-shot service its `pre_deploy` job, and returns the service's `depends_on`.
+pub(super) fn of_stack(service: &mut Service, place: Place) -> Needs {
+    if service.labels.contains_key(ONE_SHOT_LABEL) {
+        let job = Job::new(
+            service.command.clone().unwrap_or_default(),
+            Job::DEFAULT_TIMEOUT,
+        );
+        service.labels.extend(job.labels(PRE_DEPLOY));
+    }
+    service
+        .depends_on()
+        .map(|name| (name.to_owned(), place))
+        .collect()
 }
 
 fn warn_of_command_list(command: &Entry, report: &mut Report<'_>) {
@@ -205,16 +222,24 @@ pub(super) fn check_needs(drafts: &BTreeMap<&str, Draft>, known: &[&str], report
                     pending.extend(draft.needs.iter().map(|(name, _)| name.as_str()));
                 }
             }
+            let key = if place.is_generated() {
+                "depends_on"
+            } else {
+                "needs"
+            };
             if !known.contains(&name.as_str()) {
                 report.error(
                     *place,
-                    format!("`needs` lists `{name}`, which is not a service of this stage"),
+                    format!("`{key}` lists `{name}`, which is not a service of this stage"),
                     spelling::advice(name, known),
                 );
             } else if reached.contains(service) {
                 report.error(
                     *place,
-                    format!("`needs` lists `{name}`, which cannot start before this job of `{service}` has run"),
+                    match place.is_generated() {
+                        true => format!("`{service}` and `{name}` depend on each other"),
+                        false => format!("`needs` lists `{name}`, which cannot start before this job of `{service}` has run"),
+                    },
                     "remove a name to break the cycle",
                 );
             }

@@ -10,7 +10,7 @@
 //! | `attributes`, `standalone`, `compose_keys` | the attributes of a service and their defaults |
 //! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup`, `jobs` | single attributes |
 //! | [`https`] | `domain`, and the proxy that serves it |
-//! | `networks`, `materials`, `volumes` | networks, secrets and configs, volumes |
+//! | `networks`, `materials`, `volumes`, `declared_volumes` | networks, secrets and configs, volumes |
 //! | [`device_ids`], [`port_numbers`] | numbers that are kept between runs |
 //! | `elsewhere`, `published`, `clashes` | numbers that other stages ask for; ports that two services want |
 //! | `surroundings`, `evaluate` | what comes from elsewhere: hosts, variables of the hive, templates |
@@ -22,6 +22,7 @@ mod capabilities;
 mod clashes;
 mod compose_keys;
 mod connection;
+pub(crate) mod declared_volumes;
 mod definitions;
 pub mod device_ids;
 mod elsewhere;
@@ -51,7 +52,7 @@ mod standalone;
 mod surroundings;
 mod ulimits;
 pub mod validate;
-mod values;
+pub(crate) mod values;
 mod volumes;
 mod words;
 
@@ -188,13 +189,19 @@ pub(crate) fn read(
         }
     }
     jobs::check_needs(&drafts, &sorted(&services, &[]), report);
-    let elsewhere = Elsewhere::read(&all.services, &drafts, around);
+    let mut elsewhere = Elsewhere::read(&all.services, &drafts, around);
     let declared = all.services.iter();
     let declared = declared.flat_map(|definition| match drafts.get(definition.name) {
         Some(draft) => draft.volumes.clone(),
         None => mounts::left_behind(definition, around, evaluate, report),
     });
-    let declared: Vec<_> = declared.collect();
+    let mut declared: Vec<_> = declared.collect();
+    for volume in declared_volumes::read(trees, around, report) {
+        if let mounts::Maker::Drbd { device_id, .. } = volume.maker {
+            elsewhere.mirrored.push((volume.name.clone(), device_id));
+        }
+        declared.push(volume);
+    }
     let (volumes, device_ids) =
         volumes::join(&declared, &elsewhere.mirrored, around, place_of, report);
     read.volumes = volumes;

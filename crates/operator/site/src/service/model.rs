@@ -122,6 +122,12 @@ impl Service {
             .flat_map(|names| names.split(' '))
     }
 
+    /// The services that a deployment starts before this one.
+    pub fn depends_on(&self) -> impl Iterator<Item = &str> {
+        let label = self.labels.get(crate::stacks::DEPENDS_ON_LABEL);
+        label.into_iter().flat_map(|names| names.split_whitespace())
+    }
+
     /// The health check's interval during its start period, until the first success.
     pub fn start_interval(&self) -> Option<Duration> {
         let nanoseconds = self.labels.get(Self::START_INTERVAL)?.parse().ok()?;

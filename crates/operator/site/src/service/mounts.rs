@@ -193,7 +193,7 @@ pub(crate) fn read(
     (mounts, declared)
 }
 
-fn read_one(
+pub(super) fn read_one(
     item: &Node,
     stages: &[StageName],
     around: &Surroundings<'_>,

@@ -33,7 +33,8 @@ pub(crate) fn service(name: &str, place: Place, report: &mut Report<'_>) -> bool
         );
         return false;
     }
-    if name.contains('_') {
+    // A stack's services use their short names.
+    if name.contains('_') && !place.is_generated() {
         report.warn(
             place,
             format!(

@@ -258,3 +258,17 @@ pub(crate) fn stages(node: &Node, key: &str, report: &mut Report<'_>) -> Vec<Sta
     }
     stages
 }
+
+/// Whether `stage` is in the `available_on` of a definition, or else in that of its file.
+pub(crate) fn is_available(
+    definition: &Node,
+    file: &Node,
+    stage: StageName,
+    report: &mut Report<'_>,
+) -> bool {
+    let mut lists = [definition, file]
+        .into_iter()
+        .filter_map(|node| node.get("available_on"));
+    let list = lists.find(|list| !list.node.is_null());
+    list.is_none_or(|list| stages(&list.node, "available_on", report).contains(&stage))
+}

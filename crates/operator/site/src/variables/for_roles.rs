@@ -66,8 +66,12 @@ impl Site {
         hive: &HiveWide,
         filter: Filter,
     ) -> Result<Services, Diagnostics> {
-        let mut trees = evaluation.world().services.clone();
+        let mut report = Report::new(evaluation.sources());
+        let (mut trees, _) = crate::stacks::expand(self, evaluation, &mut report);
         for tree in &mut trees {
+            if tree.get("volumes").is_some() {
+                tree.section("services");
+            }
             retain(tree, &["plugin", "available_on", "services"]);
             let sections = tree.entries_mut().iter_mut();
             for service in sections.flat_map(|section| section.node.entries_mut()) {
@@ -76,7 +80,6 @@ impl Site {
                 }
             }
         }
-        let mut report = Report::new(evaluation.sources());
         let around = Surroundings {
             sources: evaluation.sources(),
             site: self,

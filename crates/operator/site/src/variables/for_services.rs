@@ -23,8 +23,8 @@ pub(crate) fn read(
         hive,
         kept: evaluation.kept(),
     };
-    let trees = &evaluation.world().services;
-    let (services, kept, materials) = service::read(trees, &around, evaluation, &mut report);
+    let (trees, _) = crate::stacks::expand(site, evaluation, &mut report);
+    let (services, kept, materials) = service::read(&trees, &around, evaluation, &mut report);
     Ok(Reading {
         services,
         kept,

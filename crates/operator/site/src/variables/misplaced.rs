@@ -15,6 +15,7 @@ const OF_FIRST_NODE: &str = "alerts backup_ignore backup_keep backup_max_megabyt
     backup_site_exclude backup_volume_archives \
     backup_volumes docker_login_user ext_repositories http_proxy http_proxy_port log_max_megabytes network_attachable \
     nfs_options nfs_server pip_index_url pip_trusted_host proxy registry_backup_cleanup_days_before registry_port \
+    registry_gc registry_keep_tags \
     syslog_port tls_logging volume_backup_cleanup_days_before zabbix zabbix_backup_cleanup_days_before";
 /// Settings of a cloud, which are read from the group `mother`, or else from the first host.
 const OF_CLOUD: &str = "aws_efs_backup aws_key_name azure_resource_group ec2_group_rules firewall_name gcp_capacity_gb \

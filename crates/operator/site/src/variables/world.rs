@@ -28,7 +28,10 @@ pub(crate) struct World {
     /// `hive_name`.
     pub name: Vec<Entry>,
     /// The service definitions, in the order of their files.
+    pub definitions: Vec<Node>,
+    /// The same with the outlines of their stacks.
     pub services: Vec<Node>,
+    pub expand: Option<crate::stacks::Expand>,
     /// Cache for [`Self::is_unsafe`].
     pub literals: OnceLock<BTreeSet<Place>>,
     /// Cache for the `groups` variable.
@@ -134,7 +137,7 @@ impl World {
         self.inventory.groups.of(host)
     }
 
-    /// Whether a string is tagged `!unsafe` and must not be evaluated.
+    /// Whether a string is generated or tagged `!unsafe`, and must not be evaluated.
     pub fn is_unsafe(&self, node: &Node) -> bool {
         let literals = self.literals.get_or_init(|| {
             // Errors were reported when the files were first read.
@@ -147,7 +150,7 @@ impl World {
                 .flat_map(|document| document.properties.literals)
                 .collect()
         });
-        literals.contains(&node.place)
+        node.place.is_generated() || literals.contains(&node.place)
     }
 
     /// The groups of the site.

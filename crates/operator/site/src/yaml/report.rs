@@ -25,6 +25,20 @@ pub struct Place {
     pub length: usize,
 }
 
+impl Place {
+    /// The place of a value that is derived from what is written here. Such a value is never a template.
+    pub(crate) fn generated(self) -> Self {
+        Self {
+            length: usize::MAX,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_generated(self) -> bool {
+        self.length == usize::MAX
+    }
+}
+
 /// The findings so far.
 pub struct Report<'s> {
     sources: Cow<'s, [SourceFile]>,
@@ -126,6 +140,19 @@ impl<'s> Report<'s> {
             Vec::new(),
             Some(help.into()),
         );
+    }
+
+    /// Adds a finding of another report, which is shown at `place` unless it has its own.
+    pub(crate) fn adopt(&mut self, mut finding: Diagnostic, place: Place) {
+        finding.excerpt.get_or_insert_with(|| Excerpt {
+            text: String::new(),
+            ..self.excerpt(place)
+        });
+        let list = self.list(finding.severity);
+        match list.kept.len() {
+            MAX_FINDINGS => list.omitted += 1,
+            _ => list.kept.push((Some(place), finding)),
+        }
     }
 
     /// How many errors there are.

@@ -95,6 +95,59 @@ impl Node {
         }
     }
 
+    /// The entries of the mapping under `key`, which is added if it is absent. `None` if either is not a mapping.
+    pub fn section(&mut self, key: &str) -> Option<&mut Vec<Entry>> {
+        match &mut self.get_or_insert(key, Value::Map(Vec::new()))?.value {
+            Value::Map(entries) => Some(entries),
+            _ => None,
+        }
+    }
+
+    /// The value under `key`, which becomes `default` if it is absent or null. `None` if this is not a mapping.
+    pub fn get_or_insert(&mut self, key: &str, default: Value) -> Option<&mut Self> {
+        if self.get(key).is_none_or(|entry| entry.node.is_null()) {
+            crate::test_copy::set(self, key, Some(default));
+        }
+        crate::test_copy::child(self, key)
+    }
+
+    /// A tree whose nodes are all at `place`. Keys with the value null are omitted.
+    pub fn from_json(json: &serde_json::Value, place: Place) -> Self {
+        use serde_json::Value as Json;
+        let value = match json {
+            Json::Null => Value::Null,
+            &Json::Bool(value) => Value::Bool {
+                value,
+                written: value.to_string(),
+            },
+            Json::Number(number) => Value::Number {
+                written: number.to_string(),
+            },
+            Json::String(text) => Value::Text(text.clone()),
+            Json::Array(items) => Value::List(
+                items
+                    .iter()
+                    .map(|item| Self::from_json(item, place))
+                    .collect(),
+            ),
+            Json::Object(entries) => {
+                let entry = |(key, value): (&String, _)| Entry {
+                    key: key.clone(),
+                    place,
+                    node: Self::from_json(value, place),
+                };
+                Value::Map(
+                    entries
+                        .iter()
+                        .filter(|(_, value)| !value.is_null())
+                        .map(entry)
+                        .collect(),
+                )
+            }
+        };
+        Self { value, place }
+    }
+
     /// Whether nothing is there.
     pub fn is_null(&self) -> bool {
         matches!(self.value, Value::Null)

@@ -18,11 +18,13 @@ use crate::storage::volumes::nfs;
 use crate::swarm::cluster::tasks::Running;
 use crate::swarm::cluster::{Cluster, session};
 use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::missing::{self, Needs};
 use crate::workloads::deployment::{local_data, missing_images, pulls, waiting};
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
 use crate::workloads::jobs;
+use crate::workloads::stack::conflicts;
 use crate::{repository, site_status};
 
 /// Compares the site with the running swarm.
@@ -145,6 +147,10 @@ fn add_steps(
 ) -> Result<plan::Plan> {
     let mut steps = plan::plan(&wanted.desired, actual, images, request)
         .map_err(|error| Usage(error.to_string()))?;
+    conflicts::mark_fixed_names(&mut steps, &wanted.desired, actual);
+    let first_mounts = first_mount::of(&steps, actual, &first_mount::Owners::new());
+    plan.notes
+        .extend(first_mounts.iter().filter_map(|first| first.note()));
     let is_about_services = request.kinds.contains(&plan::Kind::Service);
     // A request for services also covers the networks and volumes that they lack, which are listed already.
     let is_listed =

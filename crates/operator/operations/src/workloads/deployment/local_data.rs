@@ -88,12 +88,28 @@ pub fn warn(risks: impl IntoIterator<Item = Risk>) {
 
 /// The risks in the mounts of a service of the inventory.
 pub fn of_site(service: &DesiredService, services: &Services, stage: &Stage) -> Vec<Risk> {
-    of_mounts(service, stage, |name| {
+    let mut risks = of_mounts(service, stage, |name| {
         match services.volumes.get(name).map(|volume| &volume.kind) {
             Some(VolumeKind::Drbd { .. } | VolumeKind::Nfs { .. }) => Storage::Shared,
             _ => Storage::Local,
         }
-    })
+    });
+    let stack = hive_deploy::desired::Owner::stack("").label;
+    if service
+        .spec
+        .labels
+        .iter()
+        .any(|labels| labels.contains_key(&stack))
+    {
+        for risk in &mut risks {
+            if mounts(service)
+                .any(|mount| mount.source.is_some() && mount.target.as_ref() == Some(&risk.target))
+            {
+                risk.help = "list it in `volumes` of the stack by its name in the Compose file, with a size to mirror it, or as `local`".into();
+            }
+        }
+    }
+    risks
 }
 
 /// The same for a service of a stack. `actual` must include the hosts' volumes if any is `external`.

@@ -16,6 +16,7 @@
 pub mod account;
 pub mod carrying_out;
 pub mod connected;
+pub(crate) mod first_mount;
 pub(crate) mod local_data;
 pub mod missing;
 pub(crate) mod missing_images;

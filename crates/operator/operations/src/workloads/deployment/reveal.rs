@@ -18,7 +18,9 @@ const PRIVATE: [&str; 8] = [
 ];
 
 /// The attributes among them that hive sets itself or interprets, in the same notation, or with `*` for any rest.
-const DERIVED: [&str; 25] = [
+const DERIVED: [&str; 27] = [
+    "labels.hive.depends-on",
+    "labels.hive.one-shot",
     "labels.hive.domain",
     "labels.hive.jobs",
     "labels.hive.job.",

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use hive_deploy::actual::Actual;
 use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::convergence::ServiceState;
 use hive_deploy::desired::DesiredService;
@@ -15,7 +16,7 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, local_data, plan_text, pulls};
+use super::{carrying_out, first_mount, local_data, plan_text, pulls};
 use crate::error::{Result, Usage};
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
@@ -24,6 +25,7 @@ use crate::swarm::confirmation;
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
+use crate::workloads::stack::conflicts;
 use crate::{output, repository};
 
 /// How a deployment went, for programs.
@@ -101,7 +103,7 @@ pub fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
 async fn in_swarm(
     context: &Context<'_>,
     how: &How,
-    mut wanted: Wanted,
+    wanted: Wanted,
     account: &Account,
     report: &mut Report,
 ) -> Result<()> {
@@ -111,150 +113,294 @@ async fn in_swarm(
         .transpose()?;
     let start = Instant::now();
     let cluster = Cluster::connect(&context.private, context.stage).await?;
-    let mut connected = match options.destroy {
+    let connected = match options.destroy {
         true => Connected::to_swarm(&cluster).await,
         false => Connected::to_all(&cluster, "skipping its images and volumes").await,
     };
     report.connected_ms = start.elapsed().as_millis();
 
     let start = Instant::now();
-    let mut all = std::mem::take(&mut wanted.desired.services);
-    crate::workloads::release::keep_tags(context, &mut connected.swarm, &mut all).await?;
-    let mut limit = options.limit.clone();
-    // The proxy does not start without the certificates of its issuer.
-    if !options.destroy
+    let mut run = Run {
+        context,
+        how,
+        account,
+        report,
+        cluster: &cluster,
+        connected,
+        limit: limit(context, &wanted),
+        rebuilt: Pending::load(&context.private)?.deploy,
+        wanted,
+    };
+    run.keep_tags().await?;
+    let images = run.pull().await?;
+    let planned = run.plan(images).await?;
+    run.report.planned_ms = start.elapsed().as_millis();
+    run.show(&planned.plan)?;
+    run.validate(&planned).await?;
+    if options.check {
+        return run.show_notes(&planned);
+    }
+    if options.destroy && !planned.plan.is_empty() {
+        confirm(context, how, &planned.plan).await?;
+    }
+    run.prepare_volumes(&planned).await?;
+    if let Some(config) = &repository_config {
+        repository::config::deploy(context, config, &run.wanted.services)?;
+    }
+    run.record_new_services(&planned.actual)?;
+    run.apply(&planned).await?;
+    run.wait(&planned).await
+}
+
+/// The services of `-l`. The proxy does not start without the certificates of its issuer.
+fn limit(context: &Context<'_>, wanted: &Wanted) -> Vec<String> {
+    let mut limit = context.options.limit.clone();
+    if !context.options.destroy
         && limit.iter().any(|name| name == SERVICE)
         && wanted.services.services.contains_key(ISSUER)
     {
         limit.push(ISSUER.into());
     }
-    let is_picked = |service: &&DesiredService| limit.is_empty() || limit.contains(&service.name);
-    let mut picked: Vec<&DesiredService> = all.iter().filter(is_picked).collect();
-    let needs = Needs::of(&picked);
-    let rebuilt = Pending::load(&context.private)?.deploy;
-    if let Some(Confirmed { pull, .. }) = &how.confirmed {
-        picked.retain(|service| pull.contains(&service.name) || rebuilt.contains(&service.name));
+    limit
+}
+
+/// What the steps of a deployment share.
+struct Run<'a> {
+    context: &'a Context<'a>,
+    how: &'a How,
+    account: &'a Account,
+    report: &'a mut Report,
+    cluster: &'a Cluster,
+    connected: Connected<'a>,
+    wanted: Wanted,
+    /// All services if it is empty.
+    limit: Vec<String>,
+    /// The services whose images were built since their last deployment.
+    rebuilt: BTreeSet<String>,
+}
+
+/// A plan, and what it was made from.
+struct Planned {
+    plan: Plan,
+    actual: Actual,
+    images: Images,
+    request: Request,
+    needs: Needs,
+}
+
+impl Run<'_> {
+    fn is_selected(&self, name: &String) -> bool {
+        self.limit.is_empty() || self.limit.contains(name)
     }
-    let mut images = Images::default();
-    if !options.destroy {
+
+    async fn keep_tags(&mut self) -> Result<()> {
+        crate::workloads::release::keep_tags(
+            self.context,
+            &mut self.connected.swarm,
+            &mut self.wanted.desired.services,
+        )
+        .await
+    }
+
+    /// Pulls the selected images, warns of local data, and returns what the hosts have.
+    async fn pull(&mut self) -> Result<Images> {
+        if self.context.options.destroy {
+            return Ok(Images::default());
+        }
+        let Wanted {
+            services,
+            desired,
+            credentials,
+        } = &self.wanted;
+        let mut picked: Vec<&DesiredService> = desired
+            .services
+            .iter()
+            .filter(|service| self.is_selected(&service.name))
+            .collect();
+        if let Some(Confirmed { pull, .. }) = &self.how.confirmed {
+            picked.retain(|service| {
+                pull.contains(&service.name) || self.rebuilt.contains(&service.name)
+            });
+        }
         let mut pulled = Vec::new();
-        if !options.check {
-            account.is(State::Pulling);
-            let pulling = Instant::now();
-            pulled = pulls::pull(&connected.engines, &picked, &wanted.credentials).await?;
-            report.pulled_ms = pulling.elapsed().as_millis();
-            account.is(State::Looking);
+        if !self.context.options.check {
+            self.account.is(State::Pulling);
+            let start = Instant::now();
+            pulled = pulls::pull(&self.connected.engines, &picked, credentials).await?;
+            self.report.pulled_ms = start.elapsed().as_millis();
+            self.account.is(State::Looking);
         }
-        images = pulls::survey(&mut connected, &all, &pulled).await?;
+        let images = pulls::survey(&mut self.connected, &desired.services, &pulled).await?;
         for service in &picked {
-            local_data::warn(local_data::of_site(
-                service,
-                &wanted.services,
-                context.stage,
-            ));
+            local_data::warn(local_data::of_site(service, services, self.context.stage));
         }
-        local_data::warn(local_data::of_images(&connected.engines, picked.iter().copied()).await);
+        local_data::warn(local_data::of_images(&self.connected.engines, picked).await);
+        Ok(images)
     }
-    drop(picked);
-    wanted.desired.services = all;
-    let has_volumes = !options.destroy && needs.has_volumes(&wanted.desired);
-    let actual = connected.actual(has_volumes).await?;
-    let mut request = Request::services();
-    if !limit.is_empty() {
-        request = request.only(limit.iter().cloned());
+
+    async fn plan(&mut self, images: Images) -> Result<Planned> {
+        let removes = self.context.options.destroy;
+        let services = self.wanted.desired.services.iter();
+        let needs = Needs::of(&Vec::from_iter(
+            services.filter(|service| self.is_selected(&service.name)),
+        ));
+        let desired = &mut self.wanted.desired;
+        let actual = self
+            .connected
+            .actual(!removes && needs.has_volumes(desired))
+            .await?;
+        let mut request = Request::services();
+        if !self.limit.is_empty() {
+            request = request.only(self.limit.iter().cloned());
+        }
+        request = match removes {
+            true => request.removing(),
+            false => needs.narrow(desired, &actual, request),
+        };
+        let prunes = self
+            .how
+            .confirmed
+            .as_ref()
+            .is_some_and(|confirmed| confirmed.prune);
+        // Networks are never pruned, and `build-networks` lists those that are left.
+        if prunes && !request.kinds.contains(&Kind::Network) {
+            request = request.pruning();
+        }
+        let mut plan = plan::plan(desired, &actual, &images, &request)
+            .map_err(|error| Usage(error.to_string()))?;
+        plan.leftovers.retain(|left| left.kind != Kind::Network);
+        conflicts::mark_fixed_names(&mut plan, desired, &actual);
+        Ok(Planned {
+            plan,
+            actual,
+            images,
+            request,
+            needs,
+        })
     }
-    request = match options.destroy {
-        true => request.removing(),
-        false => needs.narrow(&mut wanted.desired, &actual, request),
-    };
-    // Networks are never pruned.
-    if how
-        .confirmed
-        .as_ref()
-        .is_some_and(|confirmed| confirmed.prune)
-        && !request.kinds.contains(&Kind::Network)
-    {
-        request = request.pruning();
+
+    fn show(&mut self, plan: &Plan) -> Result<()> {
+        let shown = self.report.plan.insert(self.how.reveal.plan(plan));
+        if !self.how.json && self.how.confirmed.is_none() {
+            output::data(&plan_text::text_as_is(shown))?;
+        }
+        Ok(())
     }
-    let mut plan = plan::plan(&wanted.desired, &actual, &images, &request)
-        .map_err(|error| Usage(error.to_string()))?;
-    // What is left of networks is build-networks' business.
-    plan.leftovers.retain(|left| left.kind != Kind::Network);
-    report.planned_ms = start.elapsed().as_millis();
-    let shown = report.plan.insert(how.reveal.plan(&plan));
-    if !how.json && how.confirmed.is_none() {
-        output::data(&plan_text::text_as_is(shown))?;
+
+    fn show_notes(&self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
+        let mut notes = jobs::deployment::notes(plan, &self.wanted.services)?;
+        let first_mounts = first_mount::of(plan, actual, &first_mount::Owners::new());
+        notes.extend(first_mounts.iter().filter_map(|first| first.note()));
+        notes.iter().for_each(|note| output::say(note));
+        Ok(())
     }
-    if !options.destroy {
-        needs.check_volumes(&wanted.services, &actual)?;
-    }
-    carrying_out::refuse_blocked(&plan)?;
-    if !options.destroy {
-        https::checks::refuse_shared_names(&plan, &actual)?;
+
+    async fn validate(
+        &self,
+        Planned {
+            plan,
+            actual,
+            needs,
+            ..
+        }: &Planned,
+    ) -> Result<()> {
+        if self.context.options.destroy {
+            return carrying_out::refuse_blocked(plan);
+        }
+        let Wanted {
+            services, desired, ..
+        } = &self.wanted;
+        needs.check_volumes(services, actual)?;
+        carrying_out::refuse_blocked(plan)?;
+        https::checks::refuse_shared_names(plan, actual)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
-            https::checks::own_certificate(&wanted.desired)?;
+            https::checks::own_certificate(desired)?;
         }
-        https::validate(&connected, &plan, &wanted.desired).await?;
+        https::validate(&self.connected, plan, desired).await?;
+        jobs::deployment::check_hosts(
+            self.cluster,
+            &self.connected,
+            self.context.stage,
+            plan,
+            services,
+        )
+        .await
     }
-    let inputs = Inputs {
-        desired: &wanted.desired,
-        images: &images,
-        request: &request,
-        credentials: &wanted.credentials,
-        hosts: &connected.engines,
-    };
-    let deployment = Deployment {
-        cluster: &cluster,
-        plan: &plan,
-        services: &wanted.services,
-        actual: &actual,
-        inputs: &inputs,
-        account,
-        timeout: how.waiting.timeout,
-    };
-    deployment.check_hosts(context.stage).await?;
-    if options.check {
-        for note in jobs::deployment::notes(&plan, &wanted.services)? {
-            output::say(&note);
+
+    async fn prepare_volumes(&mut self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
+        for first in first_mount::of(plan, actual, &desired::owners(self.context)?) {
+            first
+                .prepare(self.context, self.cluster, &mut self.connected)
+                .await?;
         }
-        return Ok(());
+        Ok(())
     }
-    if options.destroy && !plan.is_empty() {
-        confirm(context, how, &plan).await?;
-    }
-    if let Some(config) = &repository_config {
-        repository::config::deploy(context, config, &wanted.services)?;
-    }
-    if how.initialize_created {
-        let services = wanted.services.services.values();
+
+    fn record_new_services(&self, actual: &Actual) -> Result<()> {
+        if !self.how.initialize_created {
+            return Ok(());
+        }
+        let services = self.wanted.services.services.values();
         let created = services.filter(|service| {
             !service.initialize_roles.is_empty() && !actual.services.contains_key(&service.name)
         });
         let names = created.map(|service| service.name.clone());
-        Pending::update(&context.private, |pending| pending.initialize.extend(names))?;
+        Pending::update(&self.context.private, |pending| {
+            pending.initialize.extend(names)
+        })
     }
-    let done = &mut report.steps;
-    deployment.apply(&mut connected.swarm, done).await?;
-    let deployed =
-        |name: &String| rebuilt.contains(name) && (limit.is_empty() || limit.contains(name));
-    Pending::update(&context.private, |pending| {
-        pending.deploy.retain(|name| !deployed(name))
-    })?;
-    let awaited = waiting::awaited(&plan, &actual);
-    if how.waiting.detach {
-        if !awaited.is_empty() {
-            output::say("not waiting; `hive ps` shows progress");
+
+    async fn apply(&mut self, planned: &Planned) -> Result<()> {
+        let inputs = Inputs {
+            desired: &self.wanted.desired,
+            images: &planned.images,
+            request: &planned.request,
+            credentials: &self.wanted.credentials,
+            hosts: &self.connected.engines,
+        };
+        let deployment = Deployment {
+            cluster: self.cluster,
+            plan: &planned.plan,
+            services: &self.wanted.services,
+            actual: &planned.actual,
+            inputs: &inputs,
+            account: self.account,
+            timeout: self.how.waiting.timeout,
+        };
+        deployment
+            .apply(&mut self.connected.swarm, &mut self.report.steps)
+            .await?;
+        let is_deployed = |name: &String| self.rebuilt.contains(name) && self.is_selected(name);
+        Pending::update(&self.context.private, |pending| {
+            pending.deploy.retain(|name| !is_deployed(name))
+        })
+    }
+
+    /// Waits for the tasks, and then loads their routes.
+    async fn wait(&mut self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
+        let awaited = waiting::awaited(plan, actual);
+        if self.how.waiting.detach {
+            if !awaited.is_empty() {
+                output::say("not waiting; `hive ps` shows progress");
+            }
+            return https::Proxy::load(&mut self.connected, plan, false).await;
         }
-        return https::Proxy::load(&mut connected, &plan, false).await;
+        let (new, timeout) = (
+            waiting::new_services(plan, actual),
+            self.how.waiting.timeout,
+        );
+        self.report.services = waiting::wait(
+            &mut self.connected.swarm,
+            &awaited,
+            &new,
+            timeout,
+            self.account,
+        )
+        .await?;
+        let loaded = https::Proxy::load(&mut self.connected, plan, true).await;
+        waiting::judge(&self.report.services).and(loaded)
     }
-    let swarm = &mut connected.swarm;
-    let timeout = how.waiting.timeout;
-    let new = waiting::new_services(&plan, &actual);
-    report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-    // A route changes once its service runs.
-    let loaded = https::Proxy::load(&mut connected, &plan, true).await;
-    waiting::judge(&report.services).and(loaded)
 }
 
 /// Asks, while Ctrl-C still works.

@@ -2,6 +2,7 @@
 //! asked for anything.
 
 pub(crate) mod contents;
+mod stacks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,7 @@ use hive_site::service::model::{Services, VolumeKind};
 use hive_site::service::{Kept, Reading};
 use hive_site::{Evaluation, Stage};
 
+use super::deployment::first_mount;
 use crate::error::{Bug, CommandError, Result, Usage};
 use crate::output;
 use crate::site::phase_context::Context;
@@ -75,6 +77,15 @@ pub(crate) fn convert(
     let contents = contents::of(context, &reading, purpose)?;
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
+    let declarations = context.folder.site.declarations(evaluation)?;
+    stacks::add(
+        context,
+        &mut desired,
+        &declarations.stacks,
+        evaluation,
+        purpose,
+    )?;
+    first_mount::keep_owners(&mut desired, &declarations.owners);
     if !context.options.destroy {
         crate::workloads::release::check_kept(context, &desired.services)?;
     }
@@ -97,6 +108,14 @@ pub(crate) fn convert(
         desired,
         credentials,
     })
+}
+
+/// The owners of the stage's declared volumes.
+pub(crate) fn owners(context: &Context<'_>) -> Result<first_mount::Owners> {
+    let site = &context.folder.site;
+    Ok(site
+        .declarations(&outside::evaluation(site, &context.variables)?)?
+        .owners)
 }
 
 /// The services, with only the attributes that machines and firewalls depend on.

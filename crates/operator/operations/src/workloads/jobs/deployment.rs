@@ -1,7 +1,7 @@
-//! Applies a plan whose services have jobs.
+//! Applies a plan whose services have jobs or dependencies.
 //!
 //! Networks, volumes, secrets and configs come first. Each `pre_deploy` job follows the services that it needs, and
-//! all other services change only after the last job has succeeded.
+//! all other services change only after the last job has succeeded, each after those that it depends on.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,10 +19,12 @@ use hive_site::Stage;
 use hive_site::service::model::Services;
 
 use super::follow::{self, call};
+use super::order::{self, Graph};
 use crate::error::{CommandError, Result};
 use crate::output;
 use crate::swarm::cluster::Cluster;
 use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::connected::Connected;
 use crate::workloads::deployment::{carrying_out, waiting};
 
 const PROBE: &str = "hived jobs supported 2>/dev/null; echo $?";
@@ -32,36 +34,42 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A line for each job that applying the plan would run.
 pub(crate) fn notes(plan: &Plan, services: &Services) -> Result<Vec<String>> {
-    let hooks = hooks(plan, services)?.into_iter();
-    Ok(hooks
-        .map(|(step, _)| format!("job {PRE_DEPLOY} runs before service {} changes", step.name))
+    let note = |stage| match stage {
+        order::Stage::Job(name) => Some(format!(
+            "job {PRE_DEPLOY} runs before service {name} changes"
+        )),
+        order::Stage::Start(_) => None,
+    };
+    Ok(stages(plan, services)?
+        .into_iter()
+        .filter_map(note)
         .collect())
 }
 
-/// The steps that a `pre_deploy` job precedes, each with the services that it needs, in the order of the jobs.
-fn hooks<'p>(plan: &'p Plan, services: &Services) -> Result<Vec<(&'p Step, Vec<String>)>> {
-    let mut pending = Vec::new();
+fn stages(plan: &Plan, services: &Services) -> Result<Vec<order::Stage>> {
+    let mut jobs = Graph::new();
     for step in plan
         .steps
         .iter()
         .filter(|step| step.kind == Kind::Service && is_release(&step.action))
     {
         if let Some(service) = services.services.get(&step.name) {
-            pending.extend(Job::read(&service.labels, PRE_DEPLOY)?.map(|job| (step, job.needs)));
+            jobs.extend(
+                Job::read(&service.labels, PRE_DEPLOY)?.map(|job| (step.name.clone(), job.needs)),
+            );
         }
     }
-    let mut ordered = Vec::new();
-    while !pending.is_empty() {
-        let is_ready =
-            |needs: &[String]| pending.iter().all(|(step, _)| !needs.contains(&step.name));
-        // The inventory has no cycles.
-        let next = pending
-            .iter()
-            .position(|(_, needs)| is_ready(needs))
-            .unwrap_or(0);
-        ordered.push(pending.remove(next));
-    }
-    Ok(ordered)
+    let depends_on = services.services.iter().map(|(name, service)| {
+        (
+            name.clone(),
+            service.depends_on().map(str::to_owned).collect(),
+        )
+    });
+    Ok(order::stages(
+        &plan.touched_services(),
+        &depends_on.collect(),
+        &jobs,
+    ))
 }
 
 /// Whether the change concerns the service's containers or its `pre_deploy` command.
@@ -79,6 +87,52 @@ fn is_release(action: &Action) -> bool {
     }
 }
 
+/// Refuses to deploy a schedule that a possible leader would ignore.
+pub(crate) async fn check_hosts(
+    cluster: &Cluster,
+    connected: &Connected<'_>,
+    stage: &Stage,
+    plan: &Plan,
+    services: &Services,
+) -> Result<()> {
+    let touched = plan.touched_services();
+    let mut services = touched
+        .iter()
+        .filter_map(|name| services.services.get(name));
+    let Some(service) =
+        services.find(|service| Job::names(&service.labels).any(|job| job != PRE_DEPLOY))
+    else {
+        return Ok(());
+    };
+    let managers = stage
+        .hosts()
+        .iter()
+        .filter(|host| host.member() == Some(Member::Manager));
+    let reachable = managers
+        .map(|host| host.short_name())
+        .filter(|host| connected.engines.contains_key(*host));
+    let probes = reachable
+        .map(|host| async move { (host, cluster.output(host, &[PROBE], PROBE_TIMEOUT).await) });
+    for (host, status) in join_all(probes).await {
+        match status {
+            Ok(status) if status.trim() == UNSUPPORTED => {
+                let (name, (file, line)) = (&service.name, &service.defined);
+                let error = anyhow!(
+                    "service {name} ({file}:{line}) has scheduled jobs, which the image of {host} cannot run"
+                );
+                return Err(
+                    CommandError::from(error).hint("upgrade the hosts first, or remove `jobs`")
+                );
+            }
+            Ok(_) => {}
+            Err(error) => output::warn(&format!(
+                "could not check whether {host} runs scheduled jobs: {error}"
+            )),
+        }
+    }
+    Ok(())
+}
+
 /// A plan, and what it was made from.
 pub(crate) struct Deployment<'a> {
     pub cluster: &'a Cluster,
@@ -92,58 +146,16 @@ pub(crate) struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Refuses to deploy a schedule that a possible leader would ignore.
-    pub async fn check_hosts(&self, stage: &Stage) -> Result<()> {
-        let touched = self.plan.touched_services();
-        let mut services = touched
-            .iter()
-            .filter_map(|name| self.services.services.get(name));
-        let Some(service) =
-            services.find(|service| Job::names(&service.labels).any(|job| job != PRE_DEPLOY))
-        else {
-            return Ok(());
-        };
-        let managers = stage
-            .hosts()
-            .iter()
-            .filter(|host| host.member() == Some(Member::Manager));
-        let reachable = managers
-            .map(|host| host.short_name())
-            .filter(|host| self.inputs.hosts.contains_key(*host));
-        let probes = reachable.map(|host| async move {
-            (
-                host,
-                self.cluster.output(host, &[PROBE], PROBE_TIMEOUT).await,
-            )
-        });
-        for (host, status) in join_all(probes).await {
-            match status {
-                Ok(status) if status.trim() == UNSUPPORTED => {
-                    let (name, (file, line)) = (&service.name, &service.defined);
-                    let error = anyhow!(
-                        "service {name} ({file}:{line}) has scheduled jobs, which the image of {host} cannot run"
-                    );
-                    return Err(
-                        CommandError::from(error).hint("upgrade the hosts first, or remove `jobs`")
-                    );
-                }
-                Ok(_) => {}
-                Err(error) => output::warn(&format!(
-                    "could not check whether {host} runs scheduled jobs: {error}"
-                )),
-            }
-        }
-        Ok(())
-    }
-
     /// Applies the plan, and adds each step to `done`, which starts empty.
     pub async fn apply(&self, swarm: &mut Swarm<&Cluster>, done: &mut Vec<Ended>) -> Result<()> {
         self.prepare_runners().await?;
         let (mut rest, all) = (self.plan.clone(), carrying_out::count(self.plan));
-        for (step, needs) in hooks(self.plan, self.services)? {
+        let stages = stages(self.plan, self.services)?;
+        for (index, stage) in stages.iter().enumerate() {
             let is_needed = |step: &mut Step| {
                 !matches!(step.action, Action::Remove { .. })
-                    && (step.kind != Kind::Service || needs.contains(&step.name))
+                    && (step.kind != Kind::Service
+                        || matches!(stage, order::Stage::Start(names) if names.contains(&step.name)))
             };
             let part = Plan {
                 steps: rest.steps.extract_if(.., is_needed).collect(),
@@ -158,7 +170,17 @@ impl Deployment<'_> {
                 done,
             )
             .await?;
-            self.wait_for(swarm, &part, &step.name).await?;
+            self.wait_for(swarm, &part, stages.get(index + 1)).await?;
+            let has_job = |step: &&Step| {
+                step.kind == Kind::Service
+                    && matches!(stage, order::Stage::Job(name) if *name == step.name)
+            };
+            let Some(step) = self.plan.steps.iter().find(has_job) else {
+                continue;
+            };
+            let service = &self.services.services[&step.name];
+            let is_independent = service.depends_on().next().is_none()
+                && Job::read(&service.labels, PRE_DEPLOY)?.is_some_and(|job| job.needs.is_empty());
             let now = Some(format!("job {PRE_DEPLOY} of {}", step.name));
             self.account.is(State::CarryingOut {
                 done: done.len(),
@@ -169,7 +191,7 @@ impl Deployment<'_> {
             if let Some(execution) = Execution::pre_deploy(spec)? {
                 follow::pre_deploy(self.cluster, execution)
                     .await
-                    .map_err(|error| match needs.is_empty() {
+                    .map_err(|error| match is_independent {
                         true => error.hint(
                             "if the job uses other services, list them in `needs` of `pre_deploy`",
                         ),
@@ -193,7 +215,7 @@ impl Deployment<'_> {
         &self,
         swarm: &mut Swarm<&Cluster>,
         part: &Plan,
-        dependent: &str,
+        next: Option<&order::Stage>,
     ) -> Result<()> {
         let (awaited, new) = (
             waiting::awaited(part, self.actual),
@@ -203,9 +225,19 @@ impl Deployment<'_> {
         let states =
             waiting::wait(swarm, &awaited, &new, self.timeout, &Account::default()).await?;
         waiting::judge(&states).map_err(|error| {
-            let message = format!(
-                "{dependent} was not changed, because a service in its `needs` did not start"
-            );
+            let message = match next {
+                Some(order::Stage::Job(name))
+                    if self.services.services[name].depends_on().next().is_none() =>
+                {
+                    format!(
+                        "{name} was not changed, because a service in its `needs` did not start"
+                    )
+                }
+                _ => {
+                    "the deployment stopped, because a service that others depend on did not start"
+                        .into()
+                }
+            };
             anyhow!(error.last_cause()).context(message).into()
         })
     }

@@ -3,6 +3,7 @@
 pub(crate) mod deployment;
 pub(crate) mod follow;
 mod listing;
+mod order;
 
 use anyhow::anyhow;
 use hive_access::jobs::runner::Login;

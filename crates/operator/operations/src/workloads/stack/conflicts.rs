@@ -13,6 +13,16 @@ const OF_SITES: &str = "hive deploy-services -D -l ";
 /// Marks secrets and configs of a fixed name whose content would have to change, and gives the other
 /// ways out in words that fit a stack.
 pub fn mark(plan: &mut Plan, desired: &Desired, actual: &Actual) {
+    mark_fixed_names(plan, desired, actual);
+    for step in &mut plan.steps {
+        if let Action::Blocked { way_out, .. } = &mut step.action {
+            *way_out = fitting(way_out);
+        }
+    }
+}
+
+/// Blocks the secrets and configs that have a fixed name and a new content.
+pub(crate) fn mark_fixed_names(plan: &mut Plan, desired: &Desired, actual: &Actual) {
     let changed = changed(desired, actual);
     for step in &mut plan.steps {
         if step.action == Action::Unchanged
@@ -27,9 +37,6 @@ pub fn mark(plan: &mut Plan, desired: &Desired, actual: &Actual) {
                     step.name
                 ),
             };
-        }
-        if let Action::Blocked { way_out, .. } = &mut step.action {
-            *way_out = fitting(way_out);
         }
     }
 }

@@ -12,17 +12,19 @@ use serde::Serialize;
 
 use super::sources::Sources;
 use super::{conflicts, host_ports, volumes};
-use crate::error::{Result, Usage};
+use crate::error::{CommandError, Result, Usage};
 use crate::invocation::args::Global;
 use crate::output;
 use crate::site::credentials;
 use crate::site::phase_context::Context;
+use crate::site::service_names;
 use crate::site::site_folder::SiteFolder;
 use crate::site::vault::Vault;
 use crate::site::{outside, secrets};
 use crate::swarm::cluster::{Cluster, session};
 use crate::workloads::deployment::account::{Account, State};
 use crate::workloads::deployment::connected::Connected;
+use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::reveal::Reveal;
 use crate::workloads::deployment::waiting::{self, Waiting};
 use crate::workloads::deployment::{carrying_out, local_data, plan_text, pulls};
@@ -116,6 +118,15 @@ impl Deployment {
         }
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
+        if service_names::declared(&folder.site, context.stage.name, "stacks")
+            .contains(&sources.name)
+        {
+            let error = Usage(format!(
+                "stack {} is declared in the inventory",
+                sources.name
+            ));
+            return Err(CommandError::from(error).hint("deploy it with `hive apply`"));
+        }
         crate::workloads::deployment::reachability::check(&stack.desired.services, &context)?;
         host_ports::spare(&stack.desired.services, context.stage)?;
         let mut stack = self.with_contents(stack, sources, &context)?;
@@ -167,6 +178,11 @@ impl Deployment {
     ) -> Result<()> {
         let mirrored = volumes::mirrored(context, &stack.external_volumes)?;
         let mut desired = stack.desired;
+        let owners = match mirrored.is_empty() {
+            true => first_mount::Owners::new(),
+            false => desired::owners(context)?,
+        };
+        first_mount::keep_owners(&mut desired, &owners);
         let cluster = Cluster::connect(&context.private, context.stage).await?;
         let mut connected =
             Connected::to_all(&cluster, "images there are pulled when a task starts").await;
@@ -212,6 +228,12 @@ impl Deployment {
         }
         carrying_out::refuse_blocked(&plan)?;
         crate::workloads::https::checks::refuse_shared_names(&plan, &actual)?;
+        for first in first_mount::of(&plan, &actual, &owners) {
+            match self.plan {
+                true => first.note().iter().for_each(|note| output::say(note)),
+                false => first.prepare(context, &cluster, &mut connected).await?,
+            }
+        }
         if self.plan {
             return Ok(());
         }

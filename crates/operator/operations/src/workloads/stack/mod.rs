@@ -1,6 +1,6 @@
 //! Stacks from Compose files, which run beside the inventory's services.
 
-mod conflicts;
+pub(crate) mod conflicts;
 pub mod deploy;
 mod host_ports;
 pub mod listing;

@@ -27,7 +27,12 @@ pub fn mirrored(context: &Context<'_>, external: &BTreeSet<String>) -> Result<Ve
     let services = service_names::of_stage(&context.folder.site, context.stage.name)?;
     let volumes = services.into_iter().flat_map(|service| service.volumes);
     let mirrored = volumes.filter(|volume| volume.kind == "drbd");
-    let mirrored: BTreeSet<String> = mirrored.map(|volume| volume.name).collect();
+    let mut mirrored: BTreeSet<String> = mirrored.map(|volume| volume.name).collect();
+    mirrored.extend(service_names::declared(
+        &context.folder.site,
+        context.stage.name,
+        "volumes",
+    ));
     Ok(mirrored.intersection(external).cloned().collect())
 }
 

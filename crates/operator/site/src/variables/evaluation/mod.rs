@@ -112,6 +112,11 @@ impl Evaluation {
         &self.inner.kept
     }
 
+    /// The files and environment that lookups see.
+    pub fn surroundings(&self) -> &Arc<dyn Surroundings> {
+        self.inner.templates.surroundings()
+    }
+
     /// The files that places point into.
     pub(crate) fn sources(&self) -> &[crate::SourceFile] {
         &self.inner.world.sources

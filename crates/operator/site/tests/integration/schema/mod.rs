@@ -107,6 +107,10 @@ fn every_object_has_exactly_the_keys_of_the_parser() {
         let probes = probes(&schema, &schema);
         assert!(probes.len() > schema["definitions"].as_object().unwrap().len());
         for (patch, keys) in probes {
+            // These become ordinary services, which are probed.
+            if patch["stacks"]["entry"]["services"].is_object() {
+                continue;
+            }
             let mut accepted = BTreeSet::new();
             // With an unknown provider, the parser lists the stage keys of all providers.
             for provider in ["qemu", "kickstart", "unknown"] {

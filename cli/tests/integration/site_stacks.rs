@@ -1,0 +1,121 @@
+//! What `hive check` and `hive plan` make of `stacks`, without hosts.
+
+use crate::check_findings::site;
+use crate::site::{Site, assert_has};
+
+/// Stack `s`, with the keys of its service `web` and those of its entry in the site.
+fn stack(web: &str, entry: &str) -> Site {
+    let site = site();
+    let compose = format!(
+        "version: '2.1'\nservices:\n  web: {{image: web, restart: always, {web}}}\n  db: {{image: db}}\n  \
+         extra: {{image: extra, profiles: [more]}}\nvolumes: {{data: {{driver: local}}}}\n"
+    );
+    site.write("app/compose.yml", &compose);
+    site.write(
+        "app/.env",
+        "A='a b' # comment\nB=${A}!\nC={{ lookup('env', 'HOME') }}\n",
+    );
+    site.write("app/conf/run.sh", "#!/bin/sh\n");
+    site.write("app/conf/sub/empty", "");
+    site.write("app/key.pem", "-----BEGIN PRIVATE KEY-----\n");
+    site.write("app/image/Dockerfile", "FROM web\n");
+    let services = format!(
+        "plugin: hive_services\nsecrets: {{password: {{content: p}}}}\nstacks:\n  s: {{file: app, {entry}}}\n"
+    );
+    site.write("inventory/services.yml", &services);
+    site
+}
+
+/// Each line has the two arguments of [`stack`] and the texts to expect, or with `!` not to expect.
+fn check(command: &[&str], common: &[&str], table: &str) {
+    for line in table.lines() {
+        let cells = Vec::from_iter(line.split('|').map(str::trim));
+        let output = stack(cells[0], cells[1]).hive(command);
+        for text in cells[2..].iter().chain(common) {
+            let is_found = output.contains(text.trim_start_matches('!'));
+            assert_eq!(
+                is_found,
+                !text.starts_with('!'),
+                "{text} for {line}\n{output}"
+            );
+        }
+    }
+}
+
+#[test]
+fn compose_features_are_planned_without_a_warning() {
+    check(
+        &["plan", "--reveal"],
+        &["exit 100", "!warning"],
+        r#"env_file: .env | | environment.B: a b! | environment.C: {{"{{"}} lookup | !s_extra
+        env_file: .env, user: '$A' | variables: {A: '{{ hive_stage }}'} | environment.A: private | user: private
+        deploy: {labels: {a: '{{ 1 + 1 }}'}} | profiles: more | labels.a: {{ 1 + 1 }} | create service s_extra
+        shm_size: 1m, mem_limit: 64m, scale: 2, expose: [80] | | volumes./dev/shm: tmpfs | memory | replicas: 2
+        container_name: front, links: ['db:sql'] | | front | sql | labels.hive.depends-on: s_db
+        depends_on: {db: {condition: service_completed_successfully}, extra: {required: false}} | | before service s_db changes | replicas: 0
+        volumes: ['./conf:/c:ro,z', './key.pem:/k'] | | configs./c/run.sh | 0555 | configs./c/sub/empty | secrets./k
+        volumes: ['data:/d:Z', './up/:/u'] | volumes: {data: 1G, ./up: {size: 1G, name: files}} | create volume s_data | volumes./u: volume files | volumes./d.driver: drbd
+        volumes: ['./cache:/c', '/run/docker.sock:/s'] | volumes: {./cache: local, /run/docker.sock: none} | volume s_cache | !docker.sock
+        ports: ['127.0.0.1:81:8000', '0.0.0.0:222:22'], healthcheck: {test: x} | services: {web: {domain: a.test}} | networks.hive_proxy_network | ports.222 | !ports.81 | "x"]
+        healthcheck: {test: x, start_period: 5s, retries: 9} | services: {web: {healthcheck: {retries: 7}}} | start_period: 600s | retries: 7
+        environment: {A: 1, B: 2}, tty: true | services: {web: {environment: {B: 3}, secrets: [password]}} | A: 1 | B: 3 | tty | secrets.password
+        | services: {web: {labels: {HIVE_VIP: 192.0.2.99}, jobs: {j: {command: x, schedule: '@daily'}}}} | HIVE_VIP | hive.job.j
+        build: image | | build container image of s_web | image_s_web:latest
+        build: absent | | image: web
+        volumes: ['./absent:/d'] | available_on: production | !s_web"#,
+    );
+}
+
+#[test]
+fn what_cannot_work_is_reported_with_its_replacement() {
+    check(
+        &["check", "--strict"],
+        &["exit 1"],
+        "volumes: ['./data:/d'] | | app/compose.yml:3 | `./data: 10G`
+        volumes: ['./conf:/d'] | | writable directory | `files`
+        volumes: ['..:/d:ro'] | | the whole site
+        env_file: /etc/hostname | | outside the site
+        volumes: ['./conf:/d'] | volumes: {./conf: 1G} | is not copied
+        volumes: ['data:/d'] | | `volumes` of the stack
+        volumes: ['data:/d'] | volumes: {dta: 1G} | inventory/services.yml:4 | did you mean `data`
+        volumes: ['data:/d'] | volumes: {data: big} | write a size
+        volumes: ['data:/d'] | volumes: {data: {size: 1G, owner: www}} | numeric IDs
+        volumes: ['data:/d', './data:/e'] | volumes: {data: 1G, ./data: 1G} | would both become
+        volumes: ['./a:/d', './a/b:/e'] | volumes: {./a: 1G, ./a/b: 1G} | is inside
+        ports: ['[::1]:80:80'] | | is not published
+        ports: [{target: 80, host_ip: 127.0.0.1}] | | is not published
+        depends_on: [web] | | depend on each other
+        depends_on: [extra] | | active profiles
+        build: {context: image, args: [A]} | | image: {build: app/image}
+        | services: {wbe: {replicas: 2}} | did you mean `web`
+        | variables: {UNUSED: secret-value} | UNUSED | !secret-value
+        | profiles: mor | no service has the profile",
+    );
+}
+
+#[test]
+fn a_broken_compose_file_stops_only_what_needs_it() {
+    let site = stack("", "");
+    site.write("app/compose.override.yml", "services: [");
+    assert_has(
+        &site.hive(&["plan", "--prune"]),
+        &["exit 1\n", "app/compose.override.yml"],
+    );
+    assert_has(&site.hive(&["list-hosts"]), &["exit 0"]);
+}
+
+#[test]
+fn a_volume_needs_no_service() {
+    let site = site();
+    site.write("inventory/volumes.yml", "plugin: hive_services\nvolumes: {aa: '{{ 1 + 1 }}G', bb: {size: 1G, available_on: staging}}");
+    // As in 0.3.0, a block of this name may hold only anchors.
+    site.write(
+        "inventory/old.yml",
+        "plugin: hive_services\nvolumes: &v []\nservices: {web: {image: web, volumes: *v}}",
+    );
+    let plan = site.hive(&["plan"]);
+    assert!(
+        plan.contains("create volume aa") && !plan.contains("volume bb"),
+        "{plan}"
+    );
+}

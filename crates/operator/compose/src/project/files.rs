@@ -1,0 +1,198 @@
+//! The files and variables of a site's stack. Nothing outside the site is read, not even the environment, so that every
+//! operator and a rebuild from the backup deploy the same.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use hive_site::stacks::Stack;
+use hive_site::yaml::report::Report;
+use hive_site::{SourceFile, ansible_vault};
+
+use crate::load::normalize;
+use crate::{Surroundings, dotenv};
+
+/// In Docker Compose's order of preference.
+const NAMES: [&str; 4] = [
+    "compose.yaml",
+    "compose.yml",
+    "docker-compose.yml",
+    "docker-compose.yaml",
+];
+
+pub(super) struct Files<'a> {
+    pub stack: &'a Stack,
+    pub site: &'a dyn hive_site::Surroundings,
+    pub sources: Vec<SourceFile>,
+    /// That of the first file, relative to the site.
+    directory: PathBuf,
+    /// From the variable files.
+    variables: BTreeMap<String, String>,
+    used: RefCell<BTreeSet<String>>,
+}
+
+impl<'a> Files<'a> {
+    /// Adds the Compose files to `report`, which must have no sources yet.
+    pub fn open(
+        stack: &'a Stack,
+        site: &'a dyn hive_site::Surroundings,
+        report: &mut Report<'_>,
+    ) -> Option<Self> {
+        let mut files = Self {
+            stack,
+            site,
+            sources: Vec::new(),
+            directory: PathBuf::new(),
+            variables: BTreeMap::new(),
+            used: RefCell::default(),
+        };
+        for path in compose_files(stack, site) {
+            let source = SourceFile {
+                text: files.read_text(&path, report)?,
+                path,
+            };
+            report.add_source(source.clone());
+            files.sources.push(source);
+        }
+        let Some(first) = files.sources.first() else {
+            report.error_anywhere("`file` is empty", "name the Compose file");
+            return None;
+        };
+        let directory = Path::new(&first.path).with_file_name("");
+        let default = Vec::from_iter(find(site, &directory, &[dotenv::DEFAULT]));
+        let mut variables = BTreeMap::new();
+        for path in stack.env_files.as_ref().unwrap_or(&default) {
+            let text = files.read_text(path, report).unwrap_or_default();
+            if let Err(error) = dotenv::read(&text, &|name| files.variable(name), &mut variables) {
+                report.error_anywhere(format!("{path}, {error}"), "write NAME=VALUE");
+            }
+        }
+        Some(Self {
+            directory,
+            variables,
+            ..files
+        })
+    }
+
+    fn read_text(&self, path: &str, report: &mut Report<'_>) -> Option<String> {
+        let bytes = crate::read_content(self, path);
+        let text = bytes.and_then(|bytes| {
+            String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
+        });
+        text.inspect_err(|error| {
+            report.error_anywhere(
+                format!("cannot read {path}: {error}"),
+                "paths start from the site directory",
+            );
+        })
+        .ok()
+    }
+
+    /// A path of the Compose file, relative to the site.
+    pub fn resolve(&self, path: impl AsRef<Path>) -> io::Result<String> {
+        let resolved = normalize(&self.directory.join(&path));
+        match resolved.is_absolute() || resolved.starts_with("..") || path.as_ref().starts_with("~")
+        {
+            true => Err(io::Error::other("it is outside the site directory")),
+            false if resolved.as_os_str().is_empty() => Ok(".".into()),
+            false => Ok(resolved.display().to_string()),
+        }
+    }
+
+    pub fn warn_of_unused_variables(&self, report: &mut Report<'_>) {
+        for name in self
+            .stack
+            .variables
+            .keys()
+            .filter(|name| !self.used.borrow().contains(*name))
+        {
+            report.warn_anywhere(
+                format!(
+                    "no file of stack `{}` uses or sets the variable {name}",
+                    self.stack.name
+                ),
+                "to pass it to a container, add it to `environment` under `services`",
+            );
+        }
+    }
+}
+
+fn find(
+    site: &dyn hive_site::Surroundings,
+    directory: &Path,
+    names: &[impl AsRef<Path>],
+) -> Option<String> {
+    let mut paths = names
+        .iter()
+        .map(|name| directory.join(name).display().to_string());
+    paths.find(|path| site.exists(path))
+}
+
+/// A single file with a default name is followed by its override file.
+fn compose_files(stack: &Stack, site: &dyn hive_site::Surroundings) -> Vec<String> {
+    let file = |path: &String| match site.is_folder(path) {
+        true => {
+            find(site, Path::new(path), &NAMES).unwrap_or_else(|| format!("{path}/{}", NAMES[0]))
+        }
+        false => path.clone(),
+    };
+    let mut paths = Vec::from_iter(stack.files.iter().map(file));
+    if let [only] = &paths[..]
+        && NAMES.iter().any(|name| Path::new(only).ends_with(name))
+    {
+        let overrides = NAMES.map(|name| name.replace('.', ".override."));
+        paths.extend(find(site, &Path::new(only).with_file_name(""), &overrides));
+    }
+    paths
+}
+
+impl Surroundings for Files<'_> {
+    fn variable(&self, name: &str) -> Option<String> {
+        match name {
+            "COMPOSE_PROJECT_NAME" => Some(self.stack.name.clone()),
+            "PWD" => Some(".".into()),
+            _ => self
+                .replacement(name)
+                .or_else(|| self.variables.get(name).cloned()),
+        }
+    }
+
+    fn replacement(&self, name: &str) -> Option<String> {
+        self.used.borrow_mut().insert(name.to_owned());
+        self.stack.variables.get(name).cloned()
+    }
+
+    fn follows_compose(&self) -> bool {
+        true
+    }
+
+    fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.site.read_file(&self.resolve(path)?)
+    }
+
+    fn folder(&self) -> PathBuf {
+        Path::new(".").join(&self.directory)
+    }
+
+    fn home(&self) -> Option<PathBuf> {
+        None
+    }
+
+    fn profiles(&self) -> Option<Vec<String>> {
+        self.stack.profiles.clone().or_else(|| {
+            let list = self.variable("COMPOSE_PROFILES")?;
+            Some(list.split(',').map(|name| name.trim().to_owned()).collect())
+        })
+    }
+
+    fn decrypt(&self, content: Vec<u8>) -> io::Result<Vec<u8>> {
+        ansible_vault::content("the file", content, self.site).map_err(|error| {
+            io::Error::other(format!(
+                "{}; {}",
+                error.message(),
+                error.next_step().unwrap_or_default()
+            ))
+        })
+    }
+}

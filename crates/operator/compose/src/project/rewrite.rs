@@ -1,0 +1,216 @@
+//! Replaces the keys of a service that Swarm lacks with their equivalents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hive_site::yaml::report::Report;
+use hive_site::yaml::spelling;
+use hive_site::yaml::tree::{Entry, Node, Value};
+use serde_json::json;
+
+use super::{Facts, Files, append, text};
+use crate::fields::Fields;
+use crate::load::{child, items, take};
+use crate::service::escape_templates;
+use crate::stack::scoped;
+
+/// Keys that have another place in Swarm.
+const MOVED: [(&str, &str, &str); 5] = [
+    ("cpus", "deploy.resources.limits", "cpus"),
+    ("mem_limit", "deploy.resources.limits", "memory"),
+    ("pids_limit", "deploy.resources.limits", "pids"),
+    ("mem_reservation", "deploy.resources.reservations", "memory"),
+    ("scale", "deploy", "replicas"),
+];
+/// Keys that do not affect a deployed container.
+const IRRELEVANT: [&str; 4] = ["attach", "develop", "expose", "pull_policy"];
+/// Whether the dependency runs once. Swarm resolves a name only while its service is healthy, so a service that has
+/// merely started is of no use.
+const CONDITIONS: [(&str, bool); 3] = [
+    ("service_started", false),
+    ("service_healthy", false),
+    ("service_completed_successfully", true),
+];
+
+type AllFacts = BTreeMap<String, Facts>;
+
+pub(super) fn service_names(whole: &Node) -> BTreeSet<String> {
+    let services = whole
+        .get("services")
+        .into_iter()
+        .flat_map(|all| all.node.entries());
+    services.map(|service| service.key.clone()).collect()
+}
+
+pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) -> AllFacts {
+    let mut all = AllFacts::from_iter(
+        service_names(whole)
+            .into_iter()
+            .map(|name| (name, Facts::default())),
+    );
+    let services = child(whole, "services")
+        .map(Node::entries_mut)
+        .unwrap_or_default();
+    let mut built = BTreeMap::new();
+    for service in &mut *services {
+        let depends_on = dependencies(&mut service.node, &mut all, report);
+        let facts = all.entry(service.key.clone()).or_default();
+        facts.depends_on = depends_on
+            .iter()
+            .map(|name| scoped(&files.stack.name, name))
+            .collect();
+        facts.is_one_shot |= files.stack.one_shot.contains(&service.key);
+        let name = take(&mut service.node, "container_name");
+        facts
+            .aliases
+            .extend(name.as_ref().and_then(Node::as_text).map(str::to_owned));
+        built.extend(build(service, files, report));
+        simple_keys(&mut service.node);
+    }
+    for service in services {
+        let facts = all.entry(service.key.clone()).or_default();
+        // A service may use the image that another one builds.
+        facts.build = text(&service.node, "image")
+            .and_then(|image| built.get(image))
+            .cloned();
+        if matches!(text(&service.node, "restart"), Some("no" | "false"))
+            && let Some(restart) = take(&mut service.node, "restart")
+            && !facts.is_one_shot
+            && !files.stack.sets(&service.key, "restart_config")
+        {
+            report.error(
+                restart.place,
+                format!("service `{}` has `restart: no`, so it would not fail over", service.key),
+                "list it in `one_shot` of the stack, or give it `restart_config: {condition: any}` under `services`",
+            );
+        }
+    }
+    all
+}
+
+fn simple_keys(service: &mut Node) {
+    for key in IRRELEVANT {
+        take(service, key);
+    }
+    for (key, path, name) in MOVED {
+        let Some(value) = take(service, key) else {
+            continue;
+        };
+        let parent = path.split('.').try_fold(&mut *service, |node, key| {
+            node.get_or_insert(key, Value::Map(Vec::new()))
+        });
+        if let Some(node) = parent.and_then(|parent| parent.get_or_insert(name, value.value)) {
+            node.place = value.place;
+        }
+    }
+    if let Some(size) = take(service, "shm_size") {
+        let mount = json!({"type": "tmpfs", "target": "/dev/shm", "tmpfs": {"size": size.as_text().unwrap_or_default()}});
+        append(service, "volumes", Node::from_json(&mount, size.place));
+    }
+    if let Some(environment) = child(service, "environment") {
+        escape(environment);
+    }
+}
+
+fn escape(node: &mut Node) {
+    match &mut node.value {
+        Value::Text(text) => *text = escape_templates(text),
+        Value::List(items) => items.iter_mut().for_each(escape),
+        Value::Map(entries) => entries.iter_mut().for_each(|entry| escape(&mut entry.node)),
+        _ => {}
+    }
+}
+
+/// Takes `depends_on` and `links`, and notes what they imply for the other services.
+fn dependencies(
+    service: &mut Node,
+    all: &mut AllFacts,
+    report: &mut Report<'_>,
+) -> BTreeSet<String> {
+    let mut entries = Vec::new();
+    for list in ["depends_on", "links"]
+        .into_iter()
+        .filter_map(|key| take(service, key))
+    {
+        let entry = |item: &Node| Entry {
+            key: item.as_text().unwrap_or_default().to_owned(),
+            place: item.place,
+            node: Node::from_json(&json!({}), item.place),
+        };
+        match list.value {
+            Value::Map(long) => entries.extend(long),
+            _ => entries.extend(items(&list).iter().map(entry)),
+        }
+    }
+    let mut names = BTreeSet::new();
+    for entry in &entries {
+        let mut parts = entry.key.split(':');
+        let name = parts.next().unwrap_or_default();
+        let known = ["condition", "required", "restart"];
+        let Some(fields) = Fields::of(&entry.node, "`depends_on`", &known, &[], report) else {
+            continue;
+        };
+        if let Some(other) = all.get_mut(name) {
+            other.is_one_shot |= fields.choice("condition", &CONDITIONS, report) == Some(true);
+            other.aliases.extend(parts.map(str::to_owned));
+            names.insert(name.to_owned());
+        } else if fields.flag("required", report) != Some(false) {
+            let message = format!("`{name}` is not a service of the active profiles");
+            report.error(entry.place, message, spelling::advice(name, all.keys()));
+        }
+    }
+    names
+}
+
+/// Takes `build`, and returns the image's name and its directory. An image without a Dockerfile is pulled.
+fn build(
+    service: &mut Entry,
+    files: &Files<'_>,
+    report: &mut Report<'_>,
+) -> Option<(String, String)> {
+    let build = take(&mut service.node, "build")?;
+    let has_image = text(&service.node, "image").is_some();
+    // The site replaces this name.
+    let placeholder = Value::Text(format!("built:{}", service.key));
+    let image = service
+        .node
+        .get_or_insert("image", placeholder)?
+        .as_text()?
+        .to_owned();
+    if files.stack.sets(&service.key, "image") {
+        return None;
+    }
+    let context = build.as_text().or(text(&build, "context")).unwrap_or(".");
+    let dockerfile = text(&build, "dockerfile").unwrap_or("Dockerfile");
+    let directory = files.resolve(context).ok();
+    let Some(directory) =
+        directory.filter(|path| files.site.exists(&format!("{path}/{dockerfile}")))
+    else {
+        if !has_image {
+            report.error(
+                build.place,
+                format!("the site has no {dockerfile} for service `{}`", service.key),
+                "copy the build context into the site, or set the service's `image` under `services`",
+            );
+        }
+        return None;
+    };
+    for entry in build.entries() {
+        let help = match entry.key.as_str() {
+            "context" | "cache_from" | "cache_to" => continue,
+            "dockerfile" if dockerfile.trim_start_matches("./") == "Dockerfile" => continue,
+            "dockerfile" => "copy the file to `Dockerfile` in the context",
+            "args" => "give each `ARG` its value in the Dockerfile",
+            "target" => "make that stage the last one in the Dockerfile",
+            _ => "adapt the Dockerfile",
+        };
+        report.error(
+            entry.place,
+            format!("hive cannot build with `{}`", entry.key),
+            format!(
+                "{help}, and set `image: {{build: {directory}}}` for `{}` under `services`",
+                service.key
+            ),
+        );
+    }
+    Some((image, directory))
+}
