@@ -39,13 +39,13 @@ const PAGE: &str = "curl -fsSk --resolve www.https.example:443:192.168.81.100 --
     --retry-all-errors https://www.https.example/";
 const ROOT: &str = "/data/caddy/pki/authorities/local/root.crt";
 
-fn copy_example(site: &Site) {
+pub fn copy_example(site: &Site, name: &str) {
     for directory in ["inventory", "tests"] {
         fs::remove_dir_all(site.path(directory)).unwrap();
     }
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/https/.");
+    let example = format!("{}/../examples/{name}/.", env!("CARGO_MANIFEST_DIR"));
     let mut copy = Command::new("cp");
-    copy.args(["-r", example]).arg(site.path(""));
+    copy.args(["-r", &example]).arg(site.path(""));
     assert!(copy.status().unwrap().success());
 }
 
@@ -56,7 +56,7 @@ fn the_example_keeps_its_certificate_and_data_through_a_failover() {
         return skipped("a network namespace requires root");
     }
     let site = Tested::new();
-    copy_example(&site.0);
+    copy_example(&site.0, "https");
     site.script("2-jobs.sh", JOBS);
     site.script("3-gap.sh", GAP);
     // This fills the cache, so that the rest needs no route out.
@@ -95,7 +95,7 @@ fn a_released_site_gets_a_proxy_on_every_node_and_keeps_its_ca() {
     }
     let (old, site) = (released_cli("7ab83a65"), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
-    copy_example(&site);
+    copy_example(&site, "https");
     // This fills the cache for both releases, so that the rest needs no route out.
     run(&old, &root, &["bundle", "create", "old.bundle"]);
     run(&old, &root, &["bake"]);

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod chaos;
+mod compose;
 mod https;
 mod postgresql;
 mod scale;
