@@ -79,6 +79,15 @@ pub fn measure(site: &Site) -> Result {
         "edit to new page: docker build, push, service update".into(),
         edit("three", BY_HAND)?,
     ));
+    rows.push((
+        "hive status, mean of 3".into(),
+        shell("for _ in 1 2 3; do hive status; done")? / 3,
+    ));
+    // The path of another CLI.
+    if std::env::var_os("HIVE_BASELINE").is_some() {
+        let took = shell("for _ in 1 2 3; do \"$HIVE_BASELINE\" status; done")?;
+        rows.push(("the same with HIVE_BASELINE".into(), took / 3));
+    }
     println!("\nShipping an image; software emulation, 1 CPU");
     rows.iter().for_each(|(what, took)| row(what, *took));
     Ok(())
