@@ -8,6 +8,7 @@ pub mod stale;
 
 use hive_builder::node_programs;
 use hive_site::{Host, Provider};
+use hive_system::Program;
 use hive_upgrade::client::Remote;
 
 use crate::admin_key::AdminKey;
@@ -19,8 +20,23 @@ use crate::{remote, ssh_files};
 
 /// The agent of a host. The second login follows the inventory, which a change may just have put in force.
 pub fn agent(context: &Context<'_>, host: &Host) -> Remote {
+    connect(
+        context,
+        host,
+        remote::ssh(&ssh_files::config_file(&context.private)),
+    )
+}
+
+/// The same for queries, which may use the command's shared connection.
+pub(crate) fn observer(context: &Context<'_>, host: &Host) -> Remote {
+    let config = ssh_files::config_file(&context.private);
+    connect(context, host, hive_ssh::sharing::ssh(&config, &host.name))
+}
+
+/// The options that `ssh` already has take precedence.
+fn connect(context: &Context<'_>, host: &Host, ssh: Program) -> Remote {
     let (stage, private) = (context.stage, &context.private);
-    let login = |extra: &[String]| {
+    let login = |ssh: Program, extra: &[String]| {
         // A shared connection would not prove that a new login works.
         let common = [
             "ControlPath=none",
@@ -31,11 +47,10 @@ pub fn agent(context: &Context<'_>, host: &Host) -> Remote {
             "ServerAliveCountMax=6",
         ];
         let options = common.into_iter().chain(extra.iter().map(String::as_str));
-        remote::ssh(&ssh_files::config_file(private))
-            .args(options.flat_map(|option| ["-o", option]))
+        ssh.args(options.flat_map(|option| ["-o", option]))
             .arg(&host.name)
     };
-    let agent = Remote::new(login(&[]), node_programs::get("hived").ok());
+    let agent = Remote::new(login(ssh, &[]), node_programs::get("hived").ok());
     if ssh_files::is_custom(private) {
         return agent;
     }
@@ -46,7 +61,10 @@ pub fn agent(context: &Context<'_>, host: &Host) -> Remote {
             options.push(format!("HostName={}", logins::address(stage, host)));
         }
     }
-    agent.or_login(login(&options))
+    agent.or_login(login(
+        remote::ssh(&ssh_files::config_file(private)),
+        &options,
+    ))
 }
 
 /// Rewrites `ssh_config` once all hosts follow the inventory.

@@ -28,7 +28,7 @@ impl Notices {
             .filter_map(|status| {
                 let host = context.stage.host(&status.host)?;
                 let running = &status.status.as_ref()?.boot.as_ref()?.image.image_version;
-                Some((host, running, super::agent(context, host)))
+                Some((host, running, super::observer(context, host)))
             });
         for (host, running, probe) in
             in_parallel(due, |(host, running, agent)| (host, running, agent.probe()))

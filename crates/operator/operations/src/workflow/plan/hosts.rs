@@ -266,7 +266,7 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
                     .push(Change::new(Action::Update, Kind::Seed, &host.name).with(["peers"]));
             }
         } else if let Some((seed, _)) = upgrade::seeds::wanted(context, host)? {
-            seeded.push((&host.name, seed, upgrade::agent(context, host)));
+            seeded.push((&host.name, seed, upgrade::observer(context, host)));
         }
     }
     let mut running = Vec::new();
