@@ -38,7 +38,11 @@ pub fn run(paths: &Paths) -> Result<(), String> {
 
 fn wait_for_disk(paths: &Paths) -> Result<()> {
     let seed = observe::read_seed(&paths.seed)?;
-    let groups = volume_groups(paths, seed.as_ref().map_or("", |seed| seed.short_name()))?;
+    let host = seed
+        .as_ref()
+        .map_or("", |seed| seed.short_name())
+        .to_owned();
+    let groups = volume_groups(paths, &host)?;
     let Some(wanted) = seed.and_then(|seed| seed.disks.mirrored) else {
         return match fs::remove_file(&paths.disk_report) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => {
@@ -60,7 +64,11 @@ fn wait_for_disk(paths: &Paths) -> Result<()> {
             Some(groups) => prepare_groups(groups, wanted.device, &boot.disk),
             None => prepare(&wanted, &boot.disk, &before),
         });
-        publish(paths, &mut published, &report(&outcome))?;
+        let mut report = report(&outcome);
+        report.waiting_for = report
+            .waiting_for
+            .map(|text| text.replace("-t HOST ", &format!("-t {host} ")));
+        publish(paths, &mut published, &report)?;
         if let Ok(Outcome::Ready { spares, .. }) = outcome {
             if spares != before {
                 remember(&paths.spare_disks, &spares);
@@ -69,6 +77,29 @@ fn wait_for_disk(paths: &Paths) -> Result<()> {
         }
         sleep(PAUSE);
     }
+}
+
+/// `hived disks wipe`.
+///
+/// # Errors
+/// The disk must not or cannot be wiped.
+pub fn wipe(
+    paths: &Paths,
+    device: &str,
+    force: bool,
+) -> Result<(), impl std::error::Error + use<>> {
+    let boot = observe::read_boot_report(&paths.boot_report)?;
+    let groups = pools(paths)?.into_iter().map(|(group, _)| group);
+    // hive-builder's volumes count on a host without a disk for them too.
+    let groups = Vec::from_iter(groups.chain(["drbdvg".into()]));
+    hive_disks::wipe(
+        &hive_disks::Layout::host(),
+        device,
+        &boot.disk,
+        &groups,
+        force,
+    )
+    .map_err(Error::Wipe)
 }
 
 /// The names of the host's volume groups and their thin pools.

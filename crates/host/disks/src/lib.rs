@@ -22,6 +22,7 @@ mod perform;
 mod scan;
 mod size;
 mod table;
+mod wipe;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -39,6 +40,7 @@ pub use groups::prepare_groups;
 pub use layout::Layout;
 pub use perform::perform;
 pub use scan::scan;
+pub use wipe::{WipeError, wipe};
 
 /// More steps than any start needs; it ends what would otherwise go in circles.
 const MOST_STEPS: usize = 20;

@@ -2,9 +2,9 @@
 
 use hive_inventory::seed::MirroredDisk;
 
-use crate::decide::{holds, verdict};
+use crate::decide::{NOT_EMPTY, Verdict, holds, verdict};
 use crate::disk::{Disk, Scan};
-use crate::size;
+use crate::{size, wipe};
 
 /// The table of the disks that were seen, and what to write to choose one.
 pub fn disks(wanted: &MirroredDisk, scan: &Scan) -> String {
@@ -34,6 +34,21 @@ pub fn disks(wanted: &MirroredDisk, scan: &Scan) -> String {
             format!("  {}\n", cells.join("  ").trim_end())
         })
         .collect();
+    // The message about a named disk has its own advice.
+    let is_used = |disk: &&Disk| {
+        scan.named.is_none()
+            && !disk.removable
+            && !disk.read_only
+            && disk.mounts.is_empty()
+            && verdict(wanted, disk) == Verdict::Left(NOT_EMPTY.into())
+    };
+    for disk in scan.disks.iter().filter(is_used) {
+        text += &format!(
+            "If nothing on {} is needed, erase it with `{}`\n",
+            disk.path,
+            wipe::command(disk)
+        );
+    }
     text.push_str("To choose one, add its path to the stage in inventory/hive.yml and rewrite the host's seed (`hive seed`):\n");
     text.push_str(&format!(
         "  machines: {{HOST: {{mirrored_disk: {}}}}}",
@@ -59,7 +74,7 @@ fn row(wanted: &MirroredDisk, disk: &Disk) -> [String; 6] {
 
 /// A path to show: the lasting one of a disk that could be taken, if any.
 fn example(wanted: &MirroredDisk, scan: &Scan) -> String {
-    let takeable = |disk: &&Disk| verdict(wanted, disk) == crate::decide::Verdict::Takeable;
+    let takeable = |disk: &&Disk| verdict(wanted, disk) == Verdict::Takeable;
     let disk = scan.disks.iter().find(takeable);
     disk.map_or_else(
         || "/dev/disk/by-id/…".to_owned(),

@@ -5,7 +5,7 @@ use hive_inventory::seed::MirroredDisk;
 use super::verdict::{self, Verdict};
 use super::{Decision, Step, wait};
 use crate::disk::{Content, Disk, Named, Room, Scan};
-use crate::size;
+use crate::{size, wipe};
 
 pub(super) fn choose(wanted: &MirroredDisk, scan: &Scan) -> Decision {
     match (&scan.named, &wanted.device) {
@@ -126,13 +126,14 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
             if let Some(other) = disk.signatures.iter().find(|s| !verdict::is_of_table(s)) {
                 return Some(format!(
                     "which has a partition table and at the same time holds {other}. If nothing on it is needed, empty it with `{}`.",
-                    empty(disk)
+                    wipe::command(disk)
                 ));
             }
             match &view.room {
                 Room::None(why) => {
                     return Some(format!(
-                        "and {why}: free some space on it, or name another disk."
+                        "and {why}: free some space on it, or name another disk. If nothing on it is needed, empty it with `{}`.",
+                        wipe::command(disk)
                     ));
                 }
                 Room::Free {
@@ -152,14 +153,14 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
         Content::Broken(why) => {
             return Some(format!(
                 "but {why}. Repair the table, or, if nothing on the disk is needed, empty it with `{}`.",
-                empty(disk)
+                wipe::command(disk)
             ));
         }
         Content::Begun | Content::Bytes | Content::Zeros => {
             return Some(format!(
                 "but it holds {}. hive partitions only disks that are empty or have a GUID partition table. If nothing on it is needed, empty it with `{}`.",
                 verdict::holds(disk),
-                empty(disk)
+                wipe::command(disk)
             ));
         }
     };
@@ -174,13 +175,4 @@ fn refusal(wanted: &MirroredDisk, disk: &Disk) -> Option<String> {
         )),
         _ => None,
     }
-}
-
-/// The command with which a person empties a disk, so that hive will take it.
-fn empty(disk: &Disk) -> String {
-    let (path, edge) = (&disk.path, crate::gpt::EDGE as u64);
-    format!(
-        "wipefs -a {path} && blkdiscard -z -f -l {edge} {path} && blkdiscard -z -f -o {} -l {edge} {path}",
-        disk.bytes.saturating_sub(edge)
-    )
 }

@@ -19,6 +19,7 @@ use crate::disk::Scan;
 use crate::table;
 
 pub use candidates::first_usable;
+pub(crate) use verdict::NOT_EMPTY;
 pub use verdict::{Verdict, holds, verdict};
 
 /// Tag of a volume group while hive is making it.

@@ -282,7 +282,7 @@ fn a_named_disk_that_holds_something_else_is_refused_with_the_way_out() {
         };
         let why = waits(decide(&by, &named(full)));
         assert!(
-            why.contains("`wipefs -a /dev/vdb && blkdiscard -z -f -l 2097152 /dev/vdb && blkdiscard -z -f -o 10735321088 -l 2097152 /dev/vdb`"),
+            why.contains("`hive ssh -t HOST -- sudo hived disks wipe /dev/"),
             "{why}"
         );
     }

@@ -7,6 +7,8 @@ use hive_inventory::seed::MirroredDisk;
 use crate::disk::{Content, Disk};
 use crate::size;
 
+pub(crate) const NOT_EMPTY: &str = "not empty";
+
 /// The answer about one disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
@@ -44,7 +46,7 @@ pub fn verdict(wanted: &MirroredDisk, disk: &Disk) -> Verdict {
         Content::Unreadable(why) => return Verdict::Left(format!("can't be read: {why}")),
         Content::TooSmall => return left("too small"),
         Content::Zeros if disk.signatures.is_empty() => {}
-        _ => return left("not empty"),
+        _ => return left(NOT_EMPTY),
     }
     if disk.read_only {
         return left("read-only");

@@ -4,7 +4,7 @@
 
 use crate::site;
 
-use hive_disks::{Outcome, Verdict, verdict};
+use hive_disks::{Outcome, Verdict, WipeError, verdict};
 use site::{Loop, MIB, Site, run, site};
 
 /// Looks at the machine as it is with the only disk unnamed and named: nothing is taken, and nothing
@@ -36,6 +36,44 @@ fn refused(what: &str, signature: &str, make: impl Fn(&Site, &Loop)) {
         seen.disks[0]
     );
     untouched(&mut site, what);
+    assert!(matches!(site.prepare(), Outcome::Waiting(why) if why.contains("hived disks wipe")));
+    for _ in 0..2 {
+        wipe(&site, false).unwrap();
+    }
+    assert_eq!(
+        verdict(&site.wanted, &site.scan().disks[0]),
+        Verdict::Takeable,
+        "{what}"
+    );
+}
+
+fn wipe(site: &Site, force: bool) -> Result<(), WipeError> {
+    hive_disks::wipe(
+        &site.layout,
+        &site.path(0),
+        "/dev/none",
+        std::slice::from_ref(&site.wanted.volume_group),
+        force,
+    )
+}
+
+#[test]
+fn a_disk_with_our_data_is_not_wiped_even_if_its_table_is_damaged() {
+    let Some(site) = site(&[96]) else { return };
+    let is_refused = || {
+        let before = site.hashes();
+        matches!(wipe(&site, false), Err(WipeError::OwnData(_))) && site.hashes() == before
+    };
+    // As hive-builder leaves it.
+    site.lvm("vgcreate", &[&site.wanted.volume_group, &site.path(0)]);
+    assert!(is_refused());
+    wipe(&site, true).unwrap();
+    site.go(1).unwrap();
+    assert!(is_refused());
+    site.loops[0].write(0, &[0; 1 << 15]);
+    assert!(is_refused());
+    let as_boot_disk = hive_disks::wipe(&site.layout, &site.path(0), &site.path(0), &[], true);
+    assert!(matches!(as_boot_disk, Err(WipeError::BootDisk(_))));
 }
 
 fn path(disk: &Loop) -> &str {
@@ -226,6 +264,7 @@ fn a_mounted_disk_is_never_taken() {
     run("mount", &["-o", "ro,noload", &site.path(0), place]);
     let seen = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         assert_eq!(site.scan().disks[0].mounts, [place]);
+        assert!(matches!(wipe(&site, true), Err(WipeError::InUse(_))));
         untouched(&mut site, "a mounted file system");
     }));
     run("umount", &[place]);
