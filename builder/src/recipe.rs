@@ -62,7 +62,13 @@ pub fn packages(image: &ImageSettings) -> Vec<String> {
         })
         .flat_map(|path| names(&text(&path)).collect::<Vec<_>>())
         .collect();
-    found.extend(image.packages.iter().cloned());
+    found.extend(
+        image
+            .packages
+            .iter()
+            .filter(|name| *name != hive_inventory::image::BACKPORTS_KERNEL)
+            .cloned(),
+    );
     found.extend(image.firmware.iter().cloned());
     found.sort();
     found.dedup();

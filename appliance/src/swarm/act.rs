@@ -5,8 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bollard::Docker;
-use bollard::models::{LocalNodeState, NodeSpec, NodeSpecRoleEnum, SwarmJoinRequest};
+use bollard::models::{
+    LocalNodeState, NodeSpec, NodeSpecAvailabilityEnum, NodeSpecRoleEnum, SwarmJoinRequest,
+};
 use bollard::query_parameters::{DeleteNodeOptions, LeaveSwarmOptions, UpdateNodeOptions};
+use hive_inventory::seed::WITNESS;
 use hive_membership::Action;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
@@ -78,6 +81,9 @@ impl Engine {
             Action::Init => {
                 // What begins at a wrong date holds for nobody whose date is right.
                 clock::settled().await;
+                if !clock::is_right().await {
+                    crate::boot::clock::set_back(&self.paths);
+                }
                 networks::gateway_bridge(self, docker, &self.options).await?;
                 self.activate_volume_plugins(docker).await;
                 self.init(docker, false).await
@@ -121,6 +127,11 @@ impl Engine {
             }
             Action::Label { node, labels } => {
                 self.change(docker, "labelling a node", node, |spec| {
+                    match labels.get(WITNESS) {
+                        Some(Some(_)) => spec.availability = Some(NodeSpecAvailabilityEnum::DRAIN),
+                        Some(None) => spec.availability = Some(NodeSpecAvailabilityEnum::ACTIVE),
+                        None => {}
+                    }
                     let have = spec.labels.get_or_insert_default();
                     for (label, value) in labels {
                         match value {

@@ -148,7 +148,7 @@ fn host_name(node: &Node) -> Option<&str> {
     node.description.as_ref()?.hostname.as_deref()
 }
 
-/// Two drains are not maintenance: that of a host that drained itself for a reboot and is down, and that of a rollout
+/// Three drains are not maintenance: that of a witness, that of a host that drained itself for a reboot and is down, and that of a rollout
 /// whose lock has [expired](ROLLOUT_TIMEOUT).
 fn is_maintenance(nodes: &[Node], lock: Option<&Config>, now: Timestamp) -> bool {
     let is_expired = |lock: &Config| {
@@ -169,6 +169,7 @@ fn is_maintenance(nodes: &[Node], lock: Option<&Config>, now: Timestamp) -> bool
         let is_abandoned = (abandoned.as_ref()).is_some_and(|l| Some(&*l.host) == host_name(node));
         let availability = spec.and_then(|spec| spec.availability);
         !is_lost
+            && !labels.is_some_and(|labels| labels.contains_key(hive_inventory::seed::WITNESS))
             && !is_abandoned
             && availability.is_some_and(|value| value != NodeSpecAvailabilityEnum::ACTIVE)
     };
@@ -199,5 +200,15 @@ mod tests {
         assert!(at("10:59", &[]));
         assert!(!at("11:01", &[drained("h1")]));
         assert!(at("11:01", &[drained("h1"), drained("h2")]));
+    }
+
+    #[test]
+    fn a_witness_is_not_in_maintenance() {
+        let node = json!({"Spec": {"Availability": "drain", "Labels": {"hive.witness": "true"}}});
+        assert!(!is_maintenance(
+            &[from_value(node).unwrap()],
+            None,
+            Timestamp::now()
+        ));
     }
 }

@@ -283,8 +283,19 @@ impl<'a> Relock<'a> {
         if self.update.is_none() && wanted.stands_in(&self.before, &self.request.site) {
             return Ok(());
         }
+        let has_backports_kernel = |set: &crate::lock::LockedSet| {
+            set.request
+                .iter()
+                .any(|name| name == hive_inventory::image::BACKPORTS_KERNEL)
+        };
+        let needs_backports = has_backports_kernel(&wanted.set);
+        let had_backports = self
+            .before
+            .request(&wanted.set.name)
+            .is_some_and(has_backports_kernel);
         let keep: Vec<LockedPackage> = kept(&self.before, &wanted.set.name, self.update)
             .into_iter()
+            .filter(|_| needs_backports == had_backports)
             .cloned()
             .collect();
         let mut backports = wanted.backports;
@@ -292,7 +303,7 @@ impl<'a> Relock<'a> {
             && let Err(error) = self.resolver_with(&wanted.image, &wanted.debs, true)
         {
             // A mirror that is merely unreachable must not move the packages back.
-            if !crate::lock::apt::lacks_backports(&error) {
+            if needs_backports || !crate::lock::apt::lacks_backports(&error) {
                 return Err(error);
             }
             self.progress.warn(&format!(

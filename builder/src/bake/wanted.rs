@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use hive_inventory::image::{DrbdModule, ImageSettings};
+use hive_inventory::image::{BACKPORTS_KERNEL, DrbdModule, ImageSettings};
 
 use super::BakeRequest;
 use super::local_debs::{self, LocalDebs};
@@ -35,6 +35,19 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
+    /// Takes the kernel's packages from the backports if the stage asks for that.
+    fn follow_kernel_suite(&mut self) {
+        if self
+            .image
+            .packages
+            .iter()
+            .any(|name| name == BACKPORTS_KERNEL)
+        {
+            self.set.request.push(BACKPORTS_KERNEL.into());
+            self.backports = &["linux-*"];
+        }
+    }
+
     /// Whether a lock has this set as it is asked for, with local packages as they are now.
     pub fn stands_in(&self, lock: &Lock, site: &Path) -> bool {
         lock.request(&self.set.name) == Some(&self.set) && self.local_debs_match(lock, site)
@@ -95,7 +108,15 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
         &local.modules,
     )?;
     // The image itself and modules built for it; what they depend on would make an initramfs.
-    kernel.request.only = vec!["linux-image-".to_owned()];
+    kernel.request.only = [
+        "linux-image-",
+        "linux-base-",
+        "linux-binary-",
+        "linux-modules-",
+    ]
+    .map(str::to_owned)
+    .into();
+    kernel.follow_kernel_suite();
     for deb in &local.modules {
         kernel.request.only.push(package_name(&request.site, deb)?);
     }
@@ -170,6 +191,7 @@ pub(super) fn modules(request: &BakeRequest, lock: &Lock) -> Result<Option<Wante
     }
     let mut modules = of_stage(request, "modules", names, &local.source)?;
     modules.request.essential = true;
+    modules.follow_kernel_suite();
     Ok(Some(modules))
 }
 

@@ -1,5 +1,5 @@
-//! The installer's additional kernel modules: every wired network driver with its firmware, and `loop` for the rescue
-//! shell. The system's initrd stays small, since its root has the same drivers.
+//! The installer's additional kernel modules: every wired network driver with its firmware, the keyboard drivers, and
+//! `loop` for the rescue shell. The system's initrd stays small, since its root has the same drivers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,8 @@ use crate::format::modules::{ModuleTree, Selection, Wanted, parse_list};
 /// The cpio archive, in the output of the root step and in the images directory.
 pub const FILE: &str = "installer-drivers.cpio";
 const NETWORK: [&str; 2] = ["kernel/drivers/net/ethernet/", "kernel/drivers/net/usb/"];
+/// `hid-generic` ignores a keyboard for which the kernel has a special driver.
+const KEYBOARDS: &str = "kernel/drivers/hid/hid-";
 
 /// Builds the archive from an unpacked root. `initrd_list` names the modules that the system's initrd has.
 pub fn archive(root: &Path, release: &str, initrd_list: &str) -> Result<Vec<u8>> {
@@ -22,11 +24,16 @@ pub fn archive(root: &Path, release: &str, initrd_list: &str) -> Result<Vec<u8>>
     let mut wanted = parse_list(initrd_list)?;
     let system = Selection::of(&tree, &wanted)?;
     let network = NETWORK.iter().flat_map(|prefix| tree.names_below(prefix));
-    wanted.extend(network.chain(["loop"]).map(|name| Wanted {
-        name: name.to_owned(),
-        optional: true,
-        coldplug: true,
-    }));
+    wanted.extend(
+        network
+            .chain(tree.names_below(KEYBOARDS))
+            .chain(["loop"])
+            .map(|name| Wanted {
+                name: name.to_owned(),
+                optional: true,
+                coldplug: true,
+            }),
+    );
     let installer = Selection::of(&tree, &wanted)?;
 
     let mut archive = Archive::new();

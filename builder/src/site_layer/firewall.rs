@@ -12,7 +12,16 @@ pub(super) fn rules(firewall: &Firewall) -> Option<String> {
             format!("add rule inet hive peers {ports} accept\n"),
         ]
     });
-    let rules: String = containers.chain(outside(firewall)).collect();
+    let unknown_peers = ["ip saddr != @peers4", "ip6 saddr != @peers6"]
+        .into_iter()
+        .filter(|_| firewall.peers_only)
+        .map(|source| {
+            format!("insert rule inet hive input tcp dport 2378 iifname != \"lo\" {source} drop\n")
+        });
+    let rules: String = containers
+        .chain(unknown_peers)
+        .chain(outside(firewall))
+        .collect();
     (!rules.is_empty()).then_some(rules)
 }
 

@@ -1,5 +1,7 @@
 //! Additional networks and volume groups. All hosts share the layer, so each entry names its host.
 
+use std::collections::BTreeSet;
+
 use hive_inventory::options::{ETC_VOLUME_GROUPS, HostNetworks, HostOptions};
 use hive_inventory::syntax::is_mac;
 
@@ -19,8 +21,25 @@ pub(super) fn render(options: &HostOptions) -> Vec<LayerFile> {
             ETC_VOLUME_GROUPS,
             serde_json::json!(options.volume_groups).to_string(),
         ));
+        files.extend(lvm_configuration(options));
     }
     files
+}
+
+/// The image's configuration, with the inventory's groups among those that are activated at boot.
+fn lvm_configuration(options: &HostOptions) -> Option<LayerFile> {
+    const PATH: &str = "lvm/lvmlocal.conf";
+    const LIST: &str = "auto_activation_volume_list = [";
+    let image = crate::recipe::tree()
+        .into_iter()
+        .find(|file| file.path.ends_with(PATH))?;
+    let groups = options.volume_groups.values().flatten();
+    let names = BTreeSet::from_iter(groups.map(|group| format!(" {:?},", group.name)));
+    let list = format!("{LIST}{}", String::from_iter(names));
+    Some(LayerFile::text(
+        PATH,
+        String::from_utf8_lossy(&image.content).replace(LIST, &list),
+    ))
 }
 
 /// The files sort after the seed's interfaces and before the DHCP default.

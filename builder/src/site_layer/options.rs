@@ -2,7 +2,8 @@
 
 use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
 use hive_inventory::options::{
-    ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_KERNEL_ARGUMENTS, ETC_NETWORK, HostOptions,
+    ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_KERNEL_ARGUMENTS, ETC_NETWORK, ETC_PEERS_ONLY,
+    ETC_PHYSICAL, HostOptions,
 };
 
 use super::{LayerFile, firewall};
@@ -12,6 +13,21 @@ const SET_PASSWORD: &str = r#"[Service]
 ExecStartPost=/bin/sh -c 'echo "$$(cat /etc/hive/admin):$$(cat /etc/hive/console-password)" | /usr/sbin/chpasswd --encrypted'
 "#;
 const DEFAULT_CONSOLE: &str = "console=ttyS0,115200";
+/// Makes systemd use softdog although the machine has another watchdog.
+const SOFTWARE_WATCHDOG: [(&str, &str); 3] = [
+    (
+        "systemd/system/hive-softdog.service.d/20-always.conf",
+        "[Unit]\nConditionPathExists=\n",
+    ),
+    (
+        "udev/rules.d/70-hive-softdog.rules",
+        "SUBSYSTEM==\"watchdog\", DEVPATH==\"/devices/virtual/*\", ATTR{identity}==\"Software Watchdog\", SYMLINK+=\"softdog\"\n",
+    ),
+    (
+        "systemd/system.conf.d/20-softdog.conf",
+        "[Manager]\nWatchdogDevice=/dev/softdog\n",
+    ),
+];
 
 /// Renders the files, for [`crate::bake::bake_with`].
 pub fn render(options: &HostOptions) -> Vec<LayerFile> {
@@ -19,12 +35,33 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         ETC_NETWORK,
         serde_json::json!(options.network).to_string(),
     )];
-    let console = options
-        .console
+    let has_console = options
+        .kernel_arguments
         .iter()
-        .map(|console| format!("console={console}"));
+        .any(|argument| argument.starts_with("console="));
+    let console = match &options.console {
+        Some(console) => Some(format!("console={console}")),
+        // systemd reports errors only on the last console.
+        None => (options.may_be_physical && !has_console)
+            .then(|| format!("{DEFAULT_CONSOLE} console=tty0")),
+    };
+    files.extend(
+        options
+            .may_be_physical
+            .then(|| LayerFile::text(ETC_PHYSICAL, "")),
+    );
+    files.extend(
+        options
+            .firewall
+            .peers_only
+            .then(|| LayerFile::text(ETC_PEERS_ONLY, "")),
+    );
+    if options.software_watchdog {
+        files.extend(SOFTWARE_WATCHDOG.map(|(path, text)| LayerFile::text(path, text)));
+    }
     let is_bound = options.disk_encryption == Some(DiskEncryption::SecureBoot);
     let arguments: Vec<String> = console
+        .into_iter()
         .chain(options.kernel_arguments.iter().cloned())
         .chain(is_bound.then(|| NO_CREDENTIALS.to_owned()))
         .collect();

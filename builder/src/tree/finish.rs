@@ -149,7 +149,12 @@ pub fn locale_and_presets(chroot: &Chroot, root: &Path, image: &ImageSettings) -
 /// # Errors
 /// The kernel is not where Debian puts it.
 pub fn take_kernel(root: &Path, release: &str, out: &Path) -> Result<()> {
-    let kernel = root.join(format!("boot/vmlinuz-{release}"));
+    // Newer packages leave it to their scripts to copy the kernel to /boot.
+    let beside_modules = root.join(format!("usr/lib/modules/{release}/vmlinuz"));
+    let kernel = match beside_modules.is_file() {
+        true => beside_modules,
+        false => root.join(format!("boot/vmlinuz-{release}")),
+    };
     fs::copy(&kernel, out.join("vmlinuz"))
         .with_context(|| format!("taking the kernel {}", kernel.display()))?;
     fs::write(out.join("kernel-release"), release).context("writing the kernel's release")?;

@@ -106,6 +106,11 @@ fn overview(
     failover: &failover::Report,
 ) -> String {
     let mut text = site_status::text(hosts);
+    text.extend(
+        stage
+            .witness()
+            .map(|host| format!("{} is the witness\n", host.name)),
+    );
     let vips = site_status::vips_text(&site_status::vips(hosts));
     if !vips.is_empty() {
         text.push_str(&format!("\n{vips}"));

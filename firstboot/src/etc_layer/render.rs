@@ -85,6 +85,10 @@ pub fn render(seed: Option<&Seed>, site: &SiteLayer) -> Result<Vec<EtcFile>, Ren
     let Some(seed) = seed else {
         return Ok(files);
     };
+    files.extend(network::options::drop_ins(
+        interfaces,
+        &seed.key_policy().links,
+    )?);
     files.extend(peers::firewall(seed));
     files.extend(super::wireguard::files(seed)?);
     if let Some(identity) = &seed.identity {

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hive_inventory::options::SAME_LAN_GROUP;
 use hive_inventory::seed::Seed;
 use hive_inventory::wireguard::{INTERFACE, PORT, Step, TABLE};
 
@@ -113,7 +114,7 @@ fn rules(own: IpAddr, step: Step) -> String {
 	}}
 	chain beside_tunnel {{
 		meta mark set {TABLE}
-		fib saddr . mark . iif oif missing drop
+		iifgroup != {SAME_LAN_GROUP} fib saddr . mark . iif oif missing drop
 		ip daddr {own} udp dport {PORT} accept
 		ip daddr {own} counter {clear_text}
 	}}

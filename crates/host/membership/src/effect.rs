@@ -52,7 +52,8 @@ pub enum Action {
     Demote(String),
     /// Remove an entry that is down from the list of nodes, by force.
     Remove(String),
-    /// Set and unset labels of an entry; `None` unsets.
+    /// Set and unset labels of an entry; `None` unsets. Setting [`WITNESS`](hive_inventory::seed::WITNESS) also drains the
+    /// node, and unsetting it activates the node.
     Label {
         /// Docker's id of the node.
         node: String,

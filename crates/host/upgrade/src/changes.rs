@@ -133,14 +133,19 @@ pub fn of_seed(old: &Seed, new: &Seed) -> Vec<&'static str> {
             .map(str::to_owned),
         )
     };
+    let keys = |seed: &Seed| {
+        let mut policy = seed.key_policy();
+        policy.links.clear();
+        policy
+    };
     let changes_tunnel = Step::of(old) != Step::of(new);
     let parts = [
         ("peers", old.peers != new.peers),
-        ("network", old.interfaces != new.interfaces),
+        ("network", !old.has_network_of(new)),
         ("certificate", identity(old) != identity(new)),
         (
             "accepted keys",
-            old.peers == new.peers && !changes_tunnel && old.key_policy() != new.key_policy(),
+            old.peers == new.peers && !changes_tunnel && keys(old) != keys(new),
         ),
         ("WireGuard", changes_tunnel),
         ("admin keys", old.admin_keys != new.admin_keys),

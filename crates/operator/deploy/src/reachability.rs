@@ -15,7 +15,21 @@ pub fn check(service: &DesiredService, stage: &Stage) -> Result<Vec<String>, Str
     let virtual_ips = labels.filter(|(key, value)| {
         key.starts_with("HIVE_VIP") && !["", "null"].contains(&value.trim())
     });
-    if let Some((label, _)) = virtual_ips.min()
+    let virtual_ip = virtual_ips.min();
+    let has_second_network = !stage.options.host_networks.is_empty()
+        || stage
+            .kickstart
+            .iter()
+            .any(|kickstart| kickstart.networks.len() > 1);
+    // `IP/PREFIX@INTERFACE` names a network that the inventory need not know.
+    if let Some((label, _)) = virtual_ip
+        .filter(|(_, value)| !value.contains('@') && !stage.has_cidr() && !has_second_network)
+    {
+        return Err(format!(
+            "service {name} has the label {label}, but a virtual IP cannot move between subnets, and the stage has no `cidr`; remove the address in this stage, and list the servers in DNS"
+        ));
+    }
+    if let Some((label, _)) = virtual_ip
         && matches!(
             stage.provider,
             Provider::Aws | Provider::Gcp | Provider::Azure

@@ -210,7 +210,7 @@ fn choose_first_hive(
         if section.stage.choose_first_hive(number) {
             continue;
         }
-        let hives = section.stage.hosts().iter().filter(|host| host.is_hive());
+        let hives = section.stage.service_nodes();
         let hives: Vec<String> = hives.map(|host| host.index.to_string()).collect();
         report.error_anywhere(
             format!("the variable `first_hive` is {number}, but host {number} of stage `{name}` is not a swarm node"),

@@ -7,6 +7,8 @@ use crate::{Hardware, Injected, Outside, Provider, Stage};
 const MEMORY_MB: u64 = 2048;
 /// Physical hosts use whatever disk they have. The file that replaces it is sparse.
 const MIRRORED_DISK_GB: u64 = 256;
+/// For a copy that has more hosts than its definition has addresses.
+const DEFAULT_CIDR: &str = "192.168.77.0/24";
 /// The operator's machine, as seen from a VM.
 const OPERATOR: &str = "10.0.2.2";
 
@@ -60,12 +62,18 @@ fn resize_stage(stage: &mut Node, hosts: usize) {
             written: "false".into(),
         }),
     );
-    for key in ["machines", "repository_host", "retired_hosts"] {
+    for key in ["machines", "repository_host", "retired_hosts", "witness"] {
         set(stage, key, None);
     }
     match child(stage, "ip_address_list").map(|list| &mut list.value) {
         Some(Value::List(addresses)) if addresses.len() >= hosts => addresses.truncate(hosts),
         _ => set(stage, "ip_address_list", None),
+    }
+    if ["cidr", "ip_address_list"]
+        .iter()
+        .all(|key| stage.get(key).is_none())
+    {
+        set(stage, "cidr", Some(Value::Text(DEFAULT_CIDR.into())));
     }
     if let Some(kickstart) = child(stage, "kickstart_config") {
         set(kickstart, "networks", Some(Value::List(Vec::new())));
@@ -94,6 +102,7 @@ pub(crate) fn localize(mut stage: Stage, outside: &Outside) -> Stage {
     let Some(overrides) = outside.injected.test_copy else {
         return stage;
     };
+    let cidr = stage.has_cidr().then_some(stage.cidr);
     for host in &mut stage.hosts {
         if !stage.provider.is_local() {
             host.memory_mb = Some(MEMORY_MB);
@@ -104,7 +113,7 @@ pub(crate) fn localize(mut stage: Stage, outside: &Outside) -> Stage {
             host.mirrored_disk_gb.get_or_insert(MIRRORED_DISK_GB);
         }
         // No router connects the subnets.
-        host.network = stage.cidr;
+        host.network = cidr.unwrap_or(host.network);
         host.hardware = Hardware::default();
     }
     if !stage.settings.ssh_source_ips.is_empty() {
@@ -112,6 +121,7 @@ pub(crate) fn localize(mut stage: Stage, outside: &Outside) -> Stage {
     }
     stage.provider = Provider::Qemu;
     stage.options.console = None;
+    stage.options.may_be_physical = false;
     stage.shared_repository = None;
     stage.kickstart = None;
     stage.bridge = None;

@@ -13,6 +13,8 @@ pub struct Firewall {
     pub published_ports: PublishedPorts,
     /// The stage's own networks, which always reach published ports.
     pub private: Vec<IpNet>,
+    /// Whether hived's port and the metrics are closed to other machines, also in the host's own subnet.
+    pub peers_only: bool,
     /// Rules for published ports and for ports of the host.
     pub allow: Vec<Rule>,
     /// Additional ports of the hosts that containers may reach.

@@ -2,6 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Stands for `image.backports_kernel` in [`ImageSettings::packages`]. Other programs construct that struct, so it cannot
+/// get another field.
+pub const BACKPORTS_KERNEL: &str = "linux-image/backports";
+
 /// The `image:` section of a stage, with defaults filled in. What it holds decides the sealed root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -26,6 +26,15 @@ pub const ETC_CONSOLE_PASSWORD: &str = "hive/console-password";
 /// Below `/etc`: [`HostOptions::failover`] as JSON. Absent if the stage does not set it.
 pub const ETC_FAILOVER: &str = "hive/failover.json";
 
+/// Below `/etc`: exists if [`HostOptions::may_be_physical`].
+pub const ETC_PHYSICAL: &str = "hive/physical";
+
+/// Below `/etc`: exists if [`Firewall::peers_only`].
+pub const ETC_PEERS_ONLY: &str = "hive/peers-only";
+
+/// The device group of a second port in the network of the cluster address. The firewall accepts peers on it.
+pub const SAME_LAN_GROUP: &str = "2378";
+
 /// How soon hosts give up on an unresponsive peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -60,6 +69,10 @@ pub struct HostOptions {
     pub console_password: Option<String>,
     /// `interfaces` in `machines`: MAC addresses by short host name and interface name.
     pub interface_macs: BTreeMap<String, BTreeMap<String, String>>,
+    /// Whether the provider's hosts may be physical machines, with a screen and a hardware clock of their own.
+    pub may_be_physical: bool,
+    /// `image.software_watchdog`.
+    pub software_watchdog: bool,
     /// `image.kernel_arguments`.
     pub kernel_arguments: Vec<String>,
     /// `image.secure_boot`.

@@ -1,9 +1,10 @@
 //! Network interfaces as files of systemd-networkd (systemd.network(5), systemd.netdev(5)).
 //!
 //! Entries of the seed that mean the same interface are put together first ([`plan`]): networkd
-//! takes only one file for an interface. Nothing touches an MTU.
+//! takes only one file for an interface.
 
 mod check;
+pub(super) mod options;
 mod plan;
 #[cfg(test)]
 mod tests;

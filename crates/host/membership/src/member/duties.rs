@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hive_inventory::follow::MARK_COMPANION;
-use hive_inventory::seed::Member as Membership;
+use hive_inventory::seed::{Member as Membership, WITNESS};
 
 use super::Member;
 use super::joining::short;
@@ -174,7 +174,13 @@ impl<'a> View<'a> {
 
 /// All that is to be done, most urgent first; `postponed` are those that failed lately.
 fn plan(view: &View<'_>, postponed: impl Fn(&Action) -> bool) -> Vec<Action> {
-    let mut actions = Vec::new();
+    // Swarm gives a new witness tasks until it is drained.
+    let mut actions = Vec::from_iter(
+        view.quorum
+            .nodes
+            .iter()
+            .filter_map(|node| witness_role(view, node)),
+    );
     let managers = view.managers().count();
     let target = view.target();
     let promote = |node: &Node| Action::Promote(node.id.clone());
@@ -231,6 +237,17 @@ fn plan(view: &View<'_>, postponed: impl Fn(&Action) -> bool) -> Vec<Action> {
     actions
 }
 
+/// Drains a witness, or activates a former one.
+fn witness_role(view: &View<'_>, node: &Node) -> Option<Action> {
+    let is_witness = view.hive(node)?.groups.contains(WITNESS);
+    (node.labels.contains_key(WITNESS) != is_witness || is_witness && !node.drained).then(|| {
+        Action::Label {
+            node: node.id.clone(),
+            labels: [(WITNESS.to_owned(), is_witness.then(|| "true".to_owned()))].into(),
+        }
+    })
+}
+
 fn labels(view: &View<'_>, node: &Node) -> Option<Action> {
     let hive = view.hive(node)?;
     let mut change = BTreeMap::new();
@@ -262,7 +279,8 @@ fn inherited<'a>(view: &View<'a>, node: &Node) -> impl Iterator<Item = (&'a Stri
     let old = nodes.filter(|old| node.ready && old.host == node.host && view.replaced(old));
     old.flat_map(|old| {
         let is_ours = |label: &str| {
-            label.starts_with(MARK_COMPANION)
+            label == WITNESS
+                || label.starts_with(MARK_COMPANION)
                 || old.labels.contains_key(&format!("{MARK_COMPANION}{label}"))
                 || view
                     .config

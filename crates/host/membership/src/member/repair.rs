@@ -123,9 +123,12 @@ impl Member {
             return;
         }
         let entry = quorum.nodes.iter().find(|entry| entry.id == *node);
-        // A new entry would not be drained.
+        // A new entry would not be drained, except that of a witness.
         let is_stuck = hello.role == SwarmRole::Joining
-            && entry.is_some_and(|entry| !entry.reachable && !entry.drained);
+            && entry.is_some_and(|entry| {
+                !entry.reachable
+                    && (!entry.drained || entry.labels.contains_key(hive_inventory::seed::WITNESS))
+            });
         let is_replaced = is_missing && quorum.nodes.iter().any(|entry| entry.host == short(from));
         if !is_stuck && !is_replaced {
             return;

@@ -35,6 +35,14 @@ impl Exporter {
 
     /// Admits scrapers from the subnet of the private address.
     pub fn open_firewall(&self) -> Result {
+        if self
+            .host
+            .path("/etc")
+            .join(hive_inventory::options::ETC_PEERS_ONLY)
+            .exists()
+        {
+            return Ok(());
+        }
         let addresses = Program::new("ip")
             .args(["-4", "-brief", "address"])
             .text()?;

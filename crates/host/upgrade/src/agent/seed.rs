@@ -64,7 +64,7 @@ impl Agent {
         let peers = new
             .peers
             .iter()
-            .filter(|peer| old.interfaces != new.interfaces && peer.host != new.host);
+            .filter(|peer| !old.has_network_of(&new) && peer.host != new.host);
         let reachable: Vec<_> = peers
             .map(|peer| peer.address)
             .filter(is_reachable)
@@ -206,7 +206,7 @@ impl Agent {
         if old.ssh_host_key != new.ssh_host_key {
             results.push(self.systemctl(&["reload", "ssh.service"]));
         }
-        if old.interfaces != new.interfaces {
+        if !old.has_network_of(new) {
             self.program("networkctl").arg("reload").output()?;
         }
         results.into_iter().collect()

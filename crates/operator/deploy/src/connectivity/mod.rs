@@ -214,7 +214,7 @@ fn mtu_problem(path: u32, kernel: u32, docker: u32) -> Option<String> {
         Some("no response to ping; allow ICMP, which path MTU discovery needs".into())
     } else if path < kernel {
         Some(format!(
-            "packets above {path} bytes are lost, but the interface's MTU is {kernel}; give the hosts and the switches the same MTU"
+            "packets above {path} bytes are lost, but the interface's MTU is {kernel}; give the hosts and the switches the same MTU (`mtu` in the networks of `kickstart_config`)"
         ))
     } else if path < docker {
         Some(format!(

@@ -100,8 +100,13 @@ fn select(stage: &Stage, name: &str) -> Result<Host> {
             "set `repository_host` to another host first, as docs/guide/operate/host-maintenance.md describes; backups and images do not move by themselves",
         ));
     }
-    let others = stage.hosts().iter().filter(|other| other.name != host.name);
-    if !others.into_iter().any(Host::is_hive) {
+    if stage.witness() == Some(host) {
+        let error = CommandError::from(anyhow!("{short} is the witness"));
+        return Err(
+            error.hint("first remove `witness` from the stage, or name its successor there")
+        );
+    }
+    if stage.service_nodes().all(|other| other.name == host.name) {
         return Err(anyhow!("{short} is the only swarm node; add another first").into());
     }
     Ok(host.clone())

@@ -1,8 +1,8 @@
 //! The network of a stage's machines: one interface to this computer and beyond, one to the others.
 
-use hive_inventory::seed::Interface;
+use hive_inventory::seed::{Interface, LinkOptions, Route};
 use hive_qemu::Mac;
-use hive_site::{Host, StageName};
+use hive_site::{Host, Stage, StageName};
 
 /// Interfaces of a machine, in the order that it has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,21 @@ pub fn interfaces(stage: StageName, host: &Host) -> Vec<Interface> {
             ..Interface::default()
         },
     ]
+}
+
+/// The options of those interfaces. Hosts without a common subnet need a route to each other, since there is no router.
+pub(crate) fn link_options(stage: &Stage, host: &Host) -> Vec<LinkOptions> {
+    if stage.has_cidr() {
+        return Vec::new();
+    }
+    let mut inside = LinkOptions::default();
+    let peers = stage.hosts().iter().filter(|peer| peer.index != host.index);
+    inside.routes.extend(peers.map(|peer| Route {
+        to: peer.private_ip,
+        prefix: 32,
+        via: None,
+    }));
+    vec![LinkOptions::default(), inside]
 }
 
 #[cfg(test)]

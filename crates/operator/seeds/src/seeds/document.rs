@@ -47,8 +47,8 @@ pub fn seed(
     let peers = stage.hosts().iter().map(|peer| Peer {
         host: peer.name.clone(),
         address: peer.private_ip.into(),
-        groups: peer
-            .groups(stage.name)
+        groups: stage
+            .node_labels(peer)
             .into_iter()
             .map(str::to_owned)
             .collect(),

@@ -93,7 +93,18 @@ impl<'a> Seeder<'a> {
         };
         let known = self.known.clone();
         let mut seed = document::seed(self.stage, host, self.machines, keys, known)?;
-        policy::add(&mut seed, self.context, self.stage, &self.keys, self.tunnel)?;
+        let links = match self.machines == Machines::Here || self.stage.provider == Provider::Qemu {
+            true => crate::machines::wiring::link_options(self.stage, host),
+            false => self.stage.link_options().to_vec(),
+        };
+        policy::add(
+            &mut seed,
+            self.context,
+            self.stage,
+            &self.keys,
+            self.tunnel,
+            links,
+        )?;
         Ok(self.keys.seed.sign(&seed)?)
     }
 

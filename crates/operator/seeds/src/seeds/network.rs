@@ -19,7 +19,7 @@ pub struct NetworkError {
 
 /// The interfaces of a host; empty: DHCP on all.
 pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkError> {
-    let networks = stage.kickstart.as_ref().map_or(&[][..], |k| &k.networks);
+    let networks = stage.networks_of(host);
     let mut out: Vec<Interface> = networks
         .iter()
         .map(|network| interface(network, host))

@@ -1,6 +1,6 @@
 //! The keys that a seed tells its host to accept.
 
-use hive_inventory::seed::{KeyPolicy, Seed};
+use hive_inventory::seed::{KeyPolicy, LinkOptions, Seed};
 use hive_inventory::wireguard::Step as TunnelStep;
 use hive_site::Stage;
 
@@ -17,6 +17,7 @@ pub(super) fn add(
     stage: &Stage,
     keys: &SiteKeys,
     tunnel: TunnelStep,
+    links: Vec<LinkOptions>,
 ) -> Result<()> {
     let Some(identity) = &mut seed.identity else {
         return Ok(());
@@ -26,6 +27,7 @@ pub(super) fn add(
         Ok(Rotation::load(context, &key)?.filter(|rotation| rotation.step < Step::Drop))
     };
     let mut policy = KeyPolicy::default();
+    policy.links = links;
     policy.revision = roster::revision(context, stage)?;
     policy.revoked_admin_keys = rotation::revoked_admin_keys(context)?;
     for host in stage.hosts() {

@@ -19,7 +19,7 @@ pub(super) fn read(
     image: &mut ImageSettings,
     report: &mut Report<'_>,
 ) {
-    let (mut disks_place, mut network_place) = (None, None);
+    let (mut disks_place, mut network_place) = (None, Some(levels[1].place));
     for entry in levels.iter().filter_map(|level| level.entry("encryption")) {
         let Some(fields) = Fields::open(&entry.node, entry.place, "`encryption`", KEYS, report)
         else {

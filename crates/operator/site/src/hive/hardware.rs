@@ -18,6 +18,9 @@ const KEYS: &[&str] = &[
     "target",
     "overwrite",
     "interfaces",
+    "gateway",
+    "netmask",
+    "zone",
 ];
 
 /// A machine as a person describes it.
@@ -34,6 +37,7 @@ pub(crate) fn read(
     fields: &Fields<'_>,
     hosts: &mut [Host],
     installs: &mut [HostInstall],
+    links: &mut super::links::Links,
     networks: &[KickstartNetwork],
     report: &mut Report<'_>,
 ) -> BTreeMap<String, BTreeMap<String, String>> {
@@ -64,6 +68,16 @@ pub(crate) fn read(
             continue;
         };
         host.hardware = read_machine(&keys, report);
+        links.read_machine(&keys, host, networks, report);
+        match (keys.entry("zone"), &host.zone) {
+            (Some(entry), Some(zone)) => report.error(
+                entry.place,
+                format!("the host's region or subnet already puts it in zone {zone}"),
+                "set `available_zone` in `subnets` instead",
+            ),
+            (Some(_), None) => host.zone = keys.text("zone", report),
+            (None, _) => {}
+        }
         super::install::overlay(&mut installs[host.index], &keys, report);
         macs.extend(
             interfaces(&keys, networks, &mut seen, report)

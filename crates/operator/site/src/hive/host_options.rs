@@ -25,6 +25,9 @@ pub(super) fn read(
     for level in levels {
         if let Some(image) = section(level, "image", report) {
             options.console = console(&image, report).or(options.console);
+            options.software_watchdog = image
+                .flag("software_watchdog", report)
+                .unwrap_or(options.software_watchdog);
             options.console_password =
                 console_password(&image, report).or(options.console_password);
             options.secure_boot = secure_boot(&image, report).unwrap_or(options.secure_boot);

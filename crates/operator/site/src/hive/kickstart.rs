@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use hive_inventory::install::{HostInstall, Target};
 use ipnet::Ipv4Net;
 
+use super::links::Links;
 use super::network;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
@@ -26,6 +27,10 @@ const NETWORK_KEYS: &[&str] = &[
     "gateway",
     "nameservers",
     "bonding_interfaces",
+    "bond_mode",
+    "lacp_rate",
+    "mtu",
+    "routes",
 ];
 
 /// `kickstart_config` of a stage.
@@ -67,6 +72,7 @@ pub(crate) fn read(
     entry: &Entry,
     hosts: Option<usize>,
     install: &mut HostInstall,
+    links: &mut Links,
     report: &mut Report<'_>,
 ) -> Option<Kickstart> {
     let fields = Fields::open(&entry.node, entry.place, "`kickstart_config`", KEYS, report)?;
@@ -84,7 +90,7 @@ pub(crate) fn read(
         .and_then(|_| fields.list("networks", report))
         .unwrap_or_default()
         .iter()
-        .filter_map(|node| read_network(node, hosts, report))
+        .filter_map(|node| read_network(node, hosts, links, report))
         .collect();
     Some(Kickstart {
         iso_src,
@@ -98,11 +104,13 @@ pub(crate) fn read(
 fn read_network(
     node: &Node,
     hosts: Option<usize>,
+    links: &mut Links,
     report: &mut Report<'_>,
 ) -> Option<KickstartNetwork> {
     let what = "a network of `kickstart_config`";
     let fields = Fields::open(node, node.place, what, NETWORK_KEYS, report)?;
     let interface = fields.required("interface", "eno1", report);
+    links.read_network(&fields, report);
     let vlanid = fields.whole("vlanid", 1..=4094, report);
     let ips: Vec<Ipv4Addr> = fields
         .list("ips", report)

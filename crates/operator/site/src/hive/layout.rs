@@ -38,6 +38,8 @@ pub(crate) struct Layout {
     pub repository: usize,
     /// Positions whose host has been retired. They keep their names and addresses from being reused.
     pub retired: BTreeSet<usize>,
+    /// The position of the witness.
+    pub witness: Option<usize>,
 }
 
 impl Layout {
@@ -101,10 +103,11 @@ impl Layout {
             addresses,
             repository: count - 1,
             retired: BTreeSet::new(),
+            witness: None,
         })
     }
 
-    /// Reads `repository_host` and `retired_hosts`, given the full host name of each position.
+    /// Reads `repository_host`, `witness` and `retired_hosts`, given the full host name of each position.
     pub fn read_named(&mut self, fields: &Fields<'_>, names: &[String], report: &mut Report<'_>) {
         let short = |name: &str| name.split('.').next().unwrap_or(name).to_owned();
         let position = |node: &Node, key: &str, report: &mut Report<'_>| {
@@ -124,6 +127,9 @@ impl Layout {
             let named = position(&entry.node, "repository_host", report);
             self.repository = named.unwrap_or(self.repository);
         }
+        self.witness = fields
+            .entry("witness")
+            .and_then(|entry| position(&entry.node, "witness", report));
         for item in fields.list("retired_hosts", report).unwrap_or_default() {
             let Some(index) = position(item, "retired_hosts", report) else {
                 continue;
@@ -207,7 +213,7 @@ impl Layout {
         if !(is_repository && self.separate) {
             roles.insert(Role::Hive);
         }
-        if self.nodes().next() == Some(index) {
+        if self.nodes().find(|node| Some(*node) != self.witness) == Some(index) {
             roles.insert(Role::FirstHive);
         }
         if is_repository {

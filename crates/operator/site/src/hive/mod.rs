@@ -7,6 +7,8 @@
 //! | `layout`, `machine`, [`addresses`] | how many hosts, their roles, sizes, addresses, zones |
 //! | [`cloud`] | the keys that only clouds have |
 //! | `hardware` | which machine is which host |
+//! | `links`, `public_addresses` | options of interfaces; stages outside a private network |
+//! | `witness` | the node that only votes |
 //! | [`internal`] | how `internal_cidr` is shared out |
 //! | `stage_settings`, `templated` | what of a stage depends on variables, and is a template itself |
 //! | `sealed`, `package_sources` | `mirror`, `image` and `drbd` |
@@ -25,6 +27,7 @@ mod install;
 pub mod internal;
 pub mod kickstart;
 mod layout;
+mod links;
 mod machine;
 pub mod network;
 mod network_checks;
@@ -32,6 +35,7 @@ mod operator_keys;
 mod operators;
 mod package_sources;
 pub mod provider;
+mod public_addresses;
 mod rules;
 pub mod sealed;
 pub mod shared_repository;
@@ -40,3 +44,4 @@ mod stage_keys;
 mod stage_section;
 pub mod stage_settings;
 pub mod templated;
+mod witness;

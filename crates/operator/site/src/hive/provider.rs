@@ -130,6 +130,7 @@ impl Provider {
                 self == Self::Kickstart,
                 Fit::Refuses("it applies only to `kickstart`"),
             ),
+            "owns_cidr" => fits(self.may_be_metal(), Fit::Ignores),
             "nameservers" => fits(self == Self::Kickstart, Fit::Ignores),
             _ => Fit::Takes,
         }

@@ -4,8 +4,8 @@ use ipnet::Ipv4Net;
 
 use super::layout::Layout;
 use super::provider::{Fit, Provider};
-use super::sealed;
 use super::stage_keys::KEYS;
+use super::{public_addresses, sealed};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -131,7 +131,10 @@ pub(crate) fn places(fields: &Fields<'_>, layout: &Layout, cidr: Ipv4Net, report
                 report.warn(
                     entry.place,
                     format!("`{address}` is outside `cidr`, {cidr}"),
-                    "make `cidr` the network that holds every address",
+                    match public_addresses::is_private((*address).into()) {
+                        true => "make `cidr` the network that holds every address",
+                        false => "correct the address; for rented servers in unrelated subnets, remove `cidr`, since all of it is trusted",
+                    },
                 );
             }
         }

@@ -3,7 +3,8 @@
 //! The top level of a hive definition holds them for all stages; a stage overrides them key by key.
 
 use hive_inventory::image::{
-    DockerEngine, DrbdModule, DrbdSettings, ImageSettings, KernelFlavour, NoQuorum,
+    BACKPORTS_KERNEL, DockerEngine, DrbdModule, DrbdSettings, ImageSettings, KernelFlavour,
+    NoQuorum,
 };
 
 use super::package_sources::{archives, debs, mirror, packages};
@@ -27,6 +28,8 @@ const IMAGE_KEYS: &[&str] = &[
     "archives",
     "locale",
     "addon",
+    "backports_kernel",
+    "software_watchdog",
 ];
 const DRBD_KEYS: &[&str] = &[
     "module",
@@ -47,6 +50,7 @@ pub(crate) struct Sealed {
     module: Option<Place>,
     /// False after `firmware: []`.
     has_default_firmware: bool,
+    backports_kernel: bool,
 }
 
 impl Sealed {
@@ -62,6 +66,7 @@ impl Sealed {
             docker: None,
             module: None,
             has_default_firmware: true,
+            backports_kernel: false,
         }
     }
 
@@ -104,6 +109,10 @@ impl Sealed {
             self.has_default_firmware = !firmware.is_empty();
             image.firmware = firmware;
         }
+        over(
+            &mut self.backports_kernel,
+            fields.flag("backports_kernel", report),
+        );
         let engines = &[
             ("docker.io", DockerEngine::DockerIo),
             ("docker-ce", DockerEngine::DockerCe),
@@ -152,7 +161,11 @@ impl Sealed {
             docker,
             module,
             has_default_firmware,
+            backports_kernel,
         } = self;
+        image
+            .packages
+            .extend(backports_kernel.then(|| BACKPORTS_KERNEL.into()));
         if has_default_firmware {
             let mut defaults = image.default_firmware();
             defaults.retain(|name| !image.firmware.contains(name));

@@ -81,7 +81,7 @@ pub struct Stage {
     pub site: String,
     /// Who makes its machines.
     pub provider: Provider,
-    /// The whole network.
+    /// The whole network, or the first host's address if the definition [has none](Self::has_cidr).
     pub cidr: Ipv4Net,
     /// Its parts: at least one, an invented one when the definition gives none.
     pub subnets: Vec<Subnet>,
@@ -136,6 +136,9 @@ pub struct Stage {
     pub settings: HostSettings,
     pub(crate) hosts: Vec<Host>,
     pub(crate) retired: Vec<Host>,
+    /// The index of the witness.
+    pub(crate) witness: Option<usize>,
+    pub(super) links: super::links::Links,
     /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
     pub replace_after: Option<std::time::Duration>,
     /// `drbd.verify`: when scheduled verifies may run.
@@ -157,7 +160,7 @@ impl Stage {
     /// Makes another hive the first one; whether the host of this number is a hive.
     pub(crate) fn choose_first_hive(&mut self, number: usize) -> bool {
         let is_chosen = |host: &Host| host.index == number && host.is_hive();
-        if !self.hosts.iter().any(is_chosen) {
+        if !self.service_nodes().any(is_chosen) {
             // The role stays with the first node if the default is no node, or the chosen host has been retired.
             return number == 0 || self.retired.iter().any(is_chosen);
         }

@@ -61,4 +61,6 @@ pub(crate) const KEYS: &[&str] = &[
     "machines",
     "operators",
     "keep_running_tag",
+    "witness",
+    "owns_cidr",
 ];

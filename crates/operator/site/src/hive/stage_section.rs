@@ -2,6 +2,7 @@
 
 use hive_inventory::image::KernelFlavour;
 use hive_inventory::settings::HostSettings;
+use ipnet::Ipv4Net;
 
 use super::attributes;
 use super::cloud::CloudSettings;
@@ -12,6 +13,7 @@ use super::layout::{Layout, Seat, Zones};
 use super::machine::{self, Machine};
 use super::network;
 use super::provider::Provider;
+use super::public_addresses;
 use super::rules;
 use super::sealed::Sealed;
 use super::stage::{Password, Stage, StageName, Subnet};
@@ -47,20 +49,29 @@ pub(crate) fn read(
     let provider = rules::provider(&fields, report);
     rules::keys(&fields, provider, report);
 
-    let given = fields.required("cidr", CIDR_EXAMPLE, report);
-    let cidr = given.and_then(|e| network::of_node(&e.node, "cidr", CIDR_EXAMPLE, report));
     let layout = Layout::read(&fields, name, report);
+    let may_be_metal = provider.is_some_and(Provider::may_be_metal);
+    let has_addresses = layout
+        .as_ref()
+        .is_none_or(|layout| !layout.addresses.is_empty());
+    let has_cidr = fields.entry("cidr").is_some() || !may_be_metal || !has_addresses;
+    let given = has_cidr
+        .then(|| fields.required("cidr", CIDR_EXAMPLE, report))
+        .flatten();
+    let cidr = given.and_then(|e| network::of_node(&e.node, "cidr", CIDR_EXAMPLE, report));
     let custom_hostname = attributes::custom_hostname(&fields, around, report);
     let internal = attributes::internal(&fields, report);
     let internal_cidr_v6 = network::field_v6(&fields, "internal_cidr_v6", report);
     let filestore_cidr = attributes::filestore(&fields, report);
     let image_name = attributes::image_name(&fields, report);
     let mut install = hive_inventory::install::HostInstall::default();
+    let mut links = super::links::Links::default();
     let kickstart = fields.entry("kickstart_config").and_then(|entry| {
         kickstart::read(
             entry,
             layout.as_ref().map(|l| l.count),
             &mut install,
+            &mut links,
             report,
         )
     });
@@ -93,6 +104,10 @@ pub(crate) fn read(
         _ => KernelFlavour::Cloud,
     };
     let mut options = super::host_options::read([around.top, &fields], cidr, report);
+    options.may_be_physical = may_be_metal;
+    if let Some(layout) = layout.as_ref().filter(|_| !has_cidr) {
+        public_addresses::set_defaults(&mut options, &layout.addresses);
+    }
     let operators = super::operators::read(&fields, report);
     let keep_running_tag = super::operators::service_names(&fields, "keep_running_tag", report);
     let replace_after = super::host_options::replace_after([around.top, &fields], report);
@@ -108,15 +123,29 @@ pub(crate) fn read(
     rules::provider_needs(&fields, provider, separate, report);
     let mut cloud = CloudSettings::read(&fields, provider, report);
 
-    let (mut layout, cidr) = (layout?, cidr?);
+    let mut layout = layout?;
+    let ranges = match has_cidr {
+        true => vec![cidr?],
+        false => Vec::from_iter(layout.addresses.iter().copied().map(Ipv4Net::from)),
+    };
+    let cidr = *ranges.first()?;
     let full_name = |index| format!("{}{custom_hostname}{index}.{}", name.prefix(), around.site);
     let names: Vec<String> = (0..layout.count).map(full_name).collect();
     layout.read_named(&fields, &names, report);
     let managers = managers.map_or(usize::MAX, |number| number as usize);
     let managers: Vec<usize> = layout.nodes().take(managers).collect();
-    super::network_checks::check(&fields, cidr, report);
-    let seats = layout.seats(&fields, cidr, report)?;
-    rules::places(&fields, &layout, cidr, report);
+    super::witness::check(&fields, &layout, &managers, report);
+    for range in &ranges {
+        super::network_checks::check(&fields, *range, report);
+    }
+    let mut seats = layout.seats(&fields, cidr, report)?;
+    match has_cidr {
+        true => rules::places(&fields, &layout, cidr, report),
+        false => seats
+            .iter_mut()
+            .enumerate()
+            .for_each(|(index, seat)| seat.subnet = index),
+    }
     let zones = Zones {
         provider,
         region: region.filter(|_| provider.is_cloud()),
@@ -124,11 +153,11 @@ pub(crate) fn read(
         not_supported: not_support_az,
     };
     let subnets = if layout.subnets.is_empty() {
-        vec![Subnet {
+        Vec::from_iter(ranges.into_iter().map(|cidr| Subnet {
             name: format!("{}-default", around.site),
             cidr,
             available_zone: None,
-        }]
+        }))
     } else {
         layout.subnets
     };
@@ -145,13 +174,26 @@ pub(crate) fn read(
     }
     let mut installs = vec![install; hosts.len()];
     let networks = kickstart.as_ref().map_or(&[][..], |k| &k.networks);
-    options.interface_macs = hardware::read(&fields, &mut hosts, &mut installs, networks, report);
+    options.interface_macs = hardware::read(
+        &fields,
+        &mut hosts,
+        &mut installs,
+        &mut links,
+        networks,
+        report,
+    );
     // With the retired hosts, so that retiring one changes no zone.
     if provider == Provider::Aws {
         cloud.take_zones_from_subnets(&mut hosts);
     }
     let is_retired = |host: &Host| layout.retired.contains(&host.index);
     let (retired, hosts) = hosts.into_iter().partition(is_retired);
+    // The address of a retired server may be rented out again.
+    let is_kept = |index: &usize| has_cidr || !layout.retired.contains(index);
+    let subnets = (0..)
+        .zip(subnets)
+        .filter_map(|(index, subnet)| is_kept(&index).then_some(subnet))
+        .collect();
     let waiting = Waiting {
         mirrored_disk_gb,
         mirrored_disk_encrypted: mirrored_disk_encrypted.unwrap_or(false),
@@ -191,12 +233,15 @@ pub(crate) fn read(
         settings: HostSettings::default(),
         hosts,
         retired,
+        witness: layout.witness,
+        links,
         replace_after,
         verify,
         operators,
         keep_running_tag,
         installs,
     };
+    public_addresses::check(&fields, &stage, report);
     Some((stage, waiting))
 }
 

@@ -55,6 +55,9 @@ pub(crate) fn settle(
         // One has to found the swarm.
         host.may_manage &= host.is_first_hive() || variables.may_manage(&host.name, report);
         host.mirrors = variables.has_mirrored_disk(&host.name, report);
+        if Some(host.index) == stage.witness {
+            (host.may_manage, host.mirrors) = (true, false);
+        }
         if host.is_hive() && host.mirrors {
             host.mirrored_disk_gb = waiting.mirrored_disk_gb;
             host.mirrored_disk_encrypted = waiting.mirrored_disk_encrypted;

@@ -18,6 +18,7 @@ const LITERAL: &[&str] = &[
     "number_of_hosts",
     "repository_host",
     "retired_hosts",
+    "witness",
     "ip_address_list",
     "custom_hostname",
     "az_suffix_list",

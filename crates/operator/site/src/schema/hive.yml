@@ -19,10 +19,12 @@ stages:
 
 stage:
   provider: ["'qemu' or 'vagrant' or 'aws' or 'azure' or 'gcp' or 'openstack' or 'prepared' or 'kickstart'", Required. Where the machines run]
-  cidr: [string, Required. IPv4 network of the stage]
+  cidr: [string, "IPv4 network of the stage, which its hosts trust; required unless a prepared or kickstart stage has `ip_address_list`"]
+  owns_cidr: [boolean, "Confirms that all of a public `cidr` is yours (prepared, kickstart)"]
   separate_repository: [boolean, "Keep the repository host, which runs the registry, out of the swarm; default true"]
   number_of_hosts: [integer, "Includes the repository host; default 4 if that is separate, else 3"]
   repository_host: [string, "The host that runs the registry and keeps backups and logs; default the last"]
+  witness: [string, "A host that votes, but runs no services and has no replicas"]
   retired_hosts: [list of string, "Hosts that `hive retire` has removed; they still count in `number_of_hosts`"]
   number_of_managers: [integer, "Only the first N nodes may be managers, 1 to 7; default all"]
   subnets: [list of subnet, Subnets to spread the hosts over]
@@ -40,7 +42,7 @@ stage:
   internal_cidr_v6: [string, IPv6 range for docker_gwbridge]
   data_path_port: [integer, UDP port of overlay networks; default 4789]
   network_mtu: [integer, MTU of the network between hosts]
-  failover: ["'fast' or 'slow'", "Failover timers; default slow on clouds, otherwise fast"]
+  failover: ["'fast' or 'slow'", "Failover timers; default slow on clouds and without `cidr`, otherwise fast"]
   firewall: [firewall, Host firewall]
   encryption: [encryption, Encryption by the hosts themselves]
   operators: [map of operator, "People and pipelines with their own ssh keys, by name"]
@@ -90,6 +92,9 @@ machine:
   target: [string, "Disk to install on; overrides `kickstart_config`"]
   overwrite: [boolean, Install over existing data without confirmation]
   interfaces: [map of string, "MAC address of each interface that `kickstart_config` names"]
+  gateway: [string, "Overrides that of the network with the host's cluster address (kickstart)"]
+  netmask: [string, "Overrides that of the network with the host's cluster address (kickstart)"]
+  zone: [string, "Room or data center; replicas and managers are spread over zones"]
 
 kickstart:
   iso_src: [string, Ignored; hive builds its own installer]
@@ -106,7 +111,15 @@ network:
   netmask: [string, "Netmask, such as 255.255.255.0"]
   gateway: [string, Default gateway]
   nameservers: [string or list of string, DNS servers]
-  bonding_interfaces: [string or list of string, Members of an 802.3ad bond]
+  bonding_interfaces: [string or list of string, Members of a bond]
+  bond_mode: ["'802.3ad' or 'active-backup' or 'balance-alb' or 'balance-rr' or 'balance-tlb' or 'balance-xor' or 'broadcast'", Default 802.3ad]
+  lacp_rate: ["'slow' or 'fast'", Default slow]
+  mtu: [integer, "1280 to 16000; default 1500"]
+  routes: [list of route, Static routes]
+
+route:
+  to: [string, Required. IPv4 network]
+  via: [string, Gateway; omit it for a network on the same link]
 
 image:
   suite: ["'trixie' or 'bookworm'", Debian release; default trixie]
@@ -117,7 +130,9 @@ image:
   console_password: [string, "Password hash for the admin user at the console, and for the rescue shell"]
   kernel_arguments: [list of string, Extra kernel arguments]
   secure_boot: ["boolean or 'enroll'", "Sign for UEFI Secure Boot; enroll also enrolls the key in setup mode"]
-  console: [string, "Serial console; default ttyS0,115200"]
+  console: [string, "Console for systemd's errors; default the screen for prepared and kickstart, else ttyS0,115200"]
+  backports_kernel: [boolean, "Use the newer kernel of Debian's backports"]
+  software_watchdog: [boolean, Use softdog even if the machine has a watchdog]
   firmware: [list of string, "Packages from non-free-firmware besides the defaults of `kernel: generic`; an empty list omits those"]
   docker: ["'docker.io' or 'docker-ce'", "Engine package; docker-ce needs an entry in `archives`"]
   packages: [list of string, Extra Debian packages]
@@ -133,7 +148,7 @@ operator:
 
 encryption:
   disks: ["boolean or 'secure-boot'", "Encrypt /var and mirrored volumes, unlocked by the TPM; secure-boot also binds to the Secure Boot state"]
-  network: [boolean, Send all traffic between hosts through WireGuard]
+  network: [boolean, Send all traffic between hosts through WireGuard; the default for public addresses without cidr]
 
 mirror:
   url: [string, Base URL]

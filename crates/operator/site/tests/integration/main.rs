@@ -4,6 +4,7 @@ mod host_devices;
 mod host_options;
 mod inputs;
 mod schema;
+mod servers;
 mod services;
 mod sites;
 mod variables;

@@ -44,6 +44,7 @@ pub struct Cluster {
     hosts: Vec<(String, String)>,
     /// Full names of those among them that may be managers. No other one is believed to be: it would be told all secrets.
     managers: Vec<String>,
+    witness: Option<String>,
     links: Mutex<BTreeMap<String, Arc<Link>>>,
     manager: Mutex<Arc<Link>>,
     /// Its swarm's id: should there be two, all that this command does is done to one.
@@ -84,11 +85,17 @@ impl Cluster {
             config,
             hosts,
             managers,
+            witness: stage.witness().map(|host| host.short_name().to_owned()),
             links,
             manager: Mutex::new(manager),
             swarm,
             sockets,
         })
+    }
+
+    /// The short name of the stage's witness.
+    pub fn witness(&self) -> Option<&str> {
+        self.witness.as_deref()
     }
 
     /// The manager that is asked now.

@@ -16,12 +16,15 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 pub use machine::{Machine, MachineMatch};
-pub use network::{Bond, Interface};
+pub use network::{Bond, Interface, LinkOptions, Route};
 pub use policy::{KeyPolicy, PeerKeys, ServerIdentity, fingerprint};
 pub use signed::{SignatureError, SignedSeed, SigningKey, VerifyingKey};
 
 /// The seed version that this release writes and reads.
 pub const SEED_VERSION: u32 = 2;
+
+/// The group and node label of a witness: a manager that stays drained.
+pub const WITNESS: &str = "hive.witness";
 
 /// What one machine is to become: the payload of a [`SignedSeed`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,6 +214,11 @@ impl Seed {
     /// This host among its peers.
     pub fn me(&self) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.host == self.host)
+    }
+
+    /// Whether both seeds configure the interfaces alike.
+    pub fn has_network_of(&self, other: &Self) -> bool {
+        self.interfaces == other.interfaces && self.key_policy().links == other.key_policy().links
     }
 
     /// The first label of the host's name, which is what the kernel calls it.

@@ -1,6 +1,6 @@
 //! Network interfaces of a host.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use serde::{Deserialize, Serialize};
 
@@ -42,4 +42,43 @@ pub struct Interface {
 pub struct Bond {
     /// Its parts, by kernel name or permanent MAC address. Released images accept only names.
     pub interfaces: Vec<String>,
+}
+
+/// Further settings of an [`Interface`]. Releases up to 0.3.0 ignore them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct LinkOptions {
+    /// In bytes.
+    pub mtu: Option<u16>,
+    /// One of [`Self::BOND_MODES`].
+    pub bond_mode: Option<String>,
+    /// Whether LACP packets are requested every second instead of every 30.
+    pub fast_lacp: bool,
+    /// Static routes.
+    pub routes: Vec<Route>,
+}
+
+impl LinkOptions {
+    /// The kernel's bonding modes, with the default first.
+    pub const BOND_MODES: [&str; 7] = [
+        "802.3ad",
+        "active-backup",
+        "balance-alb",
+        "balance-rr",
+        "balance-tlb",
+        "balance-xor",
+        "broadcast",
+    ];
+}
+
+/// A static route.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    /// The destination's address.
+    pub to: Ipv4Addr,
+    /// The destination's prefix length.
+    pub prefix: u8,
+    /// The gateway, unless the destination is on the link.
+    pub via: Option<Ipv4Addr>,
 }

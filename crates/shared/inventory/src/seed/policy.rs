@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use super::{Identity, Seed};
+use super::{Identity, LinkOptions, Seed};
 use crate::wireguard::Tunnel;
 
 const HEADER: &str = "Hive-Key-Policy: ";
@@ -36,6 +36,9 @@ pub struct KeyPolicy {
     /// For encrypted traffic between hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wireguard: Option<Tunnel>,
+    /// In the order of [`Seed::interfaces`]. They are here because no other part of a seed accepts new fields.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<LinkOptions>,
 }
 
 /// A certificate that cannot authenticate a client, and its key. Both are PEM.

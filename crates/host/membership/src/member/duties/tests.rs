@@ -283,3 +283,33 @@ fn groups_are_labels_and_labels_of_others_stay() {
     let node = "n0".to_owned();
     assert_eq!(all(&site, nodes, &[]), [Action::Label { node, labels }]);
 }
+
+#[test]
+fn a_witness_is_drained_before_it_is_promoted_and_stays_drained() {
+    let plain = config(&[("a", M), ("b", M), ("c", M)]);
+    let mut site = plain.clone();
+    site.hives[2].groups.insert(WITNESS.into());
+    let role = |value: Option<&str>| {
+        Some(Action::Label {
+            node: "n2".into(),
+            labels: [(WITNESS.into(), value.map(str::to_owned))].into(),
+        })
+    };
+    let mut nodes = vec![
+        node("n0", "a", true, true),
+        node("n1", "b", true, true),
+        node("n2", "c", false, true),
+    ];
+    assert_eq!(first(&site, nodes.clone(), &[]), role(Some("true")));
+    // As an older leader labels it, or after the operator has activated it.
+    nodes[2].labels.insert(WITNESS.into(), "true".into());
+    assert_eq!(first(&site, nodes.clone(), &[]), role(Some("true")));
+    nodes[2].drained = true;
+    assert_eq!(
+        first(&site, nodes.clone(), &[]),
+        Some(Action::Promote("n2".into()))
+    );
+    (nodes[2].manager, nodes[2].reachable) = (true, true);
+    assert_eq!(first(&site, nodes.clone(), &[]), None);
+    assert_eq!(first(&plain, nodes, &[]), role(None));
+}

@@ -139,6 +139,24 @@ impl Mirrored {
         Self::of(context, connected, actual, volumes, placements, request).await
     }
 
+    /// Plans a volume that is not in the inventory.
+    pub(crate) async fn scratch(
+        context: &Context<'_>,
+        connected: &mut Connected<'_>,
+        actual: &Actual,
+        volume: plan::Wanted,
+    ) -> Result<Self> {
+        Self::of(
+            context,
+            connected,
+            actual,
+            vec![volume],
+            Vec::new(),
+            Request::default(),
+        )
+        .await
+    }
+
     /// Plans the removal of these, which may have no definition any more.
     ///
     /// # Errors

@@ -168,7 +168,7 @@ impl Stage<'_> {
     fn reservations(&self, service: &Service) -> Vec<Finding> {
         let (stage, reserved) = (self.context.stage, service.reservations);
         let exceeds = |wanted: Option<i64>, capacity: fn(&Host) -> Option<u64>| {
-            let mut nodes = stage.hosts().iter().filter(|host| host.is_hive());
+            let mut nodes = stage.service_nodes();
             stage.provider.is_local()
                 && nodes.all(|host| {
                     wanted
@@ -227,8 +227,16 @@ impl Stage<'_> {
             let pools = self.services.networks[name].ipam.config.iter();
             Vec::from_iter(pools.filter_map(|pool| pool.subnet.parse::<IpNet>().ok()))
         };
+        let ranges = match stage.has_cidr() {
+            true => vec![stage.cidr],
+            false => Vec::from_iter(stage.subnets.iter().map(|subnet| subnet.cidr)),
+        };
         // Swarm refuses overlapping overlays. Other overlaps only break routes from containers.
-        let mut taken = vec![(IpNet::from(stage.cidr), "the hosts' network", false)];
+        let mut taken = Vec::from_iter(
+            ranges
+                .into_iter()
+                .map(|range| (IpNet::from(range), "the hosts' network", false)),
+        );
         if let Some(internal) = &stage.internal {
             taken.push((internal.ingress.into(), "the ingress network", true));
             taken.push((internal.gwbridge.into(), "docker_gwbridge", false));

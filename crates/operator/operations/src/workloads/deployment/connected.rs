@@ -19,6 +19,7 @@ pub struct Connected<'c> {
     pub engines: BTreeMap<String, Docker>,
     /// Keeps the engines in reach.
     everyone: Everyone,
+    witness: Option<&'c str>,
 }
 
 impl<'c> Connected<'c> {
@@ -29,6 +30,7 @@ impl<'c> Connected<'c> {
             swarm: Swarm::new(docker, cluster),
             engines: BTreeMap::new(),
             everyone: Everyone::default(),
+            witness: cluster.witness(),
         }
     }
 
@@ -43,6 +45,13 @@ impl<'c> Connected<'c> {
             everyone,
             ..Self::to_swarm(cluster).await
         }
+    }
+
+    /// The engines that may run tasks, and so need images.
+    pub(crate) fn service_engines(&self) -> BTreeMap<String, Docker> {
+        let mut engines = self.engines.clone();
+        engines.retain(|host, _| Some(host.as_str()) != self.witness);
+        engines
     }
 
     /// Whether hosts are missing.

@@ -211,7 +211,7 @@ fn can_move(service: &DesiredService, stage: &Stage) -> bool {
         };
         actual.eq_ignore_ascii_case(value.trim()) == is_equality
     };
-    let nodes = stage.hosts().iter().filter(|host| host.is_hive());
+    let nodes = stage.service_nodes();
     let is_global = spec
         .mode
         .as_ref()

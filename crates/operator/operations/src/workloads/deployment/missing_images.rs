@@ -51,7 +51,7 @@ pub(crate) async fn find(connected: &mut Connected<'_>) -> Result<Vec<Missing>> 
         return Ok(Vec::new());
     }
     let nodes = Vec::from_iter(nodes.iter().map(placement::node));
-    let references = references(&connected.engines).await;
+    let references = references(&connected.service_engines()).await;
     let mut missing = Vec::new();
     for spec in services.iter().flat_map(|service| &service.spec) {
         if is_runner(&spec.labels) {

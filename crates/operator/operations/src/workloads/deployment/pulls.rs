@@ -95,9 +95,9 @@ pub async fn survey(
     services: &[DesiredService],
     pulls: &[Pull],
 ) -> Result<Images> {
+    let engines = connected.service_engines();
     let images =
-        images::survey_with_conflicts(&mut connected.swarm, &connected.engines, services, pulls)
-            .await;
+        images::survey_with_conflicts(&mut connected.swarm, &engines, services, pulls).await;
     let (images, conflicts) = images.map_err(told)?;
     for conflict in conflicts {
         output::warn(&format!(

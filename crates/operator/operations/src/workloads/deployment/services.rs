@@ -226,7 +226,7 @@ impl Run<'_> {
         if !self.context.options.check {
             self.account.is(State::Pulling);
             let start = Instant::now();
-            pulled = pulls::pull(&self.connected.engines, &picked, credentials).await?;
+            pulled = pulls::pull(&self.connected.service_engines(), &picked, credentials).await?;
             self.report.pulled_ms = start.elapsed().as_millis();
             self.account.is(State::Looking);
         }

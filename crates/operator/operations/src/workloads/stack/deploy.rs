@@ -194,7 +194,7 @@ impl Deployment {
         if !self.plan {
             account.is(State::Pulling);
             let services: Vec<&DesiredService> = resolved.iter().collect();
-            pulled = pulls::pull(&connected.engines, &services, logins).await?;
+            pulled = pulls::pull(&connected.service_engines(), &services, logins).await?;
             account.is(State::Looking);
         }
         let images = pulls::survey(&mut connected, &resolved, &pulled).await?;

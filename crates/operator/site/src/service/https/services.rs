@@ -112,7 +112,7 @@ impl<'s> Proxy<'s> {
         }
         let stage = around.stage;
         let settings = Settings::read(stage, evaluate, report);
-        let mut nodes = stage.hosts().iter().filter(|host| host.is_hive());
+        let mut nodes = stage.service_nodes();
         let has_disk = |host: &&Host| {
             host.mirrors && (stage.provider.may_be_metal() || host.mirrored_disk_gb.is_some())
         };
@@ -217,8 +217,7 @@ impl<'s> Proxy<'s> {
     }
 
     fn nodes(&self) -> u64 {
-        let hosts = self.around.stage.hosts().iter();
-        hosts.filter(|host| host.is_hive()).count() as u64
+        self.around.stage.service_nodes().count() as u64
     }
 
     fn warn_of_fixed_host(&self, first: &Routes, report: &mut Report<'_>) {
