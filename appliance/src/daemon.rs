@@ -103,6 +103,7 @@ async fn work(paths: Paths) -> io::Result<()> {
     }
     // Docker waits for what follows, and the first look asks docker.
     swarm::advance_clock(&paths.docker_certificate);
+    crate::boot::clock::remember_membership(&paths);
     notify::ready()?;
     let last_round = Cell::new(Instant::now());
     if let Some(host) = host.clone() {
@@ -119,6 +120,13 @@ async fn work(paths: Paths) -> io::Result<()> {
             crate::peers::key_list::answers(&list),
         );
         tokio::spawn(crate::peers::key_list::run(paths.clone(), seed.clone()));
+    }
+    crate::network::idle_connections::start(&paths);
+    if paths.etc(hive_inventory::options::ETC_PHYSICAL).exists() {
+        crate::network::hung_cards::start();
+        if let Some(seed) = known {
+            crate::network::cluster_address::start(&paths, seed);
+        }
     }
     crate::status::usage::start(paths.clone());
     crate::boot::disk_growth::start(paths.clone());

@@ -48,6 +48,8 @@ pub(crate) enum Error {
     #[error("{}", .0.with_causes())]
     Disks(#[from] hive_disks::Error),
     #[error(transparent)]
+    Wipe(hive_disks::WipeError),
+    #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error(transparent)]
     Program(#[from] hive_system::Failure),

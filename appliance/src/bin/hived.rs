@@ -28,6 +28,9 @@ hived layer list         print the persistent layers of /etc as JSON
 hived layer begin NAME | commit NAME [REVISION] | reset NAME
                          record or revert the layer `addon`, `settings` or `network`
 hived disks              prepare the disk for mirrored volumes (hive-disks.service)
+hived disks wipe DEVICE [--force]
+                         remove another system's partitions and signatures from a disk
+hived clock              print a line, read the operator's Unix time, and set a new host's clock to it
 hived docker-mtu         write the network's MTU into Docker's configuration
 hived docker-prepare     the same, and keep the image store that is in use (docker.service)
 hived guard              kill containers that exhaust the host (hive-guard.service)
@@ -103,6 +106,12 @@ fn main() -> ExitCode {
             .map_err(|e| e.to_string())
             .and_then(|text| say(&text)),
         ["disks"] => mirrored_disk::run(&paths),
+        ["disks", "wipe", device, force @ ..] if matches!(force, [] | ["--force"]) => {
+            mirrored_disk::wipe(&paths, device, !force.is_empty())
+                .map_err(|e| e.to_string())
+                .and_then(|()| say(&format!("{device} is empty\n")))
+        }
+        ["clock"] => hive_appliance::boot::clock::adopt(&paths).map_err(|e| e.to_string()),
         ["wireguard-wait"] => {
             hive_appliance::network::wireguard::wait(&paths).and_then(|text| say(&text))
         }

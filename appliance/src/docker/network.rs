@@ -180,7 +180,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-fn ip<T: DeserializeOwned>(object: &'static str) -> Result<Vec<T>> {
+pub(crate) fn ip<T: DeserializeOwned>(object: &'static str) -> Result<Vec<T>> {
     let text = Program::new("ip").args(["-json", object]).text()?;
     serde_json::from_str(&text).map_err(|source| Error::InvalidIpOutput { object, source })
 }

@@ -37,11 +37,13 @@ pub(super) async fn settled() {
 
 /// Whether a time server has put the clock right: chronyc(1), one try.
 pub(super) async fn is_right() -> bool {
-    let asked = spawn_blocking(|| {
-        let chrony = Program::new("chronyc").args(["waitsync", "1"]);
-        chrony.within(PATIENCE).output().is_ok()
-    });
-    asked.await.unwrap_or_default()
+    spawn_blocking(is_synchronized).await.unwrap_or_default()
+}
+
+/// The same for callers that may block.
+pub(crate) fn is_synchronized() -> bool {
+    let chrony = Program::new("chronyc").args(["waitsync", "1"]);
+    chrony.within(PATIENCE).output().is_ok()
 }
 
 fn since_boot() -> Duration {
@@ -83,7 +85,7 @@ pub(super) fn safe_to_join(certificate: &Path) -> u64 {
 }
 
 /// The first second at which both certificates hold: the node's, and that of the authority.
-pub(super) fn hold_since(certificate: &Path) -> Option<u64> {
+pub(crate) fn hold_since(certificate: &Path) -> Option<u64> {
     let both = [certificate, &certificate.with_file_name(AUTHORITY)];
     both.into_iter().filter_map(first_second).max()
 }

@@ -4,7 +4,7 @@
 //! except where it can't: it has no call for unlocking a locked swarm, so a locked node is only told.
 
 mod act;
-mod clock;
+pub(crate) mod clock;
 mod init;
 mod local_volumes;
 mod member;

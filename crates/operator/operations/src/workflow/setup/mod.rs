@@ -1,5 +1,7 @@
 //! The `setup-hosts` phase: waits until all hosts are ready and form one swarm, and delivers seeds and settings.
 
+mod clocks;
+
 use std::time::{Duration, Instant};
 
 use hive_upgrade::client::Reported;
@@ -63,6 +65,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             if context.options.limit.is_empty() {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;
             }
+            clocks::set(context);
             cloud::remove_seeds(context, &hosts);
             crate::workloads::images::registry::set_up(context)?;
             crate::hosts::roles::apply(context, &hosts)?;
