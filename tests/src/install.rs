@@ -103,6 +103,11 @@ impl Installer {
     /// Waits until the installer reports success and powers off.
     pub fn finish(self) {
         self.expect("powering off");
+        // This skips the pause, unless that has passed.
+        let _serial = self
+            .vm
+            .serial()
+            .inspect(|mut serial| drop(serial.write_all(b"\n")));
         assert!(self.vm.wait_exit(timeout()).unwrap().by_guest());
     }
 }

@@ -21,7 +21,7 @@ const MODPROBE: &str = "/usr/sbin/modprobe";
 pub(super) const SECURE_BOOT_PCRS: &[u8] = &[7, 12, 15];
 
 /// The kernel has the drivers of firmware-described TPMs built in, and probes them before it starts init.
-pub(super) fn has_tpm() -> bool {
+pub(crate) fn has_tpm() -> bool {
     Path::new(TPM).exists()
 }
 

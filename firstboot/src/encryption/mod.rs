@@ -30,7 +30,8 @@ use crate::root_program::RootPrograms;
 use crate::seed_choice::Chosen;
 use crate::seed_source::is_seed_file;
 use crate::state::State;
-use luks::{Luks, SECURE_BOOT_PCRS, has_tpm};
+pub(crate) use luks::has_tpm;
+use luks::{Luks, SECURE_BOOT_PCRS};
 pub use store::Store;
 
 const SECURE_BOOT: &str =

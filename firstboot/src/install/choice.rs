@@ -145,6 +145,9 @@ pub fn table(request: &Request<'_>, drives: &[Drive]) -> String {
             Ok(Volumes::Kept) => format!("{holds}; mirrored volumes are kept"),
             Ok(Volumes::NoSpace) => format!("{holds}; no space for mirrored volumes"),
             Ok(_) if drive.removable => format!("{holds}; removable"),
+            Ok(Volumes::Elsewhere) if request.mirrored.is_some() => {
+                format!("{holds}; mirrored volumes go on another disk")
+            }
             Ok(_) => holds.to_owned(),
         };
         text += &row(

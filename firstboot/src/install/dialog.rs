@@ -17,7 +17,7 @@ use super::layout::Layout;
 use super::media::Media;
 use super::rescue::{self, Access};
 use super::write::Writer;
-use super::{boot_entry, interfaces, network};
+use super::{boot_entry, check, interfaces, network};
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::gpt::Partition;
@@ -35,6 +35,10 @@ const SETTLE: Duration = Duration::from_secs(5);
 const INSTALLED_DISK: Duration = Duration::from_secs(30);
 /// How long the operator has to ask for a reinstallation.
 const REINSTALL: Duration = Duration::from_secs(20);
+/// How long the operator has to ask for the hardware check.
+const CHECK: Duration = Duration::from_secs(10);
+/// How long the last screen stays.
+const LAST_SCREEN: Duration = Duration::from_secs(30);
 /// How long a final warning stays on the console.
 const WARNING: Duration = Duration::from_secs(300);
 /// Attempts to find the media for the rescue shell; a link may take some seconds to come up.
@@ -53,6 +57,8 @@ pub struct Dialog<'a> {
     manifest_text: &'a [u8],
     url: Option<&'a str>,
     media: Option<Media>,
+    /// After a hardware check, no disk is written unattended.
+    is_checking: bool,
 }
 
 impl<'a> Dialog<'a> {
@@ -74,6 +80,7 @@ impl<'a> Dialog<'a> {
             manifest_text,
             url,
             media: None,
+            is_checking: false,
         }
     }
 
@@ -104,7 +111,7 @@ impl<'a> Dialog<'a> {
     }
 
     /// Shows a prompt unless it is already on the screen, and polls for a line. Enter repeats the
-    /// prompt, for consoles that were attached late. Every prompt accepts `rescue`.
+    /// prompt, for consoles that were attached late. Every prompt accepts `check` and `rescue`.
     fn ask(&mut self, prompt: &str) -> Option<String> {
         if self.shown != prompt {
             self.console.warn(prompt);
@@ -115,6 +122,12 @@ impl<'a> Dialog<'a> {
             self.shown.clear();
         }
         let line = lines.into_iter().find(|line| !line.trim().is_empty())?;
+        if line.trim() == "check" {
+            self.is_checking = true;
+            self.refresh();
+            self.acknowledge(&check::report(&self.drives));
+            return None;
+        }
         if line.trim() != "rescue" {
             return Some(line);
         }
@@ -163,6 +176,21 @@ impl<'a> Dialog<'a> {
         interfaces::bring_up();
         self.console
             .warn(&interfaces::table(&interfaces::current()));
+    }
+
+    /// Gives the operator time to stop an unattended installation.
+    pub fn offer_check(&mut self) {
+        let start = Instant::now();
+        while !self.is_checking && start.elapsed() < CHECK {
+            self.ask(&format!("to check the hardware without writing anything, type `check` and Enter within {} s", CHECK.as_secs()));
+        }
+    }
+
+    /// Shows the last message for long enough to read the screen.
+    pub fn pause(&mut self, message: &str) {
+        self.keyboards.lines(Duration::ZERO);
+        self.console.warn(message);
+        self.keyboards.lines(LAST_SCREEN);
     }
 
     /// Keeps a warning on the console until Enter is pressed, or for some minutes.
@@ -300,6 +328,9 @@ impl<'a> Dialog<'a> {
             // Removing a disk must not turn another one into the only candidate.
             most = self.drives.len().max(most);
             let why = match choice::unattended(request, &self.drives) {
+                Ok((drive, _)) if self.is_checking => {
+                    format!("the installer would use {}", drive.name)
+                }
                 Ok((drive, layout)) if !reinstall && self.drives.len() == most => {
                     return (drive.clone(), layout);
                 }

@@ -76,11 +76,19 @@ pub fn plan(request: &Request<'_>, drive: &Drive, drives: &[Drive]) -> Result<La
             other.name
         ));
     }
+    let limit = request.settings.system_gib * GIB;
     let shared = request.mirrored.is_some_and(|wanted| match &wanted.device {
         Some(name) => drive.is_called(name),
-        None => !drives.iter().any(|d| d.name != drive.name && is_fixed(d)),
+        None => !drives.iter().any(|other| {
+            // Mini PCs come with an eMMC or an Optane cache module that is smaller than the rest of their real disk.
+            let is_module = other.name.starts_with("mmcblk") || other.model.contains("MEMPEK");
+            let is_minor = is_module
+                && wanted.gigabytes.is_none()
+                && other.mirrored().is_none()
+                && limit + other.size < drive.size;
+            other.name != drive.name && is_fixed(other) && !is_minor
+        }),
     });
-    let limit = request.settings.system_gib * GIB;
     let (volumes, system) = match drive.mirrored() {
         Some(kept) => (Volumes::Kept, kept.offset()),
         None if !shared => (Volumes::Elsewhere, drive.size),

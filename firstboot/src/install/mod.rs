@@ -3,9 +3,10 @@
 //! [`run`] lists the steps. `drives` inspects the disks, `choice` and `layout` decide without I/O,
 //! `dialog` asks the operator, `media` and `network` supply files, `write` and `state` fill the
 //! target, and `boot_entry` registers it with the firmware. `takeover` replaces the dialog after a kexec.
-//! `interfaces` lists the network cards, and `rescue` starts a shell.
+//! `interfaces` lists the network cards, `check` reports on the hardware, and `rescue` starts a shell.
 
 mod boot_entry;
+mod check;
 mod choice;
 mod dialog;
 mod drives;
@@ -109,6 +110,9 @@ fn install(
         )?;
         return Ok(RebootCommand::Restart);
     }
+    if takeover.is_none() && installed.is_none() {
+        dialog.offer_check();
+    }
     let ((chosen, is_unmatched), media) = match &takeover {
         Some(takeover) => ((takeover::host(takeover, &image)?, false), Media::Initrd),
         None => {
@@ -189,8 +193,8 @@ fn install(
         let warnings = Vec::from_iter(missing.into_iter().map(network_cards::warning));
         dialog.acknowledge(&warnings.join("\n"));
     }
-    console.warn(&format!(
-        "{host} is installed on {name}; powering off. Remove the media and power on"
+    dialog.pause(&format!(
+        "{host} is installed on {name}; powering off in 30 s or at Enter. Remove the media and power on"
     ));
     Ok(RebootCommand::PowerOff)
 }

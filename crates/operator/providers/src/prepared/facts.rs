@@ -67,6 +67,14 @@ impl Facts {
         self.text("connection").split(' ').nth(3)?.parse().ok()
     }
 
+    /// Whether a disk has an EFI system partition.
+    pub fn has_esp(&self, disk: &Disk) -> bool {
+        let expected = format!("{} c12a7328-f81f-11d2-ba4b-00a0c93ec93b", disk.path);
+        self.text("partition-types")
+            .lines()
+            .any(|line| line == expected)
+    }
+
     pub fn disks(&self) -> Vec<Disk> {
         let parse = |line: &str| {
             let [

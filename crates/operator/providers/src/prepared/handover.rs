@@ -50,6 +50,20 @@ pub fn prepare(
     )
 }
 
+/// The ID of the current boot, if the host runs hive.
+pub fn boot_id(context: &ContextFolder, host: &Host) -> Option<String> {
+    let command = "command -v hived >/dev/null && cat /proc/sys/kernel/random/boot_id";
+    remote::on_host(&ssh_files::config_file(context), &host.name, 30, &[command])
+        .text()
+        .ok()
+}
+
+/// Reboots a host that runs hive, and returns the ID of the boot that ends.
+pub fn reboot(context: &ContextFolder, host: &Host) -> Result<String> {
+    let command = "sudo -n systemd-run --quiet sh -c 'sleep 3; systemctl reboot' && cat /proc/sys/kernel/random/boot_id";
+    Ok(remote::on_host(&ssh_files::config_file(context), &host.name, 30, &[command]).text()?)
+}
+
 /// Whether the host runs hive. If so, the stage's `ssh_config` leads to it afterwards.
 pub fn complete(context: &ContextFolder, host: &Host) -> Result<bool> {
     let (config, pending) = (ssh_files::config_file(context), pending(context, host));

@@ -21,7 +21,7 @@ use hive_inventory::install::{Takeover, Target};
 use hive_site::{Host, Stage};
 
 use crate::context_folder::ContextFolder;
-use crate::error::{CommandError, Result};
+use crate::error::Result;
 use crate::seeds::{Machines, Seeder};
 use crate::{machines, output};
 use facts::{Disk, Facts};
@@ -34,6 +34,7 @@ const ESTIMATE: u64 = 256 * MIB;
 /// Server firmware alone can take ten minutes.
 const TIMEOUT: Duration = Duration::from_secs(1800);
 const POLL: Duration = Duration::from_secs(10);
+const BOOT_ORDER: &str = r"make the firmware or the provider start \EFI\BOOT\BOOTX64.EFI on hive's disk (at OVH, set `efiBootloaderPath`)";
 /// Delayed, so that ssh returns before the connection ends.
 const START: &str = "if [ -d /run/systemd/system ]; then
     systemd-run --quiet sh -c 'sleep 3; systemctl kexec'
@@ -76,6 +77,13 @@ impl fmt::Display for Candidate<'_> {
                 disk.serial,
                 disk.mounts
             )?;
+            if disk.path != self.disk.path && self.facts.has_esp(&disk) {
+                writeln!(
+                    f,
+                    "  warning: {} keeps a boot loader, which may start the old system again; {BOOT_ORDER}",
+                    disk.path
+                )?;
+            }
         }
         writeln!(f, "  keep  {}", self.network.summary())?;
         for route in self.network.routes() {
@@ -219,8 +227,30 @@ impl<'a> Prepared<'a> {
     }
 
     fn wait(&self, candidate: &Candidate<'_>) -> Result<()> {
+        let (context, host) = (self.context, candidate.host);
+        Self::wait_until(candidate, || handover::complete(context, host)).map_err(|error| {
+            error.hint(
+                "the installer reports on the machine's console; run this command again to resume",
+            )
+        })?;
+        // The first boot used `BootNext`, and so proves nothing about later ones.
+        output::say(&format!("{}: restarting to test its boot order", host.name));
+        let first = handover::reboot(context, host)?;
+        Self::wait_until(candidate, || {
+            Ok(handover::boot_id(context, host).is_some_and(|boot| boot != first))
+        })
+        .map_err(|error| {
+            error.hint(format!(
+                "hive is installed; {BOOT_ORDER}, and reset the machine"
+            ))
+        })?;
+        output::say(&format!("{} runs hive", host.name));
+        Ok(())
+    }
+
+    fn wait_until(candidate: &Candidate<'_>, runs_hive: impl Fn() -> Result<bool>) -> Result<()> {
         let (name, start) = (&candidate.host.name, Instant::now());
-        while !handover::complete(self.context, candidate.host)? {
+        while !runs_hive()? {
             let problem = if candidate.has_restarted_old_system() {
                 "restarted its previous system"
             } else if start.elapsed() > TIMEOUT {
@@ -229,11 +259,8 @@ impl<'a> Prepared<'a> {
                 std::thread::sleep(POLL);
                 continue;
             };
-            return Err(CommandError::from(anyhow!("{name} {problem}")).hint(
-                "the installer reports on the machine's console; run this command again to resume",
-            ));
+            return Err(anyhow!("{name} {problem}").into());
         }
-        output::say(&format!("{name} runs hive"));
         Ok(())
     }
 }

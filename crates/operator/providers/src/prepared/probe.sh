@@ -34,6 +34,7 @@ section space sh -c 'df -k --output=avail /var/tmp | tail -n 1'
 section serial cat /sys/class/dmi/id/product_serial
 section uuid cat /sys/class/dmi/id/product_uuid
 section disks disks
+section partition-types lsblk -nrpo PKNAME,PARTTYPE
 section root lsblk -nsrpo NAME "$(findmnt -nvo SOURCE /)"
 section target readlink -e "/dev/${1#/dev/}" "/dev/disk/by-id/$1"
 section interfaces interfaces
