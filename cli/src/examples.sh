@@ -32,6 +32,7 @@ hive volumes export dbdata --to dbdata.tar.gz
 hive volumes verify dbdata
 hive volumes accept dbdata --on p-hive1
 hive doctor volumes --fix                  # run the safe steps after confirmation
+hive doctor failover --pull-plug           # you cut the power
 hive found --without p-hive2
 hive recover p-hive1
 hive deploy web=1.4.2 worker=1.4.2

@@ -8,6 +8,7 @@ use hive_operations::phases;
 use crate::command_line::Command;
 use crate::commands::addons::Addons;
 use crate::commands::alerts::Alerts;
+use crate::commands::doctor::DoctorCommand;
 use crate::commands::job::Job;
 use crate::commands::operators::Operators;
 use crate::commands::secret::Secret;
@@ -128,6 +129,9 @@ fn policy(command: &Command) -> (Need, Effect) {
         | C::History(_)
         | C::Job(Job::Ls { .. } | Job::Logs { .. }) => (VIEWER, Unlocked),
         C::Deploy(_) => (Need::Role(Role::Deployer), Change),
+        C::Doctor(doctor) if matches!(doctor.command, Some(DoctorCommand::Failover(_))) => {
+            (ADMIN, Change)
+        }
         C::Ssh(_)
         | C::Docker(_)
         | C::Exec(_)

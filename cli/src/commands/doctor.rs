@@ -34,7 +34,7 @@ pub struct Doctor {
     #[arg(long = "for", value_name = "TASK")]
     task: Option<super::doctor_local::Task>,
     #[command(subcommand)]
-    command: Option<DoctorCommand>,
+    pub command: Option<DoctorCommand>,
 }
 
 /// What is examined.
@@ -44,6 +44,10 @@ pub enum DoctorCommand {
     Volumes(DoctorVolumes),
     /// Test the ports and the MTU between hosts
     Network(super::doctor_network::DoctorNetwork),
+    /// Measure the hosts' disks, links and watchdogs
+    Hardware(super::doctor_machines::Hardware),
+    /// Reset each host in turn, and check that no write is lost
+    Failover(super::doctor_machines::Failover),
     /// Check a cloud's credentials, permissions, zones, instance types and quotas
     Cloud(super::doctor_cloud::DoctorCloud),
 }
@@ -88,6 +92,8 @@ impl Doctor {
         let volumes = match command {
             DoctorCommand::Volumes(volumes) => volumes,
             DoctorCommand::Network(network) => return network.run(global),
+            DoctorCommand::Hardware(hardware) => return hardware.run(global),
+            DoctorCommand::Failover(failover) => return failover.run(global),
             DoctorCommand::Cloud(cloud) => return cloud.run(global),
         };
         let folder = SiteFolder::open(global)?;

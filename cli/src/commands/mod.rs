@@ -24,6 +24,7 @@ pub mod docker;
 pub mod doctor;
 pub mod doctor_cloud;
 mod doctor_local;
+mod doctor_machines;
 pub mod doctor_network;
 pub mod exec;
 pub mod fault;

@@ -12,12 +12,14 @@
 //! | [`site_status`] | queries hosts and services |
 //! | [`provisioning`] | creates machines and their media |
 //! | [`storage`] | volumes |
+//! | [`doctor`] | tests the hardware, and rehearses a failure |
 //! | [`hosts`] | applies roles to hosts, and upgrades them |
 //! | [`access`] | keys, seeds and operators |
 //! | [`workflow`] | checks the site, plans changes and runs each [`Phase`] |
 
 pub mod access;
 pub mod baking;
+pub mod doctor;
 pub mod hosts;
 pub mod invocation;
 pub mod provisioning;
