@@ -84,6 +84,12 @@ pub const FOR_CLOUD: &[Need] = &[program_of("xorriso", "xorriso", "writes a conf
 /// For the suite `encryption`.
 pub const FOR_ENCRYPTION: &[Need] = &[program_of("swtpm", "swtpm", "emulates a TPM")];
 
+/// For the suite `used`.
+pub const FOR_USED: &[Need] = &[
+    program_of("zfs-fuse", "zfs-fuse", "creates a ZFS pool"),
+    program_of("mkntfs", "ntfs-3g", "creates a Windows disk"),
+];
+
 /// For the suite `cloud-api`.
 pub const FOR_CLOUD_API: &[Need] = &[
     program_of("npm", "npm", "installs Azurite"),

@@ -184,6 +184,15 @@ pub const SUITES: &[Suite] = &[
     suite("hardware", "one VM: generic kernel, SD card, serial console, vmxnet3, console login, rescue shell", &[all("tests hardware")])
         .covers(&["firstboot/src/hardware.rs", "firstboot/src/modules.rs", "firstboot/src/console.rs",
             "builder/src/modules.rs", "tests/tests/hardware"]),
+    suite("used", "one VM: used disks, two ports, a wrong clock, a lost lease, `hive doctor hardware`; then the backported kernel", &[
+        all("tests servers").only("used::"),
+        all("tests servers").only("backports::"),
+    ]).minutes(35).needs(debian::FOR_USED)
+        .covers(&["crates/host/disks", "appliance/src/network", "appliance/src/boot/clock.rs", "firstboot/src/install/check.rs",
+            "crates/operator/operations/src/doctor/hardware", "tests/tests/servers"]),
+    suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()])
+        .covers(&["crates/operator/operations/src/doctor", "crates/operator/site/src/hive/public_addresses.rs",
+            "crates/operator/site/src/hive/witness.rs", "firstboot/src/etc_layer/network", "tests/tests/servers"]),
     suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),

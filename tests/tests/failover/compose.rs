@@ -15,7 +15,7 @@ fn an_application_keeps_its_uploads_through_a_restore_and_a_power_failure() {
     }
     let site = Tested::new();
     copy_example(&site.0, "compose");
-    site.script("2-migrate.sh", include_str!("compose_migration.sh"));
+    site.script("4-migrate.sh", include_str!("compose_migration.sh"));
     // This fills the cache, so that the rest needs no route out.
     site.0.ok(&["bundle", "create", "site.bundle"]);
     fs::remove_file(site.0.path("site.bundle")).unwrap();

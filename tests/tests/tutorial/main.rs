@@ -80,6 +80,9 @@ fn three_servers_become_a_site_that_survives_the_rehearsals() {
     assert_eq!(visit(&page.run(PAGE)), 1);
     page.run("hive backup restore");
     assert!(visit(&page.run(PAGE)) > backed_up);
+    page.run("hive doctor hardware");
+    page.substitute("hive doctor failover", "hive doctor failover --yes");
+    page.run("hive doctor failover");
     page.assert_finished();
 }
 

@@ -1,0 +1,189 @@
+//! Two servers and a witness on three public subnets. The test's namespace is their router, and a neighbor of each.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
+use std::net::TcpStream;
+use std::process::Stdio;
+use std::time::Duration;
+use std::{fs, thread};
+
+use hive_qemu::Vm;
+use hive_tests::swarm::eventually;
+use hive_tests::{Site, cloud_guest, is_root, skipped};
+
+use crate::{assert_line, card, flashed, load_image, sh, site};
+
+const HOSTS: [&str; 3] = ["p-hive0", "p-hive1", "p-hive2"];
+const SUBNETS: [&str; 3] = ["192.0.2", "198.51.100", "203.0.113"];
+const STAGE: &str = "
+    provider: kickstart
+    ip_address_list: &addresses [192.0.2.4, 198.51.100.4, 203.0.113.4]
+    witness: p-hive2
+    repository_host: p-hive2
+    image: {kernel: cloud, software_watchdog: true}
+    firewall: {published_ports: private, allow: [{ports: 8080}]}
+    machines:
+      p-hive0: {gateway: 192.0.2.1, interfaces: {port: '52:54:00:00:00:00'}}
+      p-hive1: {gateway: 198.51.100.1, interfaces: {port: '52:54:00:00:00:01'}}
+      p-hive2: {gateway: 203.0.113.1, interfaces: {port: '52:54:00:00:00:02'}, netmask: 255.255.255.255}
+    kickstart_config:
+      iso_dest: install.iso
+      networks:
+        - {interface: uplink, bonding_interfaces: port, bond_mode: active-backup, mtu: 1400, ips: *addresses,
+           netmask: 255.255.255.0, routes: [{to: 10.99.0.0/16, via: 10.98.0.1}]}";
+const SERVICES: &str = "{plugin: hive_services, services: {web: {image: 'web:1', mode: global, ports: ['8080:80', '8081:80']}}}";
+/// It forwards only WireGuard.
+const ROUTER: &str = "echo 1 >/proc/sys/net/ipv4/ip_forward
+    ip rule add priority 1 iif lo lookup main
+    ip rule add priority 2 ipproto udp dport 2378 lookup main
+    ip rule add priority 3 blackhole";
+
+#[test]
+#[ignore = "suite rented"]
+fn two_servers_and_a_witness_lose_no_write() {
+    if !is_root() {
+        return skipped("a network namespace requires root");
+    }
+    let site = &site(STAGE);
+    fs::write(site.path("inventory/services.yml"), SERVICES).unwrap();
+    site.ok(&["check", "--strict"]);
+    site.ok(&["bake"]);
+    cloud_guest::isolate();
+    sh(site, ROUTER);
+    for (index, subnet) in SUBNETS.iter().enumerate() {
+        sh(
+            site,
+            &format!(
+                "tap=tap{index}; ip tuntap add $tap mode tap; ip address add {subnet}.1/24 dev $tap; ip link set $tap mtu 1400 up"
+            ),
+        );
+    }
+    let machines = HOSTS.map(|host| flashed(site, host));
+    let power_on = |index: usize| {
+        Vm::start_with_arguments(
+            machines[index].clone(),
+            &card(index as u32, "virtio-net-pci"),
+        )
+        .ok()
+    };
+    let mut vms = [0, 1, 2].map(power_on);
+    site.ok(&["setup-hosts"]);
+    HOSTS[..2].iter().for_each(|host| load_image(site, host));
+    site.ok(&["build-networks"]);
+    site.ok(&["deploy-services"]);
+    check_network(site);
+
+    let server = site.host(HOSTS[0]);
+    server.sh("docker node update --availability pause p-hive1");
+    assert_line(
+        &site.refused(&["doctor", "failover", "--yes"]),
+        &["p-hive1", "paused"],
+    );
+    server.sh("docker node update --availability active p-hive1");
+    assert_line(
+        &site.refused(&["doctor", "failover"]),
+        &["will be interrupted", "web"],
+    );
+    let output = site
+        .command(&["doctor", "failover", "--yes"])
+        .stderr(Stdio::inherit())
+        .output()
+        .unwrap();
+    let report = String::from_utf8(output.stdout).unwrap();
+    println!("{report}");
+    assert!(output.status.success() && report.matches("moved").count() == 2);
+    assert_line(&report, &["passed: 0 of"]);
+    assert!(
+        !HOSTS
+            .iter()
+            .chain(&SUBNETS)
+            .any(|private| report.contains(private))
+    );
+    assert_eq!(
+        site.host(HOSTS[2]).sh("docker ps -aq; lvs --noheadings"),
+        ""
+    );
+
+    // The operator pulls a plug, and then gives up.
+    let mut doctor = site
+        .command(&["doctor", "failover", "--pull-plug", "--yes"])
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    for line in BufReader::new(doctor.stderr.take().unwrap())
+        .lines()
+        .map_while(Result::ok)
+    {
+        println!("{line}");
+        match HOSTS.iter().position(|host| line.contains(host)) {
+            Some(index) if line.starts_with("Cut the power") => {
+                vms[index].take().unwrap().power_cut().unwrap()
+            }
+            Some(index) if line.starts_with("The writer runs") => {
+                sh(site, &format!("kill -INT {}", doctor.id()));
+                vms[index] = power_on(index);
+            }
+            _ => {}
+        }
+    }
+    assert_eq!(doctor.wait().unwrap().code(), Some(130));
+    for host in HOSTS {
+        let objects = site
+            .host(host)
+            .sh("set -e; lvs; for kind in image service config volume; do docker $kind ls; done");
+        assert!(!objects.contains("doctor"), "{objects}");
+    }
+    site.ok(&["doctor", "failover", "--clean"]);
+    server.sh("docker node update --availability active p-hive2");
+    eventually("the witness's drain", || {
+        server.try_sh("docker node ls | grep p-hive2.*Drain")
+    });
+}
+
+fn check_network(site: &Site) {
+    for (host, subnet) in HOSTS.iter().zip(SUBNETS) {
+        let sockets = site.host(host).sh("ss -Hltn");
+        let ports = sockets.lines().filter_map(|line| {
+            line.split_whitespace()
+                .nth(3)?
+                .rsplit(':')
+                .next()?
+                .parse::<u16>()
+                .ok()
+        });
+        let ports = BTreeSet::from_iter(ports.chain([8080, 8081]));
+        assert!(ports.is_superset(&[2377, 2378, 10054].into()), "{ports:?}");
+        let probes = Vec::from_iter(ports.into_iter().map(|port| {
+            let address = format!("{subnet}.4:{port}").parse().unwrap();
+            thread::spawn(move || {
+                TcpStream::connect_timeout(&address, Duration::from_secs(4)).map(|_| port)
+            })
+        }));
+        assert_eq!(
+            Vec::from_iter(probes.into_iter().flat_map(|probe| probe.join().unwrap())),
+            [22, 8080],
+            "{host}"
+        );
+    }
+    let network = site
+        .host(HOSTS[0])
+        .sh("ip -details -oneline link show uplink; ip route");
+    assert_line(&network, &["mtu 1400", "mode active-backup"]);
+    assert_line(&network, &["10.99.0.0/16 via 10.98.0.1"]);
+
+    sh(
+        site,
+        "tc qdisc add dev tap1 root tbf rate 2mbit burst 16k latency 50ms",
+    );
+    let document: serde_json::Value = site.ok(&["doctor", "hardware", "--json"]).parse().unwrap();
+    let report = &document["hardware"];
+    sh(site, "tc qdisc delete dev tap1 root");
+    println!("{}", report["paths"]);
+    let megabits = |path: usize| report["paths"][path]["megabits"].as_f64().unwrap();
+    assert!(2.0 * megabits(0) < megabits(1));
+    assert_line(
+        &report["checks"][HOSTS[0]].to_string(),
+        &["this throughput limits"],
+    );
+    assert_eq!(report["hosts"][HOSTS[0]]["watchdog"], "Software Watchdog");
+}
