@@ -9,7 +9,7 @@ const SECOND: &str =
 
 fn site(operators: &str) -> Site {
     let site = Site::empty();
-    let stage = "provider: prepared, cidr: 192.0.2.0/24, number_of_hosts: 3";
+    let stage = "provider: prepared, cidr: 10.9.0.0/24, number_of_hosts: 3";
     site.write(
         "inventory/hive.yml",
         &format!("plugin: hive_inventory\nname: example\nstages:\n  private: {{{stage}, operators: {{{operators}}}}}\n"),

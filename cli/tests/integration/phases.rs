@@ -23,7 +23,7 @@ fn prepared() -> Site {
     let site = Site::sample();
     fs::write(
         site.path("inventory/hive.yml"),
-        "plugin: hive_inventory\nname: hive.example\nstages:\n  private:\n    provider: prepared\n    separate_repository: false\n    cidr: 192.0.2.0/24\n    ip_address_list: [192.0.2.1, 192.0.2.2, 192.0.2.3]\n",
+        "plugin: hive_inventory\nname: hive.example\nstages:\n  private:\n    provider: prepared\n    separate_repository: false\n    cidr: 192.0.2.0/24\n    owns_cidr: true\n    ip_address_list: [192.0.2.1, 192.0.2.2, 192.0.2.3]\n",
     )
     .unwrap();
     let hosts: String = (0..3)

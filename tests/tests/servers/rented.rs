@@ -173,7 +173,7 @@ fn check_network(site: &Site) {
 
     sh(
         site,
-        "tc qdisc add dev tap1 root tbf rate 2mbit burst 16k latency 50ms",
+        "tc qdisc add dev tap1 root tbf rate 1mbit burst 16k latency 50ms",
     );
     let document: serde_json::Value = site.ok(&["doctor", "hardware", "--json"]).parse().unwrap();
     let report = &document["hardware"];
