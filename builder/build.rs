@@ -1,9 +1,12 @@
 //! Puts the programs of the node into the builder, and a hash of the builder's own sources: the
 //! cache must never hand out what an older builder made.
 //!
-//! `HIVE_NODE_PROGRAMS` names a directory with prebuilt node binaries. Without it a release build, such as
-//! `cargo install`, compiles them, and a debug build has none and refuses to bake.
+//! `HIVE_NODE_PROGRAMS` and `HIVE_NODE_PROGRAMS_ARM64` name directories with prebuilt node binaries. Without them a
+//! release build, such as `cargo install`, compiles those in `HIVE_ARCHITECTURES`, and a debug build refuses to bake.
 
+#[allow(dead_code, reason = "only some of the names are needed here")]
+#[path = "../crates/shared/inventory/src/architecture.rs"]
+mod architecture;
 mod node_build;
 
 use std::path::{Path, PathBuf};
@@ -12,29 +15,41 @@ use std::{env, fs};
 
 use sha2::{Digest, Sha256};
 
+use architecture::Architecture;
 use node_build::PROGRAMS;
 
-fn main() {
-    println!("cargo::rerun-if-env-changed=HIVE_NODE_PROGRAMS");
+fn main() -> Result<(), String> {
+    println!("cargo::rerun-if-env-changed={}", node_build::ARCHITECTURES);
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let mut table = String::from("&[\n");
-    let prebuilt = env::var_os("HIVE_NODE_PROGRAMS").map(PathBuf::from);
-    let is_prebuilt = prebuilt.is_some();
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    if let Some(dir) = prebuilt.or_else(|| is_release.then(|| build_node_binaries(&out))) {
-        for name in PROGRAMS {
-            let path = dir.join(name);
-            if is_prebuilt {
-                println!("cargo::rerun-if-changed={}", path.display());
+    let own = Architecture::parse(&env::var("CARGO_CFG_TARGET_ARCH").unwrap_or_default());
+    let requested = node_build::requested(own.unwrap_or_default())?;
+    for architecture in Architecture::ALL {
+        let variable = node_build::prebuilt_variable(architecture);
+        println!("cargo::rerun-if-env-changed={variable}");
+        let prebuilt = env::var_os(variable);
+        let dir = match &prebuilt {
+            Some(dir) => dir.into(),
+            None if is_release && requested.contains(&architecture) => {
+                build_node_binaries(architecture, &out)?
             }
-            assert!(
-                path.is_file(),
-                "HIVE_NODE_PROGRAMS has no {name}: {} is missing",
-                path.display()
-            );
+            None => continue,
+        };
+        for name in PROGRAMS {
+            let path = dir.join(name).display().to_string();
+            if prebuilt.is_some() {
+                println!("cargo::rerun-if-changed={path}");
+            }
+            let bytes =
+                fs::read(&path).map_err(|error| format!("{variable}: reading {path}: {error}"))?;
+            if Architecture::of_elf(&bytes) != Some(architecture) {
+                return Err(format!(
+                    "{variable}: {path} is not a program for {architecture}"
+                ));
+            }
             table.push_str(&format!(
-                "    ({name:?}, include_bytes!({:?}).as_slice()),\n",
-                path.display().to_string()
+                "    (Architecture::{architecture:?}, {name:?}, include_bytes!({path:?}).as_slice()),\n"
             ));
         }
     }
@@ -55,10 +70,11 @@ fn main() {
         .map(|b| format!("{b:02x}"))
         .collect();
     println!("cargo::rustc-env=HIVE_BUILDER_SOURCES={hex}");
+    Ok(())
 }
 
 /// Runs a nested cargo build and returns the directory with the binaries.
-fn build_node_binaries(out: &Path) -> PathBuf {
+fn build_node_binaries(architecture: Architecture, out: &Path) -> Result<PathBuf, String> {
     let workspace = fs::canonicalize("..").expect("the builder is in a workspace");
     let mut cargo = Command::new(env::var_os("CARGO").expect("cargo sets CARGO"));
     // These describe this package and would mislead the build scripts of the nested build.
@@ -68,7 +84,7 @@ fn build_node_binaries(out: &Path) -> PathBuf {
             cargo.env_remove(name);
         }
     }
-    let built = node_build::configure(&mut cargo, &workspace, &out.join("node"));
+    let built = node_build::configure(&mut cargo, architecture, &workspace, &out.join("node"))?;
     let status = cargo.status().expect("cargo can be started");
     assert!(
         status.success(),
@@ -82,7 +98,7 @@ fn build_node_binaries(out: &Path) -> PathBuf {
             println!("cargo::rerun-if-changed={}", source.replace('\0', " "));
         }
     }
-    built
+    Ok(built)
 }
 
 fn sources(path: &Path, hash: &mut Sha256) {

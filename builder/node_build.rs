@@ -6,14 +6,79 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::architecture::Architecture;
+
 /// The node binaries.
 pub const PROGRAMS: [&str; 3] = ["hive-init", "hived", "follow-swarm-service"];
-/// Without an explicit target, build scripts and macros would be linked statically too.
-pub const TARGET: &str = "x86_64-unknown-linux-gnu";
+/// The variable that lists the architectures whose node binaries are built, separated by commas.
+pub const ARCHITECTURES: &str = "HIVE_ARCHITECTURES";
 const PROFILE: &str = "node";
 
+/// The variable that names a directory with prebuilt node binaries.
+pub const fn prebuilt_variable(architecture: Architecture) -> &'static str {
+    architecture.select("HIVE_NODE_PROGRAMS", "HIVE_NODE_PROGRAMS_ARM64")
+}
+
+/// The architectures in [`ARCHITECTURES`], or else only `default`.
+pub fn requested(default: Architecture) -> Result<Vec<Architecture>, String> {
+    let list = env::var(ARCHITECTURES).unwrap_or_else(|_| default.name().into());
+    let parse = |name: &str| {
+        Architecture::parse(name.trim()).ok_or_else(|| {
+            format!(
+                "{ARCHITECTURES}: unknown architecture `{name}`; use amd64, arm64 or amd64,arm64"
+            )
+        })
+    };
+    list.split(',').map(parse).collect()
+}
+
+/// A compiler with the standard library for `architecture`: the current one, or else Debian's.
+pub fn compiler(architecture: Architecture) -> Result<String, String> {
+    let target = architecture.rust_target();
+    let has_library = |rustc: &String| {
+        let output = Command::new(rustc)
+            .args(["--print", "target-libdir", "--target", target])
+            .output();
+        output
+            .is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim()).is_dir())
+    };
+    let current = env::var("RUSTC").unwrap_or_else(|_| "rustc".into());
+    [current, "/usr/bin/rustc".into()].into_iter().find(has_library).ok_or_else(|| {
+        format!("Rust's standard library for {architecture} is missing; run `rustup target add {target}`, or see docs/guide/provision/arm64.md for Debian's")
+    })
+}
+
+/// Makes `cargo` link statically for `architecture`. Without an explicit target, it would do that to build scripts and
+/// macros too.
+pub fn static_target(
+    cargo: &mut Command,
+    architecture: Architecture,
+    workspace: &Path,
+    target_dir: &Path,
+) -> Result<(), String> {
+    let target = architecture.rust_target();
+    cargo.args(["--target", target]).env(
+        "CARGO_ENCODED_RUSTFLAGS",
+        static_flags(workspace, target_dir),
+    );
+    if architecture == Architecture::NATIVE {
+        return Ok(());
+    }
+    let triplet = architecture.triplet();
+    let linker = format!("{triplet}-gcc");
+    Command::new(&linker).arg("--version").output().map_err(|error| {
+        format!("cannot run {linker}: {error}; run `apt-get install gcc-{} libc6-dev-{architecture}-cross`", triplet.replace('_', "-"))
+    })?;
+    cargo
+        .env("RUSTC", compiler(architecture)?)
+        // Clippy belongs to the current compiler.
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
+        .arg(format!("--config=target.{target}.linker='{linker}'"));
+    Ok(())
+}
+
 /// `CARGO_ENCODED_RUSTFLAGS` for a static binary without paths of this machine.
-pub fn static_flags(workspace: &Path, target_dir: &Path) -> String {
+fn static_flags(workspace: &Path, target_dir: &Path) -> String {
     let cargo_home = env::var_os("CARGO_HOME").map_or_else(
         || env::home_dir().unwrap_or_default().join(".cargo"),
         PathBuf::from,
@@ -33,29 +98,24 @@ pub fn static_flags(workspace: &Path, target_dir: &Path) -> String {
 }
 
 /// Configures `cargo` to build the binaries below `target_dir`. Returns the directory that will contain them.
-pub fn configure(cargo: &mut Command, workspace: &Path, target_dir: &Path) -> PathBuf {
+pub fn configure(
+    cargo: &mut Command,
+    architecture: Architecture,
+    workspace: &Path,
+    target_dir: &Path,
+) -> Result<PathBuf, String> {
     cargo
         .current_dir(workspace)
-        .args([
-            "build",
-            "--locked",
-            "--profile",
-            PROFILE,
-            "--target",
-            TARGET,
-        ])
+        .args(["build", "--locked", "--profile", PROFILE])
         .args(["--package", "hive-firstboot", "--package", "hive-appliance"])
         .args(PROGRAMS.iter().flat_map(|name| ["--bin", name]))
         .arg("--target-dir")
         .arg(target_dir)
         // A build directory shared with an outer cargo would deadlock on its lock.
         .env("CARGO_BUILD_BUILD_DIR", target_dir)
-        .env(
-            "CARGO_ENCODED_RUSTFLAGS",
-            static_flags(workspace, target_dir),
-        )
         .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTFLAGS")
         .env_remove("RUSTC_WORKSPACE_WRAPPER");
-    target_dir.join(TARGET).join(PROFILE)
+    static_target(cargo, architecture, workspace, target_dir)?;
+    Ok(target_dir.join(architecture.rust_target()).join(PROFILE))
 }

@@ -2,13 +2,14 @@
 //!
 //! A task runs in a child of this program (`hive in-namespace`) inside its own user, mount, pid,
 //! network, ipc and uts namespaces: it sees user ids 0 to 65535 as on a real system, has no
-//! network, and dies with the bake. Under root there is no user namespace, and the same bytes come
+//! network, and dies with the bake. Root gets a user namespace only for emulation, and the same bytes come
 //! out. See user_namespaces(7), newuidmap(1), subuid(5).
 //!
 //! Protocol over the child's pipes: the child says `ready` when its user namespace exists, the
 //! parent maps the ids and sends the [`Task`] as one line of JSON, the child sends [`Message`]s, a
 //! line each, the last of them [`Message::Done`] or [`Message::Failed`].
 
+pub(crate) mod emulation;
 mod user_ids;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
 
 use anyhow::{Context, Result, anyhow, bail};
+use hive_inventory::architecture::Architecture;
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::thread::{
@@ -45,6 +47,20 @@ pub enum Task {
 }
 
 impl Task {
+    /// The architecture of the programs that it runs.
+    fn architecture(&self) -> Architecture {
+        let found = match self {
+            Self::Root(task) => Some(task.image.architecture()),
+            Self::Modules(task) => task.packages.iter().find_map(|package| {
+                Architecture::of_kernel(package.name.strip_prefix("linux-headers-")?)
+            }),
+            Self::Tool(task) => Architecture::ALL
+                .into_iter()
+                .find(|it| task.tools.join("usr/lib").join(it.triplet()).is_dir()),
+        };
+        found.unwrap_or(Architecture::NATIVE)
+    }
+
     /// The folders that it works with; there are no others where it runs.
     fn folders(&self) -> BTreeSet<PathBuf> {
         let of = |packages: &[PackageFile]| -> Vec<PathBuf> {
@@ -101,22 +117,26 @@ enum Message {
 /// # Errors
 /// Namespaces are not to be had (the error says what to enable), or the task failed.
 pub fn run(program: &Path, task: &Task, progress: &dyn Progress) -> Result<()> {
-    run_job(program, task, progress)
+    run_job(program, task, task.architecture(), progress)
 }
 
 /// Runs anything that deserializes as a [`Job`].
 pub(crate) fn run_job(
     program: &Path,
     task: &impl Serialize,
+    architecture: Architecture,
     progress: &dyn Progress,
 ) -> Result<()> {
+    let rule = emulation::rule(architecture)?;
     let mut child = Command::new(program)
         .arg(SUBCOMMAND)
+        .env_remove(emulation::RULE)
+        .envs(rule.iter().map(|rule| (emulation::RULE, rule)))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .with_context(|| format!("starting {} as the build sandbox", program.display()))?;
-    let outcome = converse(&mut child, task, progress);
+    let outcome = converse(&mut child, task, rule.is_some(), progress);
     // After an error the child may still wait for us.
     drop(child.stdin.take());
     if outcome.is_err() {
@@ -143,14 +163,14 @@ pub fn probe(program: &Path) -> Result<()> {
     let mut child = command
         .spawn()
         .with_context(|| format!("starting {}", program.display()))?;
-    let outcome = handshake(&mut child);
+    let outcome = handshake(&mut child, false);
     drop(child.kill());
     child.wait()?;
     outcome.map(drop)
 }
 
 /// Waits until the child has entered its namespaces, maps its IDs and returns its output.
-fn handshake(child: &mut Child) -> Result<BufReader<ChildStdout>> {
+fn handshake(child: &mut Child, is_emulated: bool) -> Result<BufReader<ChildStdout>> {
     let mut lines = BufReader::new(
         child
             .stdout
@@ -164,12 +184,19 @@ fn handshake(child: &mut Child) -> Result<BufReader<ChildStdout>> {
     }
     if !rustix::process::geteuid().is_root() {
         user_ids::map(child.id())?;
+    } else if is_emulated {
+        user_ids::map_unchanged(child.id())?;
     }
     Ok(lines)
 }
 
-fn converse(child: &mut Child, task: &impl Serialize, progress: &dyn Progress) -> Result<()> {
-    let mut lines = handshake(child)?;
+fn converse(
+    child: &mut Child,
+    task: &impl Serialize,
+    is_emulated: bool,
+    progress: &dyn Progress,
+) -> Result<()> {
+    let mut lines = handshake(child, is_emulated)?;
     let mut stdin = child.stdin.take().context("the child has no input pipe")?;
     let mut line = serde_json::to_vec(task).context("writing the task")?;
     line.push(b'\n');
@@ -245,7 +272,8 @@ fn prepare_and_do() -> Result<ExitCode> {
     set_parent_process_death_signal(Some(Signal::KILL))
         .context("binding this process to its parent")?;
     let ordinary = !rustix::process::geteuid().is_root();
-    if ordinary {
+    let rule = std::env::var(emulation::RULE).ok();
+    if ordinary || rule.is_some() {
         // SAFETY: this process has a single thread, and no file descriptor table is unshared.
         if let Err(error) = unsafe { unshare_unsafe(UnshareFlags::NEWUSER) } {
             send(&Message::Denied {
@@ -290,6 +318,7 @@ fn prepare_and_do() -> Result<ExitCode> {
         MountPropagationFlags::PRIVATE | MountPropagationFlags::REC,
     )
     .context("keeping mounts to ourselves")?;
+    let _emulation = rule.as_deref().map(emulation::register).transpose()?;
     // SAFETY: this process has a single thread; the child runs ordinary code.
     match unsafe { libc::fork() } {
         -1 => {

@@ -1,8 +1,10 @@
 //! The programs that run on the node, carried inside this one.
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 
-static PROGRAMS: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/node_programs.rs"));
+static PROGRAMS: &[(Architecture, &str, &[u8])] =
+    include!(concat!(env!("OUT_DIR"), "/node_programs.rs"));
 
 /// The programs that lie in the root, in `/usr/bin`; `hive-init` lies in the initrd.
 pub const IN_ROOT: [&str; 2] = ["hived", "follow-swarm-service"];
@@ -12,8 +14,20 @@ pub const IN_ROOT: [&str; 2] = ["hived", "follow-swarm-service"];
 /// # Errors
 /// This build carries none.
 pub fn get(name: &str) -> Result<&'static [u8]> {
-    PROGRAMS.iter().find(|(n, _)| *n == name).map(|(_, bytes)| *bytes).with_context(|| {
-        format!("this build of `hive` does not contain the node binary {name} and cannot bake; install a release build with `cargo install --locked --path cli`, or run `cargo xtask build`")
+    get_for(Architecture::NATIVE, name)
+}
+
+/// A node binary for hosts of `architecture`.
+///
+/// # Errors
+/// This build does not contain it.
+pub fn get_for(architecture: Architecture, name: &str) -> Result<&'static [u8]> {
+    let found = PROGRAMS
+        .iter()
+        .find(|entry| (entry.0, entry.1) == (architecture, name));
+    found.map(|entry| entry.2).with_context(|| match architecture == Architecture::NATIVE && PROGRAMS.is_empty() {
+        true => format!("this build of `hive` does not contain the node binary {name} and cannot bake; install a release build with `cargo install --locked --path cli`, or run `cargo xtask build`"),
+        false => format!("this build of `hive` has no node binaries for {architecture}; in hive's source tree, run `HIVE_ARCHITECTURES=amd64,arm64 cargo xtask build`"),
     })
 }
 

@@ -1,5 +1,6 @@
 //! The recipe: what lies in `images/`, carried inside the program.
 
+use hive_inventory::architecture::Architecture;
 use hive_inventory::image::{ImageSettings, KernelFlavour};
 use rust_embed::RustEmbed;
 
@@ -62,22 +63,26 @@ pub fn packages(image: &ImageSettings) -> Vec<String> {
         })
         .flat_map(|path| names(&text(&path)).collect::<Vec<_>>())
         .collect();
-    found.extend(
-        image
-            .packages
-            .iter()
-            .filter(|name| *name != hive_inventory::image::BACKPORTS_KERNEL)
-            .cloned(),
-    );
+    found.extend(image.package_names().cloned());
     found.extend(image.firmware.iter().cloned());
     found.sort();
     found.dedup();
     found
 }
 
-/// The kernel's packages.
+/// The kernel's packages for amd64.
 pub fn kernel_packages(kernel: KernelFlavour) -> Vec<String> {
-    names(&text(&format!("kernel/{}.packages", flavour(kernel)))).collect()
+    kernel_packages_for(kernel, Architecture::Amd64)
+}
+
+pub(crate) fn kernel_packages_for(
+    kernel: KernelFlavour,
+    architecture: Architecture,
+) -> Vec<String> {
+    names(
+        &text(&format!("kernel/{}.packages", flavour(kernel))).replace("ARCH", architecture.name()),
+    )
+    .collect()
 }
 
 /// Packages with the boot loader and the stub of the unified kernel image.

@@ -28,9 +28,10 @@ pub(crate) fn ensure(
     cache: &Cache,
     progress: &dyn Progress,
 ) -> Result<PathBuf> {
+    let (name, set) = (set, &request.shared(set));
     let locked = lock.set(set);
     cache.uses(locked.iter().map(|package| package.sha256.as_str()));
-    let step = cache.step(set, &steps::tool_inputs(lock, set), |out| {
+    let step = cache.step(name, &steps::tool_inputs(lock, set), |out| {
         fetch::fetch(
             cache,
             &request.site,

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::fs::OpenOptions;
 
+use hive_inventory::architecture::Architecture;
 use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +47,14 @@ impl Accelerator {
         }
     }
 
+    /// The accelerator that runs a guest of this architecture here. KVM runs only the machine's own.
+    pub fn for_guest(self, architecture: Architecture) -> Self {
+        match architecture == Architecture::NATIVE {
+            true => self,
+            false => Self::Tcg,
+        }
+    }
+
     /// KVM if it passes [`Accelerator::probe`], otherwise emulation. The probe runs once per process.
     pub fn detect() -> Self {
         static DETECTED: std::sync::OnceLock<Accelerator> = std::sync::OnceLock::new();
@@ -58,7 +67,11 @@ impl Accelerator {
     /// The accelerator is unavailable, or the guest failed or timed out.
     pub fn probe(self) -> Result<()> {
         self.check()?;
-        match crate::speed::boots("qemu-system-x86_64", self)? {
+        // The test guest is x86 code.
+        if Architecture::NATIVE != Architecture::Amd64 {
+            return Ok(());
+        }
+        match crate::speed::boots(Architecture::Amd64.qemu(), self)? {
             true => Ok(()),
             false => Err(Error::Accelerator {
                 accelerator: self.option(),
@@ -145,7 +158,26 @@ impl fmt::Display for Version {
 
 /// The QEMU program, with the Debian package that has it.
 pub(crate) fn qemu(program: &str) -> Program {
-    Program::new(program).package("qemu-system-x86")
+    Program::new(program).package(architecture_of(program).qemu_package())
+}
+
+/// The architecture of the guests of a QEMU program.
+pub(crate) fn architecture_of(program: &str) -> Architecture {
+    Architecture::ALL
+        .into_iter()
+        .find(|it| program.ends_with(it.machine()))
+        .unwrap_or_default()
+}
+
+/// An installed system emulator, amd64's if possible.
+pub(crate) fn installed() -> Result<Architecture> {
+    match Architecture::ALL
+        .into_iter()
+        .find(|it| Version::query(it.qemu()).is_ok())
+    {
+        Some(found) => Ok(found),
+        None => Version::query(Architecture::NATIVE.qemu()).map(|_| Architecture::NATIVE),
+    }
 }
 
 #[cfg(test)]

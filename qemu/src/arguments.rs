@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use hive_inventory::architecture::Architecture;
 use serde_json::json;
 
 use crate::accel::{Version, qemu};
@@ -31,19 +32,25 @@ pub(crate) fn program(config: &VmConfig, version: Version, code: Option<&Path>) 
     } else {
         ""
     };
+    let (machine, devices): (_, &[&str]) = match config.architecture() {
+        // The 64-bit entry point: the 32-bit one ends at 64 KiB of tables.
+        Architecture::Amd64 => ("q35,smbios-entry-point-type=64", &["-vga", "std"]),
+        // The SATA controller, which q35 has built in, takes VGA's slot, so interfaces have the same names.
+        Architecture::Arm64 => (
+            "virt,gic-version=max",
+            &["-device", "ramfb", "-device", "ich9-ahci,id=ide"],
+        ),
+    };
     let mut program = qemu(&config.program)
         .args(["-name", &format!("{0},process=vm-{0}", config.name)])
         .args(["-nodefaults", "-no-user-config"])
-        // The 64-bit entry point: the 32-bit one ends at 64 KiB of tables.
-        .args([
-            "-machine",
-            &format!("q35,smbios-entry-point-type=64{pflash}"),
-        ])
+        .args(["-machine", &format!("{machine}{pflash}")])
         .args(["-accel", config.accelerator.option()])
-        .args(["-cpu", config.accelerator.cpu(version)])
+        .args(["-cpu", config.cpu(version)])
         .args(["-smp", &config.cpus.to_string()])
         .args(["-m", &config.memory_mib.to_string()])
-        .args(["-display", "none", "-vga", "std"])
+        .args(["-display", "none"])
+        .args(devices)
         .args(["-rtc", "base=utc"])
         .args(["-object", "rng-random,id=rng,filename=/dev/urandom"])
         .args(["-device", "virtio-rng-pci,rng=rng"])

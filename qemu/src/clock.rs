@@ -13,8 +13,9 @@ use crate::error::{Error, Result};
 use crate::record::{read_json, write_json};
 
 /// Where Debian, Fedora and Arch install libfaketime.
-const LIBRARIES: [&str; 3] = [
+const LIBRARIES: [&str; 4] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
+    "/usr/lib/aarch64-linux-gnu/faketime/libfaketime.so.1",
     "/usr/lib64/faketime/libfaketime.so.1",
     "/usr/lib/faketime/libfaketime.so.1",
 ];

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use hive_inventory::architecture::Architecture;
 use serde::{Deserialize, Serialize};
 
-use crate::accel::Accelerator;
+use crate::accel::{Accelerator, Version, architecture_of};
 use crate::disk::{Disk, Interface};
 use crate::error::{Error, Result};
 use crate::firmware::FirmwareSearch;
@@ -89,7 +90,7 @@ pub struct VmConfig {
     pub reboot_exits: bool,
     /// The folder of the [`Saved`](crate::Saved) machine to go on from, instead of booting.
     pub restore: Option<PathBuf>,
-    /// The QEMU program.
+    /// The QEMU program. Its name selects the guest's architecture.
     pub program: String,
 }
 
@@ -112,7 +113,20 @@ impl VmConfig {
             paused: false,
             reboot_exits: false,
             restore: None,
-            program: "qemu-system-x86_64".to_owned(),
+            program: Architecture::Amd64.qemu().to_owned(),
+        }
+    }
+
+    pub(crate) fn architecture(&self) -> Architecture {
+        architecture_of(&self.program)
+    }
+
+    /// The value of QEMU's `-cpu`.
+    pub(crate) fn cpu(&self, version: Version) -> &'static str {
+        match (self.architecture(), self.accelerator) {
+            // It has neither pointer authentication nor SVE, which are slow to emulate.
+            (Architecture::Arm64, Accelerator::Tcg) => "neoverse-n1",
+            _ => self.accelerator.cpu(version),
         }
     }
 

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use hive_inventory::architecture::Architecture;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
@@ -44,6 +45,12 @@ const DISTRIBUTION: &[(&str, &str)] = &[
     ),
 ];
 
+/// The pair for arm64 on Debian, Ubuntu and Fedora.
+const ARM64: &[(&str, &str)] = &[(
+    "/usr/share/AAVMF/AAVMF_CODE.fd",
+    "/usr/share/AAVMF/AAVMF_VARS.fd",
+)];
+
 /// A pair of firmware files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Firmware {
@@ -72,13 +79,22 @@ impl FirmwareSearch {
     /// # Errors
     /// A pair that was named is not there, or none was found at all.
     pub fn find(&self) -> Result<Firmware> {
+        self.find_for(Architecture::Amd64)
+    }
+
+    /// [`Self::find`] for guests of any architecture. The environment variables apply to amd64 only.
+    ///
+    /// # Errors
+    /// As [`Self::find`].
+    pub fn find_for(&self, architecture: Architecture) -> Result<Firmware> {
         let mut tried = Vec::new();
         let named = |name: &str| {
             std::env::var_os(name)
-                .filter(|v| !v.is_empty())
+                .filter(|v| !v.is_empty() && architecture == Architecture::Amd64)
                 .map(PathBuf::from)
         };
         let local = local(
+            architecture.select(DISTRIBUTION, ARM64),
             self.explicit.clone(),
             named("HIVE_OVMF_CODE"),
             named("HIVE_OVMF_VARS"),
@@ -88,17 +104,28 @@ impl FirmwareSearch {
         if let Some(found) = local {
             return Ok(found);
         }
-        self.download(&mut tried).ok_or(Error::NoFirmware { tried })
+        self.download(architecture, &mut tried)
+            .ok_or_else(|| match architecture {
+                Architecture::Amd64 => Error::NoFirmware { tried },
+                other => Error::Firmware {
+                    problem: format!(
+                        "none found for {other}; run `apt-get install {}`",
+                        other.firmware_package()
+                    ),
+                },
+            })
     }
 
     #[cfg(not(feature = "ovmf-prebuilt"))]
-    fn download(&self, tried: &mut Vec<String>) -> Option<Firmware> {
-        tried.push("ovmf-prebuilt: built without this feature".to_owned());
+    fn download(&self, architecture: Architecture, tried: &mut Vec<String>) -> Option<Firmware> {
+        tried.push(format!(
+            "ovmf-prebuilt for {architecture}: built without this feature"
+        ));
         None
     }
 
     #[cfg(feature = "ovmf-prebuilt")]
-    fn download(&self, tried: &mut Vec<String>) -> Option<Firmware> {
+    fn download(&self, architecture: Architecture, tried: &mut Vec<String>) -> Option<Firmware> {
         use ovmf_prebuilt::{Arch, FileType, Prebuilt, Source};
         let Some(cache) = self.cache.clone().or_else(user_cache) else {
             tried.push("ovmf-prebuilt: neither XDG_CACHE_HOME nor HOME is set".to_owned());
@@ -112,8 +139,14 @@ impl FirmwareSearch {
             .ok()?;
         match Prebuilt::fetch(Source::LATEST, &dir) {
             Ok(found) => Some(Firmware {
-                code: found.get_file(Arch::X64, FileType::Code),
-                vars: found.get_file(Arch::X64, FileType::Vars),
+                code: found.get_file(
+                    architecture.select(Arch::X64, Arch::Aarch64),
+                    FileType::Code,
+                ),
+                vars: found.get_file(
+                    architecture.select(Arch::X64, Arch::Aarch64),
+                    FileType::Vars,
+                ),
             }),
             Err(error) => {
                 tried.push(format!(
@@ -129,6 +162,7 @@ impl FirmwareSearch {
 
 /// The part of the search that needs no network.
 fn local(
+    installed: &[(&str, &str)],
     explicit: Option<Firmware>,
     code: Option<PathBuf>,
     vars: Option<PathBuf>,
@@ -162,7 +196,7 @@ fn local(
         }
         (None, None) => tried.push("HIVE_OVMF_CODE, HIVE_OVMF_VARS: not set".to_owned()),
     }
-    for (code, vars) in DISTRIBUTION {
+    for (code, vars) in installed {
         if exists(Path::new(code)) && exists(Path::new(vars)) {
             return Ok(Some(Firmware {
                 code: code.into(),
@@ -207,6 +241,7 @@ mod tests {
         });
         let exists = |p: &Path| there.iter().any(|t| Path::new(t) == p);
         local(
+            DISTRIBUTION,
             explicit,
             env.0.map(Into::into),
             env.1.map(Into::into),
@@ -253,7 +288,7 @@ mod tests {
     fn nothing_found_says_where_it_looked() {
         let mut tried = Vec::new();
         assert_eq!(
-            local(None, None, None, |_| false, &mut tried).unwrap(),
+            local(DISTRIBUTION, None, None, None, |_| false, &mut tried).unwrap(),
             None
         );
         let text = Error::NoFirmware { tried }.to_string();

@@ -6,6 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use hive_inventory::architecture::Architecture;
+
 use crate::error::{BoxError, Error, Result};
 use crate::speed;
 
@@ -46,7 +48,9 @@ impl Patience {
             .and_then(|v| v.parse().ok());
         let factor = match given {
             Some(factor) => factor,
-            None => speed::measure("qemu-system-x86_64")?.div_duration_f64(speed::REFERENCE),
+            // The measurement runs x86 code. Without that emulator, assume a slow machine.
+            None if crate::accel::installed()? != Architecture::Amd64 => 2.0,
+            None => speed::measure(Architecture::Amd64.qemu())?.div_duration_f64(speed::REFERENCE),
         };
         Ok(*measured.insert(Self::new(factor)))
     }

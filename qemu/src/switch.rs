@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::accel::Version;
 use crate::arguments::switch_program;
 use crate::config::Lifetime;
 use crate::engine::Engine;
@@ -110,8 +109,7 @@ impl Switch {
             });
         }
         sweep(&dir).map_err(Error::io("clearing", &dir))?;
-        let program = "qemu-system-x86_64";
-        Version::query(program)?;
+        let program = crate::accel::installed()?.qemu();
         let write_down = |process: &Identity, _| write_json(&dir.join(RECORD), process);
         let program = switch_program(program);
         let mut engine = Engine::start("switch", &program, &dir, lifetime, write_down)?;

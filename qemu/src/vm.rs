@@ -101,7 +101,7 @@ impl Vm {
         format!(
             "{} (-cpu {}, QEMU {version})",
             accelerator.option(),
-            accelerator.cpu(version)
+            self.record.config.cpu(version)
         )
     }
 

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use hive_inventory::architecture::Architecture;
 use hive_qemu::{
     Disk, Forward, Interface, Lifetime, Mac, Network, Nic, Patience, Switch, Vm, VmConfig,
     create_raw,
@@ -118,6 +119,7 @@ impl Installer {
 pub struct Rack<'a> {
     site: &'a Site,
     hosts: u32,
+    architecture: Architecture,
     switch: Switch,
 }
 
@@ -152,8 +154,17 @@ stages:
         Self {
             site,
             hosts,
+            architecture: Architecture::Amd64,
             switch,
         }
+    }
+
+    /// Makes the stage and its machines arm64.
+    #[must_use]
+    pub fn arm64(mut self) -> Self {
+        self.site.image("architecture: arm64");
+        self.architecture = Architecture::Arm64;
+        self
     }
 
     /// Installs the hosts one by one from `install.iso`, starts them with these TCP ports
@@ -195,7 +206,9 @@ stages:
 
     fn machine(&self, index: u32, ports: &[u16]) -> VmConfig {
         let name = format!("p-hive{index}");
-        VmConfig::new(&name, self.site.path(&name))
+        let mut config = VmConfig::new(&name, self.site.path(&name));
+        config.program = self.architecture.qemu().into();
+        config
             .memory(1536)
             .disk(empty_disk(
                 self.site,

@@ -24,6 +24,7 @@ mod login;
 pub mod prober;
 pub mod random;
 pub mod records;
+pub mod reproducibility;
 pub mod swarm;
 pub mod waiting;
 

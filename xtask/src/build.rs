@@ -4,11 +4,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::node_build::{self, PROGRAMS, TARGET};
+use crate::architecture::Architecture;
+use crate::debian;
+use crate::node_build::{self, PROGRAMS, prebuilt_variable};
 use crate::step::{self, Result, cargo, root, target};
 
-/// Where the builder finds them when it is compiled.
-pub const NODE_PROGRAMS: &str = "HIVE_NODE_PROGRAMS";
+/// The variables that make the builder embed node binaries.
+pub type NodeBinaries = Vec<(&'static str, PathBuf)>;
 
 /// Builds the optimized CLI and returns its path.
 pub fn hive() -> Result<PathBuf> {
@@ -22,15 +24,29 @@ pub fn quick_hive() -> Result<PathBuf> {
     Ok(target().join("quick/hive"))
 }
 
-/// Builds the optimized CLI as a static binary.
-pub fn static_hive() -> Result<PathBuf> {
-    let flags = node_build::static_flags(&root(), &target());
-    step::run(cli(&["--release", "--target", TARGET])?.env("CARGO_ENCODED_RUSTFLAGS", flags))?;
-    Ok(target().join(TARGET).join("release/hive"))
+/// Builds the CLI as a static binary. With the profile `quick` it lacks the AWS SDK.
+pub fn static_hive(architecture: Architecture, profile: &str) -> Result<PathBuf> {
+    let mut build = cargo(&[
+        "build",
+        "--locked",
+        "--package",
+        "hive",
+        "--profile",
+        profile,
+    ]);
+    build.args((profile == "quick").then_some("--no-default-features"));
+    build.envs(node_binaries(&node_build::requested(architecture)?)?);
+    debian::cross_toolchain(architecture)?;
+    node_build::static_target(&mut build, architecture, &root(), &target())?;
+    step::run(&mut build)?;
+    Ok(target()
+        .join(architecture.rust_target())
+        .join(profile)
+        .join("hive"))
 }
 
 /// The CLI that `HIVE` names, or else the result of `build`.
-pub fn named_or(build: fn() -> Result<PathBuf>) -> Result<PathBuf> {
+pub fn named_or(build: impl FnOnce() -> Result<PathBuf>) -> Result<PathBuf> {
     std::env::var_os("HIVE")
         .and_then(|path| std::path::absolute(path).ok())
         .map_or_else(build, Ok)
@@ -38,7 +54,7 @@ pub fn named_or(build: fn() -> Result<PathBuf>) -> Result<PathBuf> {
 
 fn cli(options: &[&str]) -> Result<Command> {
     let mut build = cargo(&["build", "--locked", "--package", "hive"]);
-    build.args(options).env(NODE_PROGRAMS, node_programs()?);
+    build.args(options).envs(node_programs()?);
     Ok(build)
 }
 
@@ -49,16 +65,29 @@ pub fn run() -> Result<PathBuf> {
     Ok(hive)
 }
 
-/// Builds the programs of the node; returns the folder where they lie.
-pub fn node_programs() -> Result<PathBuf> {
-    if let Some(prebuilt) = std::env::var_os(NODE_PROGRAMS) {
+/// Builds the node binaries for `HIVE_ARCHITECTURES`, or else for this machine's architecture.
+pub fn node_programs() -> Result<NodeBinaries> {
+    node_binaries(&node_build::requested(Architecture::NATIVE)?)
+}
+
+/// Builds the node binaries for these architectures.
+pub fn node_binaries(architectures: &[Architecture]) -> Result<NodeBinaries> {
+    architectures
+        .iter()
+        .map(|it| Ok((prebuilt_variable(*it), directory(*it)?)))
+        .collect()
+}
+
+fn directory(architecture: Architecture) -> Result<PathBuf> {
+    if let Some(prebuilt) = std::env::var_os(prebuilt_variable(architecture)) {
         return Ok(prebuilt.into());
     }
+    debian::cross_toolchain(architecture)?;
     let folder = target().join("node");
     let mut build = cargo(&[]);
-    let built = node_build::configure(&mut build, &root(), &folder);
+    let built = node_build::configure(&mut build, architecture, &root(), &folder)?;
     step::run(&mut build)?;
-    let programs = folder.join("programs");
+    let programs = folder.join(architecture.select("programs", "programs-arm64"));
     fs::create_dir_all(&programs).map_err(|e| format!("making {}: {e}", programs.display()))?;
     for name in PROGRAMS {
         let from = built.join(name);

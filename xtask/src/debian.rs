@@ -4,8 +4,9 @@ use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::Command;
 
-use crate::emulator;
+use crate::architecture::Architecture;
 use crate::step::{Result, program, read, run, shown, which};
+use crate::{emulator, node_build};
 
 /// A thing that has to be there, and the package that has it.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +38,8 @@ const fn file_of(path: &'static str, package: &'static str, purpose: &'static st
     }
 }
 
+const AAVMF: &str = "/usr/share/AAVMF/AAVMF_CODE.fd";
+
 /// For building, baking and running.
 pub const TO_RUN: &[Need] = &[
     program_of(
@@ -51,15 +54,19 @@ pub const TO_RUN: &[Need] = &[
         "checks Debian's archive",
     ),
     program_of("newuidmap", "uidmap", "bakes as an ordinary user"),
-    program_of("qemu-system-x86_64", "qemu-system-x86", "runs hosts"),
+    program_of(
+        Architecture::NATIVE.qemu(),
+        Architecture::NATIVE.qemu_package(),
+        "runs hosts",
+    ),
     program_of("qemu-img", "qemu-utils", "disk images"),
     file_of(
-        "/usr/share/OVMF/OVMF_CODE_4M.fd",
-        "ovmf",
+        Architecture::NATIVE.select("/usr/share/OVMF/OVMF_CODE_4M.fd", AAVMF),
+        Architecture::NATIVE.firmware_package(),
         "UEFI firmware of virtual machines",
     ),
     file_of(
-        "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
+        "/usr/share/doc/libfaketime",
         "libfaketime",
         "slows the clocks of emulated hosts",
     ),
@@ -77,6 +84,26 @@ pub const TO_MEASURE_MEMORY: &[Need] = &[program_of("time", "time", "reports pea
 
 /// For fetching the demo's page.
 pub const TO_DEMO: &[Need] = &[program_of("curl", "curl", "fetches the sample page")];
+
+const ARM64_LINKER: &[Need] = &[
+    program_of(
+        "aarch64-linux-gnu-gcc",
+        "gcc-aarch64-linux-gnu",
+        "links for arm64",
+    ),
+    file_of(
+        "/usr/aarch64-linux-gnu/lib/libc.a",
+        "libc6-dev-arm64-cross",
+        "its C library",
+    ),
+];
+
+/// For the suite `arm64`.
+pub const FOR_ARM64: &[Need] = &[
+    program_of("qemu-system-aarch64", "qemu-system-arm", "runs arm64 hosts"),
+    program_of("qemu-aarch64", "qemu-user", "runs arm64 package scripts"),
+    file_of(AAVMF, "qemu-efi-aarch64", "UEFI firmware for arm64"),
+];
 
 /// For the suite `cloud`.
 pub const FOR_CLOUD: &[Need] = &[program_of("xorriso", "xorriso", "writes a config drive")];
@@ -235,9 +262,9 @@ impl Need {
 
 /// Installs what is missing, and says what and why.
 pub fn install(needs: &[&[Need]]) -> Result {
-    if ARCH != "x86_64" {
+    if Architecture::parse(ARCH).is_none() {
         return Err(format!(
-            "hosts are amd64, and so has to be the machine that makes them; this one is {ARCH}"
+            "hive builds on amd64 and arm64; this machine is {ARCH}"
         ));
     }
     let missing: Vec<&Need> = needs
@@ -265,10 +292,29 @@ pub fn install(needs: &[&[Need]]) -> Result {
     run(&mut as_root("apt-get", &["update"])?)?;
     let mut command = as_root("apt-get", &["install", "--yes", "--no-install-recommends"])?;
     command.env("DEBIAN_FRONTEND", "noninteractive");
-    if packages.contains(&emulator::PACKAGE) && emulator::install_from_backports()? {
-        packages.retain(|package| !package.starts_with("qemu-"));
+    let mut emulators = packages.clone();
+    emulators.retain(|name| name.starts_with("qemu-system-") || *name == "qemu-user");
+    if !emulators.is_empty() && emulator::install_from_backports(&emulators)? {
+        packages.retain(|name| !emulators.contains(name) && *name != "qemu-utils");
     }
     run(command.args(&packages))
+}
+
+/// Installs the linker and, with rustup, the standard library for another architecture.
+pub fn cross_toolchain(architecture: Architecture) -> Result {
+    if architecture == Architecture::NATIVE {
+        return Ok(());
+    }
+    install(&[architecture.select(&[], ARM64_LINKER)])?;
+    node_build::compiler(architecture)
+        .map(drop)
+        .or_else(|advice| {
+            run(&mut program(
+                "rustup",
+                &["target", "add", architecture.rust_target()],
+            ))
+            .map_err(|_| advice)
+        })
 }
 
 /// The default suite of the host image.

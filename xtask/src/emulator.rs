@@ -6,18 +6,18 @@ use crate::debian::as_root;
 use crate::step::{Result, program, read, run, target};
 
 /// The package with the emulator.
-pub const PACKAGE: &str = "qemu-system-x86";
+const PACKAGE: &str = "qemu-system-x86";
 
 /// Installs the emulator from backports if the release's own version does not fit. Returns whether it did.
 ///
 /// QEMU's packages must have one version, so a newer installed `qemu-utils` needs the newer emulator. On Debian 12
 /// backports are preferred anyway: QEMU 7.2 needs a third more CPU time. The machine's apt sources are not changed.
-pub fn install_from_backports() -> Result<bool> {
+pub fn install_from_backports(packages: &[&str]) -> Result<bool> {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
     let codename = field(&release, "VERSION_CODENAME=").unwrap_or_default();
     let is_required = match (
         policy("qemu-utils", "Installed:")?,
-        policy(PACKAGE, "Candidate:")?,
+        policy(packages[0], "Candidate:")?,
     ) {
         (Some(installed), Some(candidate)) => {
             let mut compare = program(
@@ -31,7 +31,7 @@ pub fn install_from_backports() -> Result<bool> {
     if !is_required && codename != "bookworm" {
         return Ok(false);
     }
-    match install(codename) {
+    match install(codename, packages) {
         Ok(()) => Ok(true),
         Err(error) if is_required => Err(format!(
             "{error}\nthe installed qemu-utils is newer than this release's {PACKAGE}; install {PACKAGE} from the same source"
@@ -43,7 +43,7 @@ pub fn install_from_backports() -> Result<bool> {
     }
 }
 
-fn install(codename: &str) -> Result {
+fn install(codename: &str, packages: &[&str]) -> Result {
     let format = "$(CODENAME) $(COMPONENT) $(REPO_URI)";
     let indexes = read(&mut program(
         "apt-get",
@@ -69,7 +69,9 @@ fn install(codename: &str) -> Result {
     install
         .env("DEBIAN_FRONTEND", "noninteractive")
         .args(&options);
-    run(install.args(["--target-release", &backports, PACKAGE, "qemu-utils"]))
+    run(install
+        .args(["--target-release", &backports, "qemu-utils"])
+        .args(packages))
 }
 
 /// A version from `apt-cache policy`.

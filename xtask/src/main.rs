@@ -1,5 +1,8 @@
 //! Chores of developers: `cargo xtask`. What CI runs is `check`; what the README names first is `demo`.
 
+#[allow(dead_code, reason = "only some of the names are needed here")]
+#[path = "../../crates/shared/inventory/src/architecture.rs"]
+mod architecture;
 mod arrows;
 mod bench;
 mod book;
@@ -24,6 +27,8 @@ mod test;
 
 use std::process::ExitCode;
 
+use architecture::Architecture;
+
 const USAGE: &str = "\
 cargo xtask demo            install what is missing, build, bake the sample site and boot its three hosts
 cargo xtask test            run the tests that need no VM, then one bake and one VM boot
@@ -31,7 +36,7 @@ cargo xtask check           what has to be clean before a push: format, lints, l
 cargo xtask check --no-tests  the same without unit tests, which `test` runs too
 cargo xtask check --no-build  the same without unit tests and clippy
 cargo xtask build           target/release/hive, with the programs of the node inside
-cargo xtask dist            build a Debian package, a tarball and a container image in target/dist
+cargo xtask dist [amd64|arm64]  build a Debian package, a tarball and a container image in target/dist
 cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
 cargo xtask e2e --changed [--list] [COMMIT]  run or list the suites that cover the changes since COMMIT or the upstream branch
@@ -65,7 +70,9 @@ fn main() -> ExitCode {
         ["check", "--no-tests"] => check::run(false),
         ["check", "--no-build"] => check::without_build().finish(),
         ["build"] => build::run().map(drop),
-        ["dist"] => dist::build(),
+        ["dist"] => dist::build(Architecture::NATIVE),
+        ["dist", "amd64"] => dist::build(Architecture::Amd64),
+        ["dist", "arm64"] => dist::build(Architecture::Arm64),
         ["e2e"] => {
             print!("{}", suites::list());
             Ok(())

@@ -70,6 +70,8 @@ impl Selection {
 pub const SERVICES: Selection = all("tests services").cluster();
 /// The measurement of `cargo xtask bench proxy`.
 pub const PROXY_BENCHMARK: Selection = all("appliance access").only("proxy_benchmark::");
+/// The program that needs a CLI with the node binaries of both architectures.
+pub const ARM64: Selection = all("tests arm64");
 const SMOKE: Selection = SERVICES.only("smoke_test");
 const MANY_SEEDS: &[(&str, &str)] = &[("HIVE_SEEDS", "100000")];
 
@@ -193,6 +195,13 @@ pub const SUITES: &[Suite] = &[
     suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()]).minutes(45)
         .covers(&["crates/operator/operations/src/doctor", "crates/operator/site/src/hive/public_addresses.rs",
             "crates/operator/site/src/hive/witness.rs", "firstboot/src/etc_layer/network", "tests/tests/servers"]),
+    suite("arm64", "cross builds and bakes; one VM installs and falls back from an upgrade; three VMs fail over", &[
+        ARM64.only("bake::"),
+        ARM64.only("install::"),
+        ARM64.only("cluster::").cluster(),
+    ]).needs(debian::FOR_ARM64)
+        .covers(&["crates/shared/inventory/src/architecture.rs", "builder/node_build.rs", "builder/src/namespace",
+            "images/initrd", "qemu/src/arguments.rs", "tests/tests/arm64"]),
     suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),

@@ -1,11 +1,12 @@
 //! `cargo xtask test`, `e2e` and `soak`: build the test programs, run a selection, report.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{env, panic, thread};
 
+use crate::architecture::Architecture;
+use crate::build::NodeBinaries;
 use crate::outcome::Outcome;
 use crate::programs::{self, Program};
 use crate::slow_motion::CLUSTER_CORES;
@@ -60,7 +61,10 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     let suite = suites::named(suite)?;
     debian::install(&[suite.packages])?;
     if suite.name == "packages" {
-        dist::build()?;
+        dist::build(Architecture::NATIVE)?;
+    }
+    if suite.name == "arm64" {
+        build::static_hive(Architecture::Arm64, "quick")?;
     }
     run_selections(suite.tests, filter)
 }
@@ -90,13 +94,16 @@ pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
 /// Installs the prerequisites, builds the `needed` test programs, passes them to `run` and prints the summary.
 fn with_programs(
     needed: &[&str],
-    run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &Path),
+    run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &NodeBinaries),
 ) -> Result {
     install()?;
     let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
     let mut products = None;
     parts.run("build", || {
-        let node = build::node_programs()?;
+        let node = match needed.contains(&suites::ARM64.program) {
+            true => build::node_binaries(&Architecture::ALL)?,
+            false => build::node_programs()?,
+        };
         products = Some((built(&node, needed)?, node));
         Ok(())
     });
@@ -120,11 +127,11 @@ fn install() -> Result {
 /// Builds the `needed` test programs, or all if there are none, and the CLI with the node binaries in `node`.
 ///
 /// This is one cargo invocation: for a subset of the packages, shared crates would get other features and be rebuilt.
-fn built(node: &Path, needed: &[&str]) -> Result<Vec<Program>> {
+fn built(node: &NodeBinaries, needed: &[&str]) -> Result<Vec<Program>> {
     let json = "--message-format=json-render-diagnostics";
     let mut build = cargo(&["test", "--workspace", "--locked", "--no-run", json]);
     build.args(targets(needed));
-    programs::built(build.env(build::NODE_PROGRAMS, node))
+    programs::built(build.envs(node.clone()))
 }
 
 /// cargo's options for these test programs. Selecting an integration test of the CLI also builds its binary.
@@ -151,10 +158,10 @@ fn join<T>(thread: thread::ScopedJoinHandle<T>) -> T {
     thread.join().unwrap_or_else(|e| panic::resume_unwind(e))
 }
 
-fn doctests(node: &Path) -> Result {
+fn doctests(node: &NodeBinaries) -> Result {
     let mut docs = cargo(&["test", "--workspace", "--locked", "--doc", "--quiet"]);
     // With other node binaries the builder would be rebuilt.
-    step::run(docs.env(build::NODE_PROGRAMS, node))
+    step::run(docs.envs(node.clone()))
 }
 
 fn find<'a>(programs: &'a [Program], name: &str) -> Result<&'a Program> {

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{
     ARG_ROOT_BLOCKS, ARG_ROOT_HASH, ARG_ROOT_SALT, INITRD_CMDLINE, INITRD_IMAGE, INITRD_MODULES,
     INITRD_SITE_ETC,
@@ -32,10 +33,9 @@ pub const INITRD: &str = "initrd";
 pub const STEP: &str = "image";
 /// Words of the kernel command line that are the same in every image.
 ///
-/// Both consoles get the kernel's words; the last one named is `/dev/console`. A panic restarts the
-/// machine, so that the boot loader's count can fall back to the other slot.
+/// A panic restarts the machine, so that the boot loader's count can fall back to the other slot.
 /// Consoles are slow, so informational messages go to the journal only.
-const CMDLINE: &str = "console=tty0 console=ttyS0,115200 panic=30 systemd.gpt_auto=no loglevel=6 systemd.show_status=error";
+const CMDLINE: &str = "panic=30 systemd.gpt_auto=no loglevel=6 systemd.show_status=error";
 /// Where modules lie in the initrd.
 pub(crate) const MODULES_FOLDER: &str = "/lib/modules";
 /// The file name of images, without its ending.
@@ -72,12 +72,25 @@ pub struct Parts<'a> {
 /// # Errors
 /// A module that is needed is not in the kernel's package.
 pub fn initrd(root: &Path, flavour: KernelFlavour, out: &Path) -> Result<()> {
+    initrd_for(root, flavour, Architecture::Amd64, out)
+}
+
+pub(super) fn initrd_for(
+    root: &Path,
+    flavour: KernelFlavour,
+    architecture: Architecture,
+    out: &Path,
+) -> Result<()> {
     let folder = root.join("modules");
     let tree = modules::ModuleTree::read(&folder)?;
     let wanted = modules::parse_list(&recipe::initrd_modules(flavour))?;
     let selection = modules::Selection::of(&tree, &wanted)?;
     let mut archive = cpio::Archive::with_devices()?;
-    archive.add_file("/init", 0o755, node_programs::get("hive-init")?.to_vec())?;
+    archive.add_file(
+        "/init",
+        0o755,
+        node_programs::get_for(architecture, "hive-init")?.to_vec(),
+    )?;
     archive.add_file(
         INITRD_MODULES,
         0o644,
@@ -156,15 +169,20 @@ pub(super) fn write_signed(
         root_hash: seal.root_hash.clone(),
         drbd: parts.drbd.to_owned(),
     };
+    let architecture = request.image.architecture();
+    // All consoles get kernel messages, and the last one is `/dev/console`.
     let cmdline = format!(
-        "{ARG_ROOT_HASH}={} {ARG_ROOT_BLOCKS}={} {ARG_ROOT_SALT}={} {CMDLINE}",
-        seal.root_hash, seal.data_blocks, seal.salt
+        "{ARG_ROOT_HASH}={} {ARG_ROOT_BLOCKS}={} {ARG_ROOT_SALT}={} console=tty0 {} {CMDLINE}",
+        seal.root_hash,
+        seal.data_blocks,
+        seal.salt,
+        architecture.serial_consoles()
     );
     let cmdline = crate::site_layer::options::command_line(&cmdline, &steps.layer);
     // On the same file system as the final names, so that a rename is all that is left to do.
     let work = Scratch::after_sweep(&request.out, ".baking-")?;
     let esp_file = scratch_file(work.path(), "esp")?;
-    let mut boot = boot_files(parts.boot)?;
+    let mut boot = boot_files(parts.boot, architecture)?;
     let mut uki = uki::assemble(&uki::Parts {
         stub: &boot.stub,
         os_release: &os_release(request, &image),
@@ -193,7 +211,7 @@ pub(super) fn write_signed(
         uki: &uki,
         image_version: &image.image_version,
     };
-    esp::write_with(&esp_file, &content, &additions)?;
+    esp::write_with(&esp_file, &content, &additions, architecture)?;
     let seed_file = scratch_file(work.path(), "seed")?;
     seed_volume::write(&seed_file, None)?;
     let root_path = parts.root.join("root.erofs");
@@ -206,7 +224,8 @@ pub(super) fn write_signed(
         root: &root_file,
         root_hash: &seal.root_hash,
     };
-    let layout = disk::assemble(&raw, &disk_parts).context("putting the disk image together")?;
+    let layout = disk::assemble_for(&raw, &disk_parts, architecture)
+        .context("putting the disk image together")?;
     progress.advance(STEP, 1, 2);
 
     let mut formats = request.formats.clone();
@@ -309,11 +328,12 @@ struct Boot {
 }
 
 /// systemd's UKI stub from the boot packages.
-pub(crate) fn stub(packages: &[PackageFile]) -> Result<Vec<u8>> {
-    Ok(boot_files(packages)?.stub)
+pub(crate) fn stub(packages: &[PackageFile], architecture: Architecture) -> Result<Vec<u8>> {
+    Ok(boot_files(packages, architecture)?.stub)
 }
 
-fn boot_files(packages: &[PackageFile]) -> Result<Boot> {
+fn boot_files(packages: &[PackageFile], architecture: Architecture) -> Result<Boot> {
+    let efi = architecture.efi();
     let mut loader = None;
     let mut stub = None;
     for package in packages {
@@ -326,8 +346,8 @@ fn boot_files(packages: &[PackageFile]) -> Result<Boot> {
             let mut entry = entry.with_context(|| format!("reading {}", package.name))?;
             let path = entry.path().context("reading a path")?.into_owned();
             let wanted = match path.file_name().and_then(|n| n.to_str()) {
-                Some("systemd-bootx64.efi") => &mut loader,
-                Some("linuxx64.efi.stub") => &mut stub,
+                Some(name) if name == format!("systemd-boot{efi}.efi") => &mut loader,
+                Some(name) if name == format!("linux{efi}.efi.stub") => &mut stub,
                 _ => continue,
             };
             let mut content = Vec::new();

@@ -67,13 +67,15 @@ pub fn bake_with(
     if is_signed {
         secure_boot::check_drbd(request.drbd.module == DrbdModule::Kernel)?;
     }
-    if let Err(missing) = crate::node_programs::check() {
+    if let Err(missing) = crate::node_programs::get_for(request.image.architecture(), "hive-init") {
         // A lock that must not change is only read, so its errors can be reported first.
         if request.locked {
             relock::lock_for(request, cache, progress)?;
         }
         return Err(missing);
     }
+    // A missing emulator is reported before anything is downloaded.
+    namespace::emulation::rule(request.image.architecture())?;
     let start = Instant::now();
     fs::create_dir_all(&request.out)
         .with_context(|| format!("making {}", request.out.display()))?;
@@ -209,7 +211,11 @@ impl Bake<'_> {
         let inputs = self.steps.tools.clone();
         let made = self.step(tools::STEP, &inputs, |bake, out| {
             tools::make(
-                &packages::files(bake.cache, &bake.lock, packages::TOOLS),
+                &packages::files(
+                    bake.cache,
+                    &bake.lock,
+                    &bake.request.shared(packages::TOOLS),
+                ),
                 out,
                 bake.progress,
             )
@@ -262,7 +268,12 @@ impl Bake<'_> {
     fn initrd(&mut self, root: &Path) -> Result<PathBuf> {
         let inputs = self.steps.initrd.clone();
         self.step(image::INITRD, &inputs, |bake, out| {
-            image::initrd(root, bake.request.image.kernel, out)
+            image::initrd_for(
+                root,
+                bake.request.image.kernel,
+                bake.request.image.architecture(),
+                out,
+            )
         })
     }
 

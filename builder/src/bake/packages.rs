@@ -1,6 +1,7 @@
 //! The packages of a stage in the lock and in the cache.
 
 use anyhow::Result;
+use hive_inventory::architecture::Architecture;
 
 use super::BakeRequest;
 use crate::cache::Cache;
@@ -14,6 +15,38 @@ pub const TOOLS: &str = "tools";
 pub const INSTALLER: &str = "installer";
 /// The set of the tools for Secure Boot, shared by all stages.
 pub const SIGNING: &str = "signing";
+
+/// The name of [`TOOLS`], [`INSTALLER`] or [`SIGNING`] for stages of an architecture.
+///
+/// The tools have the stage's architecture, so neither the lock nor the image depends on the build machine's.
+pub(crate) fn shared(set: &str, architecture: Architecture) -> String {
+    match architecture {
+        Architecture::Amd64 => set.into(),
+        other => format!("{set}-{other}"),
+    }
+}
+
+/// Whether the stages of an architecture share this set.
+pub fn is_shared(set: &str, architecture: Architecture) -> bool {
+    [TOOLS, INSTALLER, SIGNING]
+        .iter()
+        .any(|name| shared(name, architecture) == set)
+}
+
+impl BakeRequest {
+    /// [`shared`] for this stage.
+    pub(crate) fn shared(&self, set: &str) -> String {
+        shared(set, self.image.architecture())
+    }
+}
+
+/// The architecture for which a stage was locked.
+pub(crate) fn architecture(lock: &Lock, stage: &str) -> Architecture {
+    Architecture::of_packages(
+        lock.request(&set(stage, "host"))
+            .map_or(&[], |set| &set.request),
+    )
+}
 
 /// Name of a stage's package set: `host`, `kernel`, `boot` or `modules`.
 pub fn set(stage: &str, part: &str) -> String {
@@ -30,7 +63,7 @@ pub fn archives(request: &BakeRequest) -> Result<Vec<Archive>> {
 
 /// Every package of a stage's image, its tools included.
 pub fn of<'a>(lock: &'a Lock, request: &BakeRequest) -> Vec<&'a LockedPackage> {
-    let mut sets = vec![TOOLS.to_owned()];
+    let mut sets = vec![request.shared(TOOLS)];
     sets.extend(
         ["host", "kernel", "boot", "modules"]
             .iter()

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::image::BakedImage;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,19 @@ impl Record {
             file.path = out.join(file.path.file_name()?);
         }
         Some(record)
+    }
+
+    /// Checks that the image was baked for the stage's present architecture.
+    ///
+    /// # Errors
+    /// It was baked for the other one.
+    pub fn check_architecture(&self, expected: Architecture) -> Result<()> {
+        let (found, stage) = (self.image.architecture(), &self.image.stage);
+        anyhow::ensure!(
+            found == expected,
+            "the baked image is for {found}, but `image.architecture` is {expected}; run `hive -s {stage} bake`"
+        );
+        Ok(())
     }
 
     /// Writes the record by one rename, the last act of a bake.

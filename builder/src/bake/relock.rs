@@ -161,7 +161,12 @@ fn resolve(
             _ => relock.bring_up(wanted)?,
         }
     }
-    if media || relock.before.request(super::packages::INSTALLER).is_some() {
+    if media
+        || relock
+            .before
+            .request(&request.shared(super::packages::INSTALLER))
+            .is_some()
+    {
         relock.bring_up(wanted::installer(request))?;
     } else if request.image.kernel == hive_inventory::image::KernelFlavour::Generic
         && let Err(error) = relock.bring_up(wanted::installer(request))
@@ -169,7 +174,11 @@ fn resolve(
         // Physical machines are likely to need install media, but their image does not.
         progress.warn(&format!("cannot lock the tools for install media: {error}"));
     }
-    if relock.before.request(super::packages::SIGNING).is_some() {
+    if relock
+        .before
+        .request(&request.shared(super::packages::SIGNING))
+        .is_some()
+    {
         relock.bring_up(wanted::signing(request))?;
     }
     if let Some(modules) = wanted::modules(request, &relock.lock)? {
@@ -343,14 +352,18 @@ impl<'a> Relock<'a> {
             debian.suites.push(backports_suite(image));
         }
         let snapshots = crate::lock::archive::snapshots(image);
-        let key = format!("{archives:?} {snapshots:?} {debs:?}");
+        let key = format!(
+            "{archives:?} {snapshots:?} {debs:?} {}",
+            image.architecture()
+        );
         let at = match self.resolvers.iter().position(|(k, _)| *k == key) {
             Some(at) => at,
             None => {
                 if self.resolvers.is_empty() && archives.iter().all(|a| a.name != SECURITY) {
                     self.progress.warn(NO_UPDATES);
                 }
-                let resolver = Resolver::update_with_snapshots(
+                let resolver = Resolver::update_for(
+                    image.architecture(),
                     self.cache,
                     &archives,
                     &snapshots,

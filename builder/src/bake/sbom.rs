@@ -4,6 +4,7 @@
 use std::fs;
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 use serde::Serialize;
 
 use super::packages::shipped;
@@ -95,7 +96,7 @@ pub(super) fn write(request: &BakeRequest, lock: &Lock, record: &Record) -> Resu
         shipped(lock, &request.stage)
             .into_iter()
             .map(|package| Component {
-                purl: Some(purl(package, release)),
+                purl: Some(purl(package, release, request.image.architecture())),
                 ..Component::new(
                     Kind::Library,
                     &package.name,
@@ -136,7 +137,7 @@ pub(super) fn write(request: &BakeRequest, lock: &Lock, record: &Record) -> Resu
 }
 
 /// The package URL. `upstream` names the source package, by which Debian tracks vulnerabilities.
-fn purl(package: &LockedPackage, release: &str) -> String {
+fn purl(package: &LockedPackage, release: &str, architecture: Architecture) -> String {
     let vendor = if package.archive == SECURITY {
         "debian"
     } else {
@@ -145,7 +146,7 @@ fn purl(package: &LockedPackage, release: &str) -> String {
     let architecture = if package.path.ends_with("_all.deb") {
         "all"
     } else {
-        "amd64"
+        architecture.name()
     };
     let upstream = source_name(package).filter(|source| *source != package.name);
     let upstream = upstream
@@ -182,7 +183,7 @@ mod tests {
             ..find("libstdc++6").unwrap().clone()
         };
         assert_eq!(
-            purl(&package, "13"),
+            purl(&package, "13", Architecture::Amd64),
             "pkg:deb/debian/libstdc%2B%2B6@1:2%2Bb1?arch=amd64&distro=debian-13&upstream=gcc-14"
         );
     }

@@ -55,7 +55,7 @@ impl Steps {
         files: &[site_layer::LayerFile],
         lock: &Lock,
     ) -> Result<Self> {
-        let tools = tool_inputs(lock, TOOLS);
+        let tools = tool_inputs(lock, &request.shared(TOOLS));
         let modules = wanted::builds_modules(request, &LocalDebs::of(request)?).then(|| {
             package_inputs(
                 Inputs::default().text("hive itself", CODE),
@@ -74,7 +74,8 @@ impl Steps {
                 sha256_hex(recipe::initrd_modules(request.image.kernel).as_bytes()),
             );
         for name in node_programs::IN_ROOT {
-            let program = node_programs::get(name).unwrap_or_default();
+            let program =
+                node_programs::get_for(request.image.architecture(), name).unwrap_or_default();
             root = root.bytes(&format!("program {name}"), program);
         }
         if let Some(modules) = &modules {
@@ -91,7 +92,8 @@ impl Steps {
             .text("root", root.key())
             .bytes(
                 "program hive-init",
-                node_programs::get("hive-init").unwrap_or_default(),
+                node_programs::get_for(request.image.architecture(), "hive-init")
+                    .unwrap_or_default(),
             )
             .bytes(
                 "modules",
@@ -110,7 +112,7 @@ impl Steps {
         image = package_inputs(image, lock, &set(&request.stage, "boot"));
         if secure_boot::mode(files)? != SecureBoot::Off {
             layer.extend(secure_boot::certificate_file(request)?);
-            image = package_inputs(image, lock, SIGNING);
+            image = package_inputs(image, lock, &request.shared(SIGNING));
         }
         for file in &layer {
             let link = file.symlink.clone().unwrap_or_default();

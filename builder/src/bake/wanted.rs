@@ -104,7 +104,7 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
     let mut kernel = of_stage(
         request,
         "kernel",
-        recipe::kernel_packages(image.kernel),
+        recipe::kernel_packages_for(image.kernel, image.architecture()),
         &local.modules,
     )?;
     // The image itself and modules built for it; what they depend on would make an initramfs.
@@ -146,7 +146,7 @@ pub(super) fn signing(request: &BakeRequest) -> Wanted {
 fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
     Wanted {
         set: LockedSet {
-            name: name.into(),
+            name: super::packages::shared(name, image.architecture()),
             suite: tools::SUITE.into(),
             request: names.clone(),
         },
@@ -160,6 +160,7 @@ fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
             mirror: image.mirror.clone(),
             security_mirror: image.security_mirror.clone(),
             keyring: image.keyring.clone(),
+            packages: Vec::from_iter(image.architecture().marker()),
             ..ImageSettings::default()
         },
         debs: Vec::new(),
@@ -233,11 +234,23 @@ fn of_stage(
     debs: &[String],
 ) -> Result<Wanted> {
     let mut recorded = names.clone();
+    recorded.extend(request.image.architecture().marker());
     let mut asked = names;
     for deb in debs {
         // A local package counts by its content: another file under the same name is another request.
         recorded.push(format!("{deb} sha256:{}", deb_hash(&request.site, deb)?));
-        asked.push(package_name(&request.site, deb)?);
+        let control = local_debs::open(&request.site, deb)?.control;
+        let expected = request.image.architecture().name();
+        if let Some(found) = control
+            .field("Architecture")
+            .filter(|found| !["all", expected].contains(found))
+        {
+            bail!(
+                "the package file `{deb}` is for {found}, but stage {} is {expected}; list a build for {expected} in that stage",
+                request.stage
+            );
+        }
+        asked.push(control.package().to_owned());
     }
     Ok(Wanted {
         set: LockedSet {

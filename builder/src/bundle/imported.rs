@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 
 use super::{INDEX, Index};
 use crate::oci::Image;
@@ -33,6 +34,19 @@ impl Imported {
         Ok(Self { dir, index })
     }
 
+    /// Checks that any imported images are for hosts of this architecture.
+    ///
+    /// # Errors
+    /// They are for the other one.
+    pub fn check_architecture(&self, expected: Architecture) -> Result<()> {
+        if self.index.images.is_empty() {
+            return Ok(());
+        }
+        self.index
+            .check_architecture(expected)
+            .context("the hosts cannot run the imported images; `hive bundle forget` deletes them")
+    }
+
     /// The images' references, as in the inventory.
     pub fn references(&self) -> impl Iterator<Item = &String> {
         self.index.images.keys()
@@ -45,7 +59,7 @@ impl Imported {
     pub fn image(&self, reference: &str) -> Result<Image> {
         let opening = || format!("opening image {reference}; import the bundle again");
         let manifest = self.index.images.get(reference).with_context(opening)?;
-        Image::from_layout(&self.dir, manifest).with_context(opening)
+        Image::from_layout_for(self.index.architecture(), &self.dir, manifest).with_context(opening)
     }
 
     /// Deletes the imported images. Returns whether a bundle had been imported.

@@ -18,6 +18,7 @@ mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hive_inventory::architecture::Architecture;
 use serde::{Deserialize, Serialize};
 
 use crate::lock::Lock;
@@ -51,6 +52,23 @@ pub struct Index {
 }
 
 impl Index {
+    fn architecture(&self) -> Architecture {
+        crate::bake::packages::architecture(&self.lock, &self.stage)
+    }
+
+    /// Checks that the bundle is for hosts of this architecture.
+    ///
+    /// # Errors
+    /// It is for the other one.
+    pub fn check_architecture(&self, expected: Architecture) -> anyhow::Result<()> {
+        let found = self.architecture();
+        anyhow::ensure!(
+            found == expected,
+            "the bundle is for {found}, but `image.architecture` is {expected}; create it again with this inventory"
+        );
+        Ok(())
+    }
+
     /// Total size of the blobs in bytes.
     pub fn size(&self) -> u64 {
         self.blobs

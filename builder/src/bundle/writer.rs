@@ -27,8 +27,10 @@ impl Writer {
     /// # Errors
     /// The lock contains a malformed digest.
     pub fn new(site: &str, stage: &str, mut lock: Lock, cache: &Cache) -> Result<Self> {
-        // Sets without a stage prefix, such as the tools, serve all stages.
-        lock.retain_sets(|set| !set.contains('.') || set.starts_with(&packages::set(stage, "")));
+        let architecture = packages::architecture(&lock, stage);
+        lock.retain_sets(|set| {
+            packages::is_shared(set, architecture) || set.starts_with(&packages::set(stage, ""))
+        });
         lock.archives.sort();
         lock.sets.sort();
         lock.packages.sort();

@@ -13,9 +13,10 @@ use gpt::disk::LogicalBlockSize;
 use gpt::mbr::ProtectiveMBR;
 use gpt::partition::Partition;
 use gpt::partition_types::{OperatingSystem, Type};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{
     ALIGNMENT, ATTR_NO_AUTO, ATTR_READ_ONLY, NAME_ESP, NAME_ROOT_A, NAME_SEED, SECTOR, SEED_SIZE,
-    TYPE_ESP, TYPE_ROOT, TYPE_SEED, root_partition_uuid,
+    TYPE_ESP, TYPE_SEED, root_partition_uuid,
 };
 use uuid::Uuid;
 
@@ -141,6 +142,14 @@ impl Span {
 
 /// Writes the image into `out`, which loses what it held.
 pub fn assemble(out: &File, parts: &Parts<'_>) -> Result<Layout, DiskError> {
+    assemble_for(out, parts, Architecture::Amd64)
+}
+
+pub(crate) fn assemble_for(
+    out: &File,
+    parts: &Parts<'_>,
+    architecture: Architecture,
+) -> Result<Layout, DiskError> {
     let root_guid = root_partition_uuid(parts.root_hash)
         .and_then(|text| Uuid::parse_str(&text).ok())
         .ok_or_else(|| DiskError::RootHash(parts.root_hash.to_owned()))?;
@@ -157,7 +166,7 @@ pub fn assemble(out: &File, parts: &Parts<'_>) -> Result<Layout, DiskError> {
     out.set_len(0)
         .and_then(|()| out.set_len(layout.size))
         .map_err(DiskError::Prepare)?;
-    write_table(out, &layout, parts.root_hash, root_guid)?;
+    write_table(out, &layout, parts.root_hash, root_guid, architecture)?;
     let copied = |part| move |source| DiskError::Copy { part, source };
     copy_sparse(parts.esp, out, layout.esp.offset).map_err(copied("boot volume"))?;
     copy_sparse(parts.seed, out, layout.seed.offset).map_err(copied("seed volume"))?;
@@ -165,7 +174,13 @@ pub fn assemble(out: &File, parts: &Parts<'_>) -> Result<Layout, DiskError> {
     Ok(layout)
 }
 
-fn write_table(out: &File, layout: &Layout, hash: &str, root: Uuid) -> Result<(), DiskError> {
+fn write_table(
+    out: &File,
+    layout: &Layout,
+    hash: &str,
+    root: Uuid,
+    architecture: Architecture,
+) -> Result<(), DiskError> {
     let hash = hash.to_ascii_lowercase();
     let derived = |purpose| guid::derived(purpose, hash.as_bytes());
     let mut partitions = BTreeMap::new();
@@ -175,7 +190,7 @@ fn write_table(out: &File, layout: &Layout, hash: &str, root: Uuid) -> Result<()
         // Nothing but the initrd mounts a root slot, and never without its tree.
         (
             NAME_ROOT_A,
-            TYPE_ROOT,
+            architecture.root_partition_type(),
             root,
             layout.root,
             ATTR_READ_ONLY | ATTR_NO_AUTO,

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io;
 
 use hive_fat::{FatError, Volume};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{MIB, uki_name};
 
 use super::guid;
@@ -19,8 +20,8 @@ const LEAST: u64 = 64 * MIB;
 const LABEL: &str = "ESP";
 /// How often an image is tried before systemd-boot takes the one before it.
 pub const TRIES: u32 = 3;
-/// Path of systemd-boot, where firmware looks on a disk that it does not know.
-pub const BOOT_LOADER: &str = "EFI/BOOT/BOOTX64.EFI";
+/// Path of systemd-boot on amd64, where firmware looks on a disk that it does not know.
+pub const BOOT_LOADER: &str = Architecture::Amd64.boot_loader();
 /// Folder of the unified kernel images.
 pub const IMAGES: &str = "EFI/Linux";
 /// What systemd-boot is told. Without an editor nobody at the screen changes a command line.
@@ -29,7 +30,7 @@ const LOADER_CONF: &str = "timeout 3\neditor no\ndefault hive_*\n";
 /// What lies on the volume.
 #[derive(Debug, Clone, Copy)]
 pub struct Content<'a> {
-    /// systemd's `systemd-bootx64.efi`.
+    /// systemd-boot.
     pub boot_loader: &'a [u8],
     /// The unified kernel image, see [`super::uki`].
     pub uki: &'a [u8],
@@ -69,7 +70,7 @@ pub fn file_name(image_version: &str) -> String {
 
 /// Writes the volume into `out`, which loses what it held, and returns its size in bytes.
 pub fn write(out: &File, content: &Content<'_>) -> Result<u64, EspError> {
-    write_with(out, content, &Additions::default())
+    write_with(out, content, &Additions::default(), Architecture::Amd64)
 }
 
 /// What Secure Boot adds to the volume.
@@ -86,6 +87,7 @@ pub(crate) fn write_with(
     out: &File,
     content: &Content<'_>,
     additions: &Additions,
+    architecture: Architecture,
 ) -> Result<u64, EspError> {
     let version = content.image_version;
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"._~^-+".contains(&b);
@@ -104,7 +106,7 @@ pub(crate) fn write_with(
         LABEL,
     )?;
     let mut volume = Volume::open(device)?;
-    volume.add_file(BOOT_LOADER, content.boot_loader)?;
+    volume.add_file(architecture.boot_loader(), content.boot_loader)?;
     volume.add_file(
         "loader/loader.conf",
         [LOADER_CONF, additions.loader_conf].concat().as_bytes(),

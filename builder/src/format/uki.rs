@@ -7,6 +7,8 @@
 
 use std::ops::Range;
 
+use hive_inventory::architecture::Architecture;
+
 /// File offset of the field that holds the offset of the PE signature.
 const PE_POINTER: usize = 0x3C;
 /// Bytes of the COFF header behind the signature.
@@ -33,7 +35,7 @@ const PAGE: u64 = 4096;
 /// What goes into the image.
 #[derive(Debug, Clone, Copy)]
 pub struct Parts<'a> {
-    /// systemd's `linuxx64.efi.stub`.
+    /// systemd's EFI stub.
     pub stub: &'a [u8],
     /// Text of `os-release`; systemd-boot shows and sorts by it.
     pub os_release: &'a str,
@@ -50,8 +52,8 @@ pub struct Parts<'a> {
 /// Why an image could not be made.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum UkiError {
-    /// Not an EFI program for x86-64.
-    #[error("the {what} is not an EFI program for x86-64: {reason}")]
+    /// Not an EFI program for a supported architecture.
+    #[error("the {what} is not an EFI program for x86-64 or arm64: {reason}")]
     NotEfi {
         /// Which part.
         what: &'static str,
@@ -69,9 +71,7 @@ pub enum UkiError {
         needed: usize,
     },
     /// The stub is not a bare stub.
-    #[error(
-        "the EFI stub already has a section {name}; it must be systemd's linuxx64.efi.stub as packaged"
-    )]
+    #[error("the EFI stub already has a section {name}; it must be systemd's stub as packaged")]
     Taken {
         /// The section.
         name: String,
@@ -104,7 +104,8 @@ pub fn assemble(parts: &Parts<'_>) -> Result<Vec<u8>, UkiError> {
             return Err(UkiError::Text { what });
         }
     }
-    let kernel_memory = u64::from(Header::read("kernel", parts.linux)?.image_size(parts.linux)?);
+    let kernel = Header::read("kernel", parts.linux)?;
+    let kernel_memory = u64::from(kernel.image_size(parts.linux)?);
     let mut initrd = Vec::with_capacity(parts.initrd.iter().map(|a| a.len() + 3).sum());
     for archive in parts.initrd {
         initrd.extend_from_slice(archive);
@@ -119,6 +120,12 @@ pub fn assemble(parts: &Parts<'_>) -> Result<Vec<u8>, UkiError> {
     ];
 
     let header = Header::read("EFI stub", parts.stub)?;
+    if get16(parts.stub, header.coff) != get16(parts.linux, kernel.coff) {
+        return Err(UkiError::NotEfi {
+            what: "EFI stub",
+            reason: "it is for another processor than the kernel",
+        });
+    }
     header.check_room(parts.stub, sections.len())?;
     let total: usize = sections
         .iter()
@@ -181,7 +188,10 @@ impl Header {
         let optional = coff + COFF;
         let machine = get16(file, coff).ok_or(bad("it ends in its header"))?;
         let length = get16(file, coff + 16).ok_or(bad("it ends in its header"))?;
-        if machine != 0x8664 {
+        if !Architecture::ALL
+            .map(Architecture::pe_machine)
+            .contains(&machine)
+        {
             return Err(bad("it is for another processor"));
         }
         let table = optional + usize::from(length);

@@ -6,19 +6,20 @@ use std::fs::File;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 use hive_system::{Failure, Program};
 use rustix::fs::{FlockOperation, flock};
 
 use super::archive::Archive;
 
 /// `apt-get VERB` in a root (apt.conf(5)).
-pub(super) fn get(root: &Path, verb: &str) -> Program {
-    in_root("apt-get", root, verb)
+pub(super) fn get(root: &Path, architecture: Architecture, verb: &str) -> Program {
+    in_root("apt-get", root, architecture, verb)
 }
 
 /// `apt-cache VERB` in a root.
-pub(super) fn cache(root: &Path, verb: &str) -> Program {
-    in_root("apt-cache", root, verb)
+pub(super) fn cache(root: &Path, architecture: Architecture, verb: &str) -> Program {
+    in_root("apt-cache", root, architecture, verb)
 }
 
 /// One of apt's programs. apt reads only the lowercase proxy variables, but hive's own downloads read all.
@@ -69,7 +70,7 @@ pub(super) fn without_logins(text: &str) -> String {
     result
 }
 
-fn in_root(name: &str, root: &Path, verb: &str) -> Program {
+fn in_root(name: &str, root: &Path, architecture: Architecture, verb: &str) -> Program {
     let root = root.display();
     let mut program = program(name);
     for option in [
@@ -97,8 +98,8 @@ fn in_root(name: &str, root: &Path, verb: &str) -> Program {
         "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".into(),
         "Acquire::IndexTargets::deb::Contents-deb::DefaultEnabled=false".into(),
         "Acquire::Retries=3".into(),
-        "APT::Architecture=amd64".into(),
-        "APT::Architectures::=amd64".into(),
+        format!("APT::Architecture={architecture}"),
+        format!("APT::Architectures::={architecture}"),
         "APT::Install-Recommends=false".into(),
         "APT::Install-Suggests=false".into(),
         "APT::Get::AllowUnauthenticated=false".into(),

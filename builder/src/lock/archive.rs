@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::image::ImageSettings;
 use hive_inventory::mirror::Mirror;
 use hive_system::{Failure, Program};
@@ -42,18 +43,18 @@ pub struct Archive {
 impl Archive {
     /// The archive's lines for apt's `sources.list` (sources.list(5)).
     pub fn sources(&self) -> String {
-        self.sources_with("")
+        self.sources_with(Architecture::Amd64, "")
     }
 
     /// Like [`Self::sources`], with more options, each preceded by a space.
-    pub(super) fn sources_with(&self, options: &str) -> String {
+    pub(super) fn sources_with(&self, architecture: Architecture, options: &str) -> String {
         let trust = match &self.keyring {
             Some(keyring) => format!("signed-by={}", escape(keyring)),
             None => "trusted=yes".to_owned(),
         };
         let line = |suite: &String| {
             format!(
-                "deb [arch=amd64 {trust}{options}] {} {suite} {}\n",
+                "deb [arch={architecture} {trust}{options}] {} {suite} {}\n",
                 self.url,
                 self.components.join(" ")
             )

@@ -236,7 +236,7 @@ fn hooks_of_the_build_machine_do_not_run() {
     }
     for (config, runs) in [(apt::CLEARED, false), ("", true)] {
         fs::write(root.join(apt::CONFIG), config).unwrap();
-        apt::get(root, "update")
+        apt::get(root, Default::default(), "update")
             .env("APT_CONFIG", root.join("machine.conf"))
             .output()
             .unwrap();

@@ -8,6 +8,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use hive_inventory::architecture::Architecture;
 use hive_system::Program;
 
 use super::archive::{Archive, SECURITY};
@@ -22,6 +23,7 @@ const LOCAL_LABEL: &str = "package files of the site";
 #[derive(Debug)]
 pub struct Resolver {
     root: PathBuf,
+    architecture: Architecture,
     archives: Vec<Archive>,
     locals: BTreeMap<String, String>,
     /// Names of the packages in them.
@@ -96,9 +98,20 @@ impl Resolver {
         site: &Path,
         debs: &[String],
     ) -> Result<Self> {
+        Self::update_for(Architecture::Amd64, cache, archives, snapshots, site, debs)
+    }
+
+    pub(crate) fn update_for(
+        architecture: Architecture,
+        cache: &Cache,
+        archives: &[Archive],
+        snapshots: &[&str],
+        site: &Path,
+        debs: &[String],
+    ) -> Result<Self> {
         let lines = |archive: &Archive| match snapshots.contains(&archive.name.as_str()) {
-            true => archive.sources_with(" check-valid-until=no"),
-            false => archive.sources(),
+            true => archive.sources_with(architecture, " check-valid-until=no"),
+            false => archive.sources_with(architecture, ""),
         };
         let sources: String = archives.iter().map(lines).collect();
         let mut inputs = Inputs::default().text("sources", &sources);
@@ -125,6 +138,7 @@ impl Resolver {
         write(apt::CONFIG, apt::CLEARED)?;
         let mut resolver = Self {
             root: root.clone(),
+            architecture,
             archives: archives.to_vec(),
             locals: BTreeMap::new(),
             local_names: Vec::new(),
@@ -141,7 +155,7 @@ impl Resolver {
         // apt validates its binary cache by the size and time of each index, which only a local
         // archive can leave unchanged. Otherwise the update need not discard it.
         let has_local = !debs.is_empty() || archives.iter().any(|a| a.url.starts_with("file:"));
-        apt::get(&root, "update")
+        apt::get(&root, architecture, "update")
             .args(["-o", &format!("pkgCacheFile::Generate={has_local}")])
             .output()
             .map_err(|e| apt::update_error(e, archives))?;
@@ -213,7 +227,7 @@ impl Resolver {
         let preferences = self.root.join("preferences");
         fs::write(&preferences, pins)
             .with_context(|| format!("writing {}", preferences.display()))?;
-        let mut install = apt::get(&self.root, "install")
+        let mut install = apt::get(&self.root, self.architecture, "install")
             .args(["-y", "--print-uris", "--no-remove"])
             .args(&request.names);
         if request.essential {
@@ -248,7 +262,7 @@ impl Resolver {
             return Ok(Vec::new());
         };
         let _guard = apt::turn(&self.root)?;
-        let listing = apt::cache(&self.root, "madison")
+        let listing = apt::cache(&self.root, self.architecture, "madison")
             .args(changes.iter().map(|change| &change.name))
             .text()?;
         let mut names = Vec::new();
@@ -481,6 +495,7 @@ mod tests {
         };
         Resolver {
             root: PathBuf::from("/nowhere"),
+            architecture: Architecture::Amd64,
             archives: vec![
                 archive("debian", "http://m.test/debian/"),
                 archive("security", "http://m.test/debian-security/"),

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use hive_fat::Volume;
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{MIB, NAME_SEED};
 use hive_inventory::install::{HostInstall, MEDIA_ESP, MEDIA_SEEDS, MediaFile};
 use serde::{Deserialize, Serialize};
@@ -23,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::bake::{BakeReport, BakeRequest, Format, packages, relock, steps};
 use crate::cache::{Cache, Inputs, Scratch, sha256_file};
 use crate::chroot::ToolTask;
-use crate::format::{esp, guid, iso, seed_volume};
+use crate::format::{guid, iso, seed_volume};
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
 use crate::secure_boot::{CERTIFICATE_FILE, Signer};
@@ -51,6 +52,15 @@ impl MediaFormat {
             Self::Iso => "iso",
             Self::Pxe => "pxe",
         }
+    }
+
+    /// Checks that hosts of this architecture can be installed from it.
+    pub fn check(self, architecture: Architecture) -> Result<()> {
+        ensure!(
+            self != Self::Pxe || architecture == Architecture::Amd64,
+            "network boot is not supported on {architecture}; use `--format iso`"
+        );
+        Ok(())
     }
 
     /// The file or directory in the images directory.
@@ -106,7 +116,7 @@ pub fn is_current(request: &MediaRequest<'_>) -> Result<bool> {
     let key = key(
         request,
         &baked.image.image_version,
-        &steps::tool_inputs(&lock, packages::INSTALLER),
+        &steps::tool_inputs(&lock, &request.bake.shared(packages::INSTALLER)),
         &payload::list(&request.payload)?,
     )?;
     Ok(record::current(&request.bake.out, request.format, &key).is_some())
@@ -122,12 +132,14 @@ pub fn bake(
 ) -> Result<Media> {
     let start = std::time::Instant::now();
     let (bake, format) = (request.bake, request.format);
+    let architecture = bake.image.architecture();
+    format.check(architecture)?;
     let payload = payload::list(&request.payload)?;
     let lock = relock::lock_for_media(bake, cache, progress)?;
     let boot = packages::set(&bake.stage, "boot");
-    let needed = [lock.set(packages::INSTALLER), lock.set(&boot)].concat();
+    let needed = [lock.set(&bake.shared(packages::INSTALLER)), lock.set(&boot)].concat();
     cache.uses(needed.iter().map(|package| package.sha256.as_str()));
-    let tool_inputs = steps::tool_inputs(&lock, packages::INSTALLER);
+    let tool_inputs = steps::tool_inputs(&lock, &bake.shared(packages::INSTALLER));
     let key = key(request, &report.image_version, &tool_inputs, &payload)?;
     if let Some(media) = record::current(&bake.out, format, &key) {
         return Ok(media);
@@ -153,7 +165,7 @@ pub fn bake(
         .context("the bake has no raw image")?;
     let parts = content::Parts {
         raw: &raw.path,
-        stub: &crate::bake::image::stub(&packages::files(cache, &lock, &boot))?,
+        stub: &crate::bake::image::stub(&packages::files(cache, &lock, &boot), architecture)?,
         busybox: fs::read(tools.join("usr/bin/busybox")).context("reading busybox")?,
         drivers: fs::read(bake.out.join(drivers::FILE)).context(
             "reading the installer's drivers; remove the images directory and bake again",
@@ -173,8 +185,14 @@ pub fn bake(
     copy_payload(&tree, &payload).context("copying the payload")?;
     match format {
         MediaFormat::Iso => {
-            let task = iso_task(work, tools, &installer, certificate.as_deref())
-                .context("preparing the ISO")?;
+            let task = iso_task(
+                work,
+                tools,
+                &installer,
+                certificate.as_deref(),
+                architecture,
+            )
+            .context("preparing the ISO")?;
             namespace::run(program, &Task::Tool(task), progress)
                 .context("writing the ISO (xorriso)")?;
             let file = File::options()
@@ -222,10 +240,11 @@ fn iso_task(
     tools: PathBuf,
     installer: &[u8],
     certificate: Option<&[u8]>,
+    architecture: Architecture,
 ) -> Result<ToolTask> {
     let size = (installer.len() as u64 + 2 * MIB).next_multiple_of(MIB);
     let mut volume = Volume::open(fat(&work.join("esp"), size, "HIVE-BOOT")?)?;
-    volume.add_file(esp::BOOT_LOADER, installer)?;
+    volume.add_file(architecture.boot_loader(), installer)?;
     if let Some(certificate) = certificate {
         volume.add_file(CERTIFICATE_FILE, certificate)?;
     }

@@ -43,6 +43,20 @@ pub(super) fn map(pid: u32) -> Result<()> {
     Ok(())
 }
 
+/// Maps all of this process's IDs to themselves, which only root may do.
+pub(super) fn map_unchanged(pid: u32) -> Result<()> {
+    for file in ["uid_map", "gid_map"] {
+        let own = fs::read_to_string(format!("/proc/self/{file}"))?;
+        let numbers = Vec::from_iter(own.split_whitespace());
+        let ranges = numbers
+            .chunks_exact(3)
+            .map(|range| format!("{0} {0} {1}\n", range[0], range[2]));
+        fs::write(format!("/proc/{pid}/{file}"), String::from_iter(ranges))
+            .context("mapping user IDs for the build sandbox")?;
+    }
+    Ok(())
+}
+
 /// First of at least [`IDS`]−1 subordinate ids of a user in the text of subuid(5).
 fn subordinate_start(text: &str, name: &str, uid: u32) -> Option<u32> {
     text.lines().find_map(|line| {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hive_inventory::architecture::Architecture;
 use serde_json::json;
 
 use super::{Blob, Digest};
@@ -29,7 +30,7 @@ pub struct RunConfig {
 
 impl RunConfig {
     /// Renders the document for layers with these uncompressed digests.
-    pub(super) fn render(&self, diff_ids: &[Digest]) -> Blob {
+    pub(super) fn render(&self, diff_ids: &[Digest], architecture: Architecture) -> Blob {
         let mut env = self.env.clone();
         env.entry("PATH".into()).or_insert_with(|| PATH.into());
         let env: Vec<_> = env
@@ -40,7 +41,7 @@ impl RunConfig {
         let shell = self.entrypoint.is_none().then(|| vec!["bash".to_owned()]);
         // Sorted keys keep the image ID independent of serde_json's `preserve_order` feature.
         let document = json!({
-            "architecture": "amd64",
+            "architecture": architecture.name(),
             "config": {
                 "Cmd": self.command.clone().or(shell),
                 "Entrypoint": self.entrypoint,

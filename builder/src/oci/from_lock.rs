@@ -88,7 +88,10 @@ pub fn build(
         layers.push(((Format::Gzip, layer), diff_id));
     }
     let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
-    Image::assemble(spec.config.render(&diff_ids), layers)
+    Image::assemble(
+        spec.config.render(&diff_ids, request.image.architecture()),
+        layers,
+    )
 }
 
 /// A layer of installed packages in the cache. Images with the same packages share it.
@@ -195,7 +198,7 @@ pub fn package_layer(
             place: Place::choose()?,
             out: out.to_owned(),
         };
-        namespace::run_job(program, &task, progress)?;
+        namespace::run_job(program, &task, request.image.architecture(), progress)?;
         progress.end(&step);
         Ok(())
     });

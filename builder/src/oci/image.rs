@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+use hive_inventory::architecture::Architecture;
 use serde::{Deserialize, Serialize};
 
 use super::layer::Format;
@@ -56,14 +57,14 @@ impl Descriptor {
 
     /// How well an index entry suits the hosts; lower is better. As in containerd, the baseline comes before
     /// an entry without a platform. Variants that need a newer CPU are the last resort.
-    pub(super) fn rank(&self) -> Option<u8> {
+    pub(super) fn rank(&self, architecture: Architecture) -> Option<u8> {
         let Some(platform) = &self.platform else {
             return Some(1);
         };
         platform
-            .is_supported()
+            .is(architecture)
             .then_some(match platform.variant.as_deref() {
-                None | Some("" | "v1") => 0,
+                None | Some("" | "v1" | "v8") => 0,
                 Some("v2") => 2,
                 Some("v3") => 3,
                 Some(_) => 4,
@@ -80,9 +81,9 @@ struct Platform {
 }
 
 impl Platform {
-    fn is_supported(&self) -> bool {
+    fn is(&self, architecture: Architecture) -> bool {
         self.os.eq_ignore_ascii_case("linux")
-            && ["amd64", "x86_64", "x86-64"].contains(&self.architecture.to_lowercase().as_str())
+            && Architecture::parse(&self.architecture) == Some(architecture)
     }
 }
 
@@ -90,11 +91,11 @@ impl Platform {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unusable {
     #[error(
-        "the image is for {0}, but hosts run linux/amd64; build or pull it with `--platform linux/amd64`"
+        "the image is for {0}, but hosts run linux/{1}; build or pull it with `--platform linux/{1}`"
     )]
-    Platform(String),
-    #[error("the manifest lists no image for linux/amd64")]
-    NoPlatform,
+    Platform(String, Architecture),
+    #[error("the manifest lists no image for linux/{0}")]
+    NoPlatform(Architecture),
     #[error("it is an artifact, such as an SBOM or a signature, not a container image")]
     Artifact,
     #[error(
@@ -102,9 +103,9 @@ pub(super) enum Unusable {
     )]
     ForeignLayer,
     #[error(
-        "the archive lacks blob {0} of the image; pull it with `--platform linux/amd64` and save it again"
+        "the archive lacks blob {0} of the image; pull it with `--platform linux/{1}` and save it again"
     )]
-    Incomplete(Digest),
+    Incomplete(Digest, Architecture),
 }
 
 /// An image manifest or an index of manifests.
@@ -142,7 +143,7 @@ impl Manifest {
     }
 }
 
-/// A linux/amd64 container image.
+/// A container image for one platform.
 #[derive(Debug, Clone)]
 pub struct Image {
     /// The manifest.
@@ -155,18 +156,20 @@ pub struct Image {
 }
 
 impl Image {
-    /// Creates an image that contains only `files`.
+    /// Creates an amd64 image that contains only `files`.
     ///
     /// # Errors
     /// A path is absolute or contains `..`.
     pub fn from_files(files: &[TreeFile], config: &RunConfig) -> Result<Self> {
         let (layer, diff_id) = layer::from_files(files)?;
-        Self::assemble(config.render(&[diff_id]), vec![(Format::Gzip, layer)])
+        Self::assemble(
+            config.render(&[diff_id], Architecture::Amd64),
+            vec![(Format::Gzip, layer)],
+        )
     }
 
     /// Creates the manifest for a configuration and layers.
     pub(super) fn assemble(config: Blob, layers: Vec<(Format, Blob)>) -> Result<Self> {
-        check_platform(&config)?;
         let manifest = Manifest {
             schema_version: 2,
             media_type: Some(MANIFEST.into()),
@@ -190,7 +193,16 @@ impl Image {
     ///
     /// # Errors
     /// `fetch` fails, or there is no image for that platform.
-    pub fn resolve(
+    pub fn resolve(manifest: Blob, fetch: &dyn Fn(&Descriptor) -> Result<Blob>) -> Result<Self> {
+        Self::resolve_for(Architecture::Amd64, manifest, fetch)
+    }
+
+    /// [`Self::resolve`] for hosts of any architecture.
+    ///
+    /// # Errors
+    /// As [`Self::resolve`].
+    pub fn resolve_for(
+        architecture: Architecture,
         mut manifest: Blob,
         fetch: &dyn Fn(&Descriptor) -> Result<Blob>,
     ) -> Result<Self> {
@@ -202,7 +214,7 @@ impl Image {
                     Unusable::Artifact
                 );
                 let config = fetch(config)?;
-                check_platform(&config)?;
+                check_platform(&config, architecture)?;
                 let is_foreign = |layer: &Descriptor| {
                     [".foreign.", ".nondistributable."]
                         .iter()
@@ -222,11 +234,11 @@ impl Image {
             let suitable = parsed
                 .manifests
                 .iter()
-                .filter(|entry| entry.rank().is_some());
+                .filter(|entry| entry.rank(architecture).is_some());
             manifest = fetch(
                 suitable
-                    .min_by_key(|entry| entry.rank())
-                    .ok_or(Unusable::NoPlatform)?,
+                    .min_by_key(|entry| entry.rank(architecture))
+                    .ok_or(Unusable::NoPlatform(architecture))?,
             )?;
         }
         bail!("image indexes are nested more than {MAX_INDEX_DEPTH} levels deep")
@@ -237,6 +249,14 @@ impl Image {
     /// # Errors
     /// As [`Self::resolve`], or a blob is missing.
     pub fn from_layout(dir: &Path, manifest: &Descriptor) -> Result<Self> {
+        Self::from_layout_for(Architecture::Amd64, dir, manifest)
+    }
+
+    pub(crate) fn from_layout_for(
+        architecture: Architecture,
+        dir: &Path,
+        manifest: &Descriptor,
+    ) -> Result<Self> {
         let fetch = |entry: &Descriptor| {
             let blob = Blob::at(
                 dir.join(entry.digest.path()),
@@ -245,7 +265,7 @@ impl Image {
             );
             blob.open().map(|_| blob)
         };
-        Self::resolve(fetch(manifest)?, &fetch)
+        Self::resolve_for(architecture, fetch(manifest)?, &fetch)
     }
 
     /// The image ID, which is the digest of the configuration.
@@ -269,14 +289,17 @@ impl Image {
     }
 }
 
-pub(super) fn check_platform(config: &Blob) -> Result<()> {
+pub(super) fn check_platform(config: &Blob, architecture: Architecture) -> Result<()> {
     let platform: Platform =
         serde_json::from_slice(&config.bytes()?).context("parsing the image configuration")?;
     // BuildKit's attestations.
     ensure!(platform.os != "unknown", Unusable::Artifact);
     ensure!(
-        platform.is_supported(),
-        Unusable::Platform(format!("{}/{}", platform.os, platform.architecture))
+        platform.is(architecture),
+        Unusable::Platform(
+            format!("{}/{}", platform.os, platform.architecture),
+            architecture
+        )
     );
     Ok(())
 }

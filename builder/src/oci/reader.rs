@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
+use hive_inventory::architecture::Architecture;
 use serde::Deserialize;
 
 use super::archive::{FULL_NAME, Saved};
@@ -30,7 +31,7 @@ pub struct Entry {
 /// What an archive holds.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// The distinct linux/amd64 images.
+    /// The distinct images that hosts can run.
     pub images: Vec<Entry>,
     /// The names of each image that hosts cannot run, and the reason.
     pub skipped: Vec<(Vec<String>, String)>,
@@ -43,35 +44,46 @@ impl Contents {
     /// # Errors
     /// The source has neither format, is damaged, exceeds a limit, or has no linux/amd64 image.
     pub fn read(source: &Path, scratch: &Path) -> Result<Self> {
-        let read = || {
-            let scratch = tempfile::tempdir_in(scratch)?.keep();
-            let members = Members::open(source, &scratch)?;
-            let (saved, index) = (members.find("manifest.json")?, members.find("index.json")?);
-            ensure!(
-                saved.is_some() || index.is_some(),
-                "found neither index.json nor manifest.json; {EXPECTED}"
-            );
-            let mut contents = Self::default();
-            // Docker 25 writes both, with uncompressed layers that `read_saved` compresses. With the
-            // containerd store, only index.json lists the platforms other than the daemon's own.
-            if let Some(saved) = saved {
-                contents.read_saved(&members, &saved, &scratch)?;
-            }
-            if let Some(index) = index {
-                contents.read_layout(&members, &index)?;
-            }
-            let Self { images, skipped } = &mut contents;
-            skipped.retain(|(names, _)| {
-                !images
-                    .iter()
-                    .any(|entry| names.iter().any(|name| entry.names.contains(name)))
-            });
-            if contents.images.is_empty() {
-                let reason = contents.skipped_lines().next();
-                bail!(reason.unwrap_or_else(|| "it contains no image for linux/amd64".into()));
-            }
-            Ok(contents)
-        };
+        Self::read_for(Architecture::Amd64, source, scratch)
+    }
+
+    /// [`Self::read`] for hosts of any architecture.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn read_for(architecture: Architecture, source: &Path, scratch: &Path) -> Result<Self> {
+        let read =
+            || {
+                let scratch = tempfile::tempdir_in(scratch)?.keep();
+                let members = Members::open(source, &scratch)?;
+                let (saved, index) = (members.find("manifest.json")?, members.find("index.json")?);
+                ensure!(
+                    saved.is_some() || index.is_some(),
+                    "found neither index.json nor manifest.json; {EXPECTED}"
+                );
+                let mut contents = Self::default();
+                // Docker 25 writes both, with uncompressed layers that `read_saved` compresses. With the
+                // containerd store, only index.json lists the platforms other than the daemon's own.
+                if let Some(saved) = saved {
+                    contents.read_saved(architecture, &members, &saved, &scratch)?;
+                }
+                if let Some(index) = index {
+                    contents.read_layout(architecture, &members, &index)?;
+                }
+                let Self { images, skipped } = &mut contents;
+                skipped.retain(|(names, _)| {
+                    !images
+                        .iter()
+                        .any(|entry| names.iter().any(|name| entry.names.contains(name)))
+                });
+                if contents.images.is_empty() {
+                    let reason = contents.skipped_lines().next();
+                    bail!(reason.unwrap_or_else(|| format!(
+                        "it contains no image for linux/{architecture}"
+                    )));
+                }
+                Ok(contents)
+            };
         read().with_context(|| format!("reading images from {}", source.display()))
     }
 
@@ -121,14 +133,19 @@ impl Contents {
         Ok(())
     }
 
-    fn read_layout(&mut self, members: &Members, index: &Path) -> Result<()> {
+    fn read_layout(
+        &mut self,
+        architecture: Architecture,
+        members: &Members,
+        index: &Path,
+    ) -> Result<()> {
         let mut entries = Manifest::parse(&Blob::from_file(index)?)?.manifests;
         ensure!(
             entries.len() <= MAX_IMAGES,
             "index.json exceeds the limit of {MAX_IMAGES} images"
         );
-        entries.retain(|entry| entry.rank().is_some());
-        entries.sort_by_key(Descriptor::rank);
+        entries.retain(|entry| entry.rank(architecture).is_some());
+        entries.sort_by_key(|entry| entry.rank(architecture));
         let fetch = |entry: &Descriptor| {
             let path = match members {
                 // Layouts may share blobs through links, and digests protect the content.
@@ -137,7 +154,8 @@ impl Contents {
                 }
                 Members::Unpacked(_) => members.find(&entry.digest.path())?,
             };
-            let path = path.ok_or_else(|| Unusable::Incomplete(entry.digest.clone()))?;
+            let path =
+                path.ok_or_else(|| Unusable::Incomplete(entry.digest.clone(), architecture))?;
             ensure!(
                 path.metadata()?.len() == entry.size,
                 "blob {} is damaged: it does not have {} bytes",
@@ -161,13 +179,15 @@ impl Contents {
                 .annotations
                 .get(FULL_NAME)
                 .or(reference.filter(|_| tag.is_none()));
-            if name
-                .or(tag)
-                .is_some_and(|name| *best_ranks.entry(name).or_insert(entry.rank()) < entry.rank())
-            {
+            if name.or(tag).is_some_and(|name| {
+                *best_ranks.entry(name).or_insert(entry.rank(architecture))
+                    < entry.rank(architecture)
+            }) {
                 continue;
             }
-            match fetch(entry).and_then(|manifest| Image::resolve(manifest, &fetch)) {
+            match fetch(entry)
+                .and_then(|manifest| Image::resolve_for(architecture, manifest, &fetch))
+            {
                 // manifest.json has named it already, in another spelling.
                 Ok(image) if saved.contains(image.id()) => {}
                 Err(_) if has_saved => {}
@@ -177,7 +197,13 @@ impl Contents {
         Ok(())
     }
 
-    fn read_saved(&mut self, members: &Members, manifest: &Path, scratch: &Path) -> Result<()> {
+    fn read_saved(
+        &mut self,
+        architecture: Architecture,
+        members: &Members,
+        manifest: &Path,
+        scratch: &Path,
+    ) -> Result<()> {
         let manifest = Blob::from_file(manifest)?.bytes()?;
         let entries: Vec<Saved> =
             serde_json::from_slice(&manifest).context("parsing manifest.json")?;
@@ -195,7 +221,7 @@ impl Contents {
         }
         let mut layers = BTreeMap::new();
         for (config, saved) in by_config {
-            let image = assemble(members, &config, &saved, scratch, &mut layers);
+            let image = assemble(architecture, members, &config, &saved, scratch, &mut layers);
             self.add(saved.repo_tags.unwrap_or_default(), None, image)?;
         }
         Ok(())
@@ -204,6 +230,7 @@ impl Contents {
 
 /// Builds an image from an entry of `manifest.json`. `compressed` holds the layers so far, by diff ID.
 fn assemble(
+    architecture: Architecture,
     members: &Members,
     config: &Path,
     saved: &Saved,
@@ -219,7 +246,7 @@ fn assemble(
         diff_ids: Vec<Digest>,
     }
     let config = Blob::from_file(config)?;
-    check_platform(&config)?;
+    check_platform(&config, architecture)?;
     let Config { rootfs } = serde_json::from_slice(&config.bytes()?)
         .with_context(|| format!("parsing {}", saved.config))?;
     ensure!(

@@ -142,6 +142,28 @@ fn the_baseline_amd64_image_is_found_among_others() {
 }
 
 #[test]
+fn arm64_hosts_get_their_platform_or_an_error() {
+    let mut archive = Archive::default();
+    let (amd, amd_saved) = archive.image("app:1", "amd64", LAYER);
+    let (arm, _) = archive.image("app:1", "arm64/v8", LAYER);
+    let index = archive.blob("image.index.v1+json", json!({"manifests": [amd, arm]}));
+    let directory = tempfile::tempdir().unwrap();
+    let read = |tar| {
+        let path = directory.path().join("image.tar");
+        std::fs::write(&path, tar).unwrap();
+        Contents::read_for(
+            hive_inventory::architecture::Architecture::Arm64,
+            &path,
+            directory.path(),
+        )
+    };
+    let both = read(archive.tar(&[named(index, "app:1")], &[])).unwrap();
+    assert_eq!(both.images[0].image.digest(), arm["digest"]);
+    let error = read(archive.tar(&[], &[amd_saved])).unwrap_err();
+    assert!(format!("{error:#}").contains("is for linux/amd64, but hosts run linux/arm64"));
+}
+
+#[test]
 fn tags_are_merged_artifacts_skipped_and_missing_layers_explained() {
     let mut archive = Archive::default();
     let (app, saved) = archive.image("app:1", "amd64", LAYER);

@@ -1,5 +1,6 @@
 //! The site layer files for [`HostOptions`].
 
+use hive_inventory::architecture::Architecture;
 use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
 use hive_inventory::options::{
     ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_KERNEL_ARGUMENTS, ETC_NETWORK, ETC_PEERS_ONLY,
@@ -12,7 +13,6 @@ use super::{LayerFile, firewall};
 const SET_PASSWORD: &str = r#"[Service]
 ExecStartPost=/bin/sh -c 'echo "$$(cat /etc/hive/admin):$$(cat /etc/hive/console-password)" | /usr/sbin/chpasswd --encrypted'
 "#;
-const DEFAULT_CONSOLE: &str = "console=ttyS0,115200";
 /// Makes systemd use softdog although the machine has another watchdog.
 const SOFTWARE_WATCHDOG: [(&str, &str); 3] = [
     (
@@ -31,6 +31,11 @@ const SOFTWARE_WATCHDOG: [(&str, &str); 3] = [
 
 /// Renders the files, for [`crate::bake::bake_with`].
 pub fn render(options: &HostOptions) -> Vec<LayerFile> {
+    render_for(options, Architecture::Amd64)
+}
+
+/// [`render`] for hosts of any architecture.
+pub fn render_for(options: &HostOptions, architecture: Architecture) -> Vec<LayerFile> {
     let mut files = vec![LayerFile::text(
         ETC_NETWORK,
         serde_json::json!(options.network).to_string(),
@@ -43,7 +48,7 @@ pub fn render(options: &HostOptions) -> Vec<LayerFile> {
         Some(console) => Some(format!("console={console}")),
         // systemd reports errors only on the last console.
         None => (options.may_be_physical && !has_console)
-            .then(|| format!("{DEFAULT_CONSOLE} console=tty0")),
+            .then(|| format!("{} console=tty0", architecture.serial_consoles())),
     };
     files.extend(
         options
@@ -97,9 +102,9 @@ pub(crate) fn command_line(base: &str, layer: &[LayerFile]) -> String {
     let has_console = site
         .split(' ')
         .any(|argument| argument.starts_with("console="));
-    let base = base
-        .split(' ')
-        .filter(|argument| !has_console || *argument != DEFAULT_CONSOLE);
+    let base = base.split(' ').filter(|argument| {
+        !has_console || !argument.starts_with("console=") || *argument == "console=tty0"
+    });
     base.chain(site.split_whitespace())
         .collect::<Vec<_>>()
         .join(" ")

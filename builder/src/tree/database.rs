@@ -28,7 +28,11 @@ pub fn write(root: &Path, packages: &[Unpacked]) -> Result<()> {
     };
     put("status", status(packages).as_bytes())?;
     put("available", b"")?;
-    put("arch", b"amd64\n")?;
+    let dpkg = packages.iter().find(|it| it.control.package() == "dpkg");
+    let architecture = dpkg
+        .and_then(|it| it.control.field("Architecture"))
+        .unwrap_or("amd64");
+    put("arch", format!("{architecture}\n").as_bytes())?;
     put("info/format", b"1\n")?;
     for package in packages {
         let name = package.control.info_name();

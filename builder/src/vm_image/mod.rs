@@ -8,6 +8,7 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::GIB;
 use hive_inventory::image::{ImageSettings, KernelFlavour};
 use serde::Serialize;
@@ -49,8 +50,15 @@ impl VmFormat {
     /// Checks that an image with these settings can boot in this format.
     ///
     /// # Errors
-    /// Its kernel has no driver for the disk. Debian's cloud kernel has `ahci` from trixie on.
+    /// The format describes an amd64 machine, or the kernel has no driver for the disk.
+    /// Debian's cloud kernel has `ahci` from trixie on.
     pub fn check(self, image: &ImageSettings) -> Result<()> {
+        ensure!(
+            self == Self::Vhd || image.architecture() == Architecture::Amd64,
+            "the format {} is not supported on {}; use `--format qcow2`",
+            self.name(),
+            image.architecture()
+        );
         ensure!(
             self != Self::Ova || image.kernel != KernelFlavour::Cloud || image.suite != "bookworm",
             "an OVA has its disk on SATA, for which bookworm's cloud kernel has no driver; set `kernel: generic` or `suite: trixie` under `image`"

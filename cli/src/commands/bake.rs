@@ -103,7 +103,10 @@ impl Bake {
         for output in &self.format {
             match *output {
                 Output::Disk(format) => disks.push(format),
-                Output::Media(format) => installers.push(format),
+                Output::Media(format) => {
+                    format.check(stage.image.architecture())?;
+                    installers.push(format);
+                }
                 Output::Export(format) => exported.push(format),
             }
         }

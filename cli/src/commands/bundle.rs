@@ -178,6 +178,11 @@ fn import(global: &Global, input: &Input, update_lock: bool) -> Result<()> {
             CommandError::from(error).hint(format!("import it in that site with `-s {stage}`"))
         );
     }
+    let architecture = folder.stage(global)?.image.architecture();
+    reader
+        .index
+        .check_architecture(architecture)
+        .with_context(|| input.reading())?;
     let conflicts = reader
         .index
         .conflicts(&Lock::load(&folder.root)?.unwrap_or_default());

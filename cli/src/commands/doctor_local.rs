@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::ValueEnum;
 use hive_builder::{namespace, node_programs, prerequisites};
+use hive_inventory::architecture::Architecture;
 use hive_qemu::{Accelerator, FirmwareSearch, ScaledClock, Version};
 use hive_system::Program;
 use serde::Serialize;
@@ -81,16 +82,24 @@ fn to_bake(cache: Option<&Path>) -> Vec<Check> {
 fn to_run(essential: Status) -> Vec<Check> {
     vec![
         check("QEMU", "local VMs", essential, || {
-            Ok(Version::query("qemu-system-x86_64")?.to_string())
+            Ok(Version::query(Architecture::NATIVE.qemu())?.to_string())
         }),
         check("qemu-img", "local VMs", essential, || {
             installed("qemu-img", "qemu-utils", "--version")
         }),
         check("UEFI firmware", "local VMs", essential, || {
-            Ok(FirmwareSearch::default().find()?.code.display().to_string())
+            Ok(FirmwareSearch::default()
+                .find_for(Architecture::NATIVE)?
+                .code
+                .display()
+                .to_string())
         }),
         check("KVM", "fast local VMs", Warning, || {
-            Ok(Accelerator::Kvm.probe().map(|()| "boots a guest".into())?)
+            Ok(Accelerator::Kvm.probe().map(|()| {
+                Architecture::NATIVE
+                    .select("boots a guest", "/dev/kvm opens")
+                    .into()
+            })?)
         }),
         check("libfaketime", "local VMs without KVM", Warning, || {
             Ok(ScaledClock::library()?.into())

@@ -101,7 +101,11 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
             .iter()
             .any(|end| source.ends_with(end));
     let contents = match is_path {
-        true => Contents::read(Path::new(source), scratch.path())?,
+        true => Contents::read_for(
+            context.stage.image.architecture(),
+            Path::new(source),
+            scratch.path(),
+        )?,
         false => Contents {
             images: vec![Entry {
                 names: vec![source.into()],

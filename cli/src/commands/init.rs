@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
+use hive_inventory::architecture::Architecture;
 use hive_operations::args::Global;
 use hive_site::sample;
 
@@ -49,7 +50,7 @@ impl Init {
             ));
         }
         for file in sample::FILES {
-            write_new(&dir.join(file.path), file.text, 0o666)?;
+            write_new(&dir.join(file.path), &for_this_machine(file.text), 0o666)?;
         }
         write_new(&dir.join(sample::TEST.path), sample::TEST.text, 0o777)?;
         let ignore = dir.join(".gitignore");
@@ -58,6 +59,18 @@ impl Init {
         }
         output::say(&next_steps(&dir));
         Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Gives the sample's local VMs this machine's architecture, unless that is the default.
+fn for_this_machine(text: &str) -> String {
+    const PROVIDER: &str = "    provider: qemu\n";
+    match Architecture::NATIVE {
+        Architecture::Amd64 => text.into(),
+        other => text.replace(
+            PROVIDER,
+            &format!("{PROVIDER}    image: {{architecture: {other}}}\n"),
+        ),
     }
 }
 

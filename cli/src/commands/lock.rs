@@ -198,7 +198,11 @@ fn forget_old_stages(folder: &SiteFolder) -> Result<()> {
     let before = lock.clone();
     lock.retain_sets(|set| {
         let stage = set.split('.').next().unwrap_or(set);
-        [packages::TOOLS, packages::INSTALLER, packages::SIGNING].contains(&set)
+        folder
+            .site
+            .stages
+            .values()
+            .any(|stage| packages::is_shared(set, stage.image.architecture()))
             || folder.site.stages.keys().any(|known| known.name() == stage)
     });
     if lock != before {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod arm64;
 #[cfg(feature = "aws")]
 mod aws;
 mod azure;

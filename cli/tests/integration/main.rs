@@ -1,5 +1,6 @@
 //! Tests of the CLI that need no Docker engine.
 
+mod architecture;
 mod audit;
 mod check;
 mod check_findings;

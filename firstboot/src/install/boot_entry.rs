@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use hive_inventory::architecture::Architecture;
+
 use crate::gpt::Partition;
 
 /// Where efivarfs is mounted.
@@ -104,7 +106,10 @@ fn load_option(esp: &Partition) -> Vec<u8> {
     .concat();
     let device = [
         node(HARD_DRIVE, &partition),
-        node(FILE, &utf16(r"\EFI\BOOT\BOOTX64.EFI")),
+        node(
+            FILE,
+            &utf16(&format!("/{}", Architecture::NATIVE.boot_loader()).replace('/', "\\")),
+        ),
         node(END, &[]),
     ]
     .concat();

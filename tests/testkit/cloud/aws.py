@@ -17,6 +17,7 @@ from aws_model import CREDENTIALS, EC2, MODELS, REGION, decode, is_signed
 from emulator import CONSOLE, GIB, GUIDES, HEALTH_PORT, Call, Emulator, Json, Request, Response, reply
 from moto.core import DEFAULT_ACCOUNT_ID
 from moto.ec2.models import ec2_backends, elastic_ip_addresses
+from moto.ec2.models.instance_types import INSTANCE_TYPES
 from moto.efs.models import efs_backends
 from moto.elbv2.models import elbv2_backends
 from moto.moto_server.werkzeug_app import create_backend_app
@@ -218,7 +219,7 @@ class Cloud(Emulator):
         return forward()
 
     def RegisterImage(self, parameters: Json, forward: Forward) -> Response:
-        required = {"Architecture": "x86_64", "VirtualizationType": "hvm", "BootMode": "uefi", "EnaSupport": True}
+        required = {"VirtualizationType": "hvm", "BootMode": "uefi", "EnaSupport": True}
         assert required.items() <= parameters.items()
         assert re.fullmatch(r"[\w()\[\] ./'@-]{3,128}", parameters["Name"])
         [root] = parameters["BlockDeviceMappings"]
@@ -231,11 +232,13 @@ class Cloud(Emulator):
         # moto invents a snapshot and drops the tags.
         del self.ec2.snapshots[image.ebs_snapshot.id]
         image.add_tags({tag["Key"]: tag["Value"] for tag in parameters["TagSpecifications"][0]["Tags"]})
+        image.architecture = parameters["Architecture"]
         self.images[image.id] = root
         return response
 
     def RunInstances(self, parameters: Json, forward: Forward) -> Response:
-        assert parameters["ImageId"] in self.ec2.amis
+        architectures = INSTANCE_TYPES[parameters["InstanceType"]]["ProcessorInfo"]["SupportedArchitectures"]
+        assert self.ec2.amis[parameters["ImageId"]].architecture in architectures
         assert parameters["BlockDeviceMappings"][0]["DeviceName"] == self.images[parameters["ImageId"]]["DeviceName"]
         assert {"HttpTokens": "required", "HttpPutResponseHopLimit": 1}.items() <= parameters["MetadataOptions"].items()
         user_data = base64.b64decode(parameters["UserData"], validate=True)

@@ -113,6 +113,8 @@ class Resources:
     def put_versions(self, path: str, item: Json, properties: Json) -> None:
         disk = self.properties(properties["storageProfile"]["osDiskImage"]["source"], "disks")
         assert disk["diskState"] == "Unattached"
+        architecture = disk.get("supportedCapabilities", {}).get("architecture", "x64")
+        assert architecture == self.items[parent(path)]["properties"]["architecture"]
         is_standard = {"name": "SecurityType", "value": "Standard"} in self.items[parent(path)]["properties"]["features"]
         # A definition that has versions shows that this subscription does not apply the new default.
         assert is_standard or self.siblings(path) or not self.is_strict(), "Trusted Launch accepts no managed disk as a source"
@@ -177,7 +179,8 @@ class Resources:
         self.properties(storage["imageReference"], "versions")
         self.properties(*properties["networkProfile"]["networkInterfaces"], "networkInterfaces")
         architecture, generations, controller = SIZES[properties["hardwareProfile"]["vmSize"]]
-        assert architecture == "x64" and "V2" in generations
+        definition = self.items[parent(storage["imageReference"]["id"])]["properties"]
+        assert architecture == definition["architecture"] and "V2" in generations
         storage["diskControllerType"] = controller
         assert ("zones" in item) != ("availabilitySet" in properties), "nothing keeps the hosts apart"
         if "availabilitySet" in properties:

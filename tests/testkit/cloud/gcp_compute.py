@@ -199,8 +199,9 @@ class Compute:
     def insert_instances(self, path: str, item: Json) -> None:
         zone = path.rsplit("/", 2)[0]
         assert item["machineType"].rsplit("/", 2)[0] == zone.removeprefix(f"{PROJECT}/")
-        assert ARCHITECTURES[item["machineType"].rsplit("/", 1)[1]] == "X86_64"
-        assert item["disks"][0]["boot"] and item["disks"][0]["initializeParams"]["sourceImage"] in self.items
+        architecture = self.items[item["disks"][0]["initializeParams"]["sourceImage"]]["architecture"]
+        assert item["disks"][0]["boot"] and ARCHITECTURES[item["machineType"].rsplit("/", 1)[1]] == architecture
+        assert architecture != "ARM64" or item["networkInterfaces"][0]["nicType"] == "GVNIC"
         assert all(disk["autoDelete"] for disk in item["disks"])
         machine_type = item["machineType"].rsplit("/", 1)[1]
         assert machine_type != GPU_TYPE or item["scheduling"]["onHostMaintenance"] == "TERMINATE"

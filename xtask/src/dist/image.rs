@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{VERSION, write};
+use crate::architecture::Architecture;
 use crate::debian;
 use crate::step::{Result, program, read, run};
 
@@ -57,7 +58,7 @@ impl Blob {
 }
 
 /// Writes an OCI layout with the files of `tree/usr`. `docker load` reads it too.
-pub fn build(tree: &Path, layout: &Path, epoch: &str) -> Result {
+pub fn build(tree: &Path, layout: &Path, epoch: &str, architecture: Architecture) -> Result {
     run(program("mkdir", &["-p"]).arg(layout.join("blobs/sha256")))?;
     let sources = tree.join("sources.list");
     let lines = [debian::image_source()?, debian::security_source()?];
@@ -67,6 +68,9 @@ pub fn build(tree: &Path, layout: &Path, epoch: &str) -> Result {
         &[
             "--variant=apt",
             "--format=tar",
+            "--skip=check/qemu",
+            "--architectures",
+            architecture.name(),
             "--include",
             PACKAGES,
             "--customize-hook",
@@ -83,7 +87,7 @@ pub fn build(tree: &Path, layout: &Path, epoch: &str) -> Result {
 
     let config = json!({
         "os": "linux",
-        "architecture": "amd64",
+        "architecture": architecture.name(),
         "config": {"Env": ["PATH=/usr/sbin:/usr/bin", "LANG=C.UTF-8"], "Cmd": ["bash"]},
         "rootfs": {"type": "layers", "diff_ids": layers.map(Blob::digest)},
     });

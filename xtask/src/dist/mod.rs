@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::architecture::Architecture;
 use crate::step::{Result, program, read, root, run, target};
 use crate::{build, debian};
 
@@ -16,34 +17,55 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "share/fish/vendor_completions.d/hive.fish"),
 ];
 
-/// Builds them into `target/dist`, with their checksums.
-pub fn build() -> Result {
+/// Builds them into `target/dist`, or `target/dist-ARCH` for another architecture, with their checksums.
+pub fn build(architecture: Architecture) -> Result {
+    let is_native = architecture == Architecture::NATIVE;
+    // The CLI writes its own manual, and mmdebstrap runs package scripts.
+    let handler = format!("/proc/sys/fs/binfmt_misc/qemu-{}", architecture.machine());
+    if !is_native && !Path::new(&handler).exists() {
+        return Err(format!(
+            "this machine cannot run {architecture} programs; run `apt-get install qemu-user-static`"
+        ));
+    }
     debian::install(&[debian::TO_PACKAGE])?;
     debian::subordinate_ids()?;
-    let hive = build::named_or(build::static_hive)?;
-    let out = target().join("dist");
+    let hive = build::named_or(|| build::static_hive(architecture, "release"))?;
+    if Architecture::of_elf(&fs::read(&hive).unwrap_or_default()) != Some(architecture) {
+        return Err(format!(
+            "{} is not a program for {architecture}; correct or unset HIVE",
+            hive.display()
+        ));
+    }
+    let out = target().join(if is_native {
+        "dist".into()
+    } else {
+        format!("dist-{architecture}")
+    });
     let tree = out.join("tree");
     if out.exists() {
         fs::remove_dir_all(&out).map_err(|e| format!("removing {}: {e}", out.display()))?;
     }
     install(&hive, &tree.join("usr"))?;
-    write(&tree.join("DEBIAN/control"), &control())?;
+    write(&tree.join("DEBIAN/control"), &control(architecture))?;
     run(program("chmod", &["-R", "u=rwX,go=rX"]).arg(&tree))?;
     let epoch = std::env::var("SOURCE_DATE_EPOCH")
         .or_else(|_| read(&mut program("git", &["log", "-1", "--format=%ct"])))?;
     let epoch = epoch.trim();
 
-    let deb = out.join(format!("hive_{VERSION}_amd64.deb"));
+    let deb = out.join(format!("hive_{VERSION}_{architecture}.deb"));
     let mut pack = program("dpkg-deb", &["--root-owner-group", "-Zgzip", "--build"]);
     run(pack.args([&tree, &deb]).env("SOURCE_DATE_EPOCH", epoch))?;
 
-    let name = format!("hive-{VERSION}-x86_64-linux");
+    let name = format!("hive-{VERSION}-{}-linux", architecture.machine());
     let tarball = out.join(format!("{name}.tar.gz"));
     run(tar(epoch, &tarball, &tree).args([&format!("--transform=s/^usr/{name}/"), "usr"]))?;
 
     let layout = tree.join("layout");
-    image::build(&tree, &layout, epoch)?;
-    let archive = out.join(format!("hive-{VERSION}-oci.tar.gz"));
+    image::build(&tree, &layout, epoch, architecture)?;
+    let archive = out.join(format!(
+        "hive-{VERSION}{}-oci.tar.gz",
+        architecture.select("", "-arm64")
+    ));
     run(tar(epoch, &archive, &layout).args([
         "oci-layout",
         "index.json",
@@ -109,17 +131,18 @@ fn install(hive: &Path, prefix: &Path) -> Result {
         .arg(docs))
 }
 
-fn control() -> String {
+fn control(architecture: Architecture) -> String {
+    let (firmware, qemu) = (architecture.firmware_package(), architecture.qemu_package());
     format!(
         "\
 Package: hive
 Version: {VERSION}
-Architecture: amd64
+Architecture: {architecture}
 Maintainer: hive project
 Section: admin
 Priority: optional
 Depends: apt, ca-certificates, debian-archive-keyring, openssh-client, uidmap
-Recommends: libfaketime, ovmf, qemu-system-x86, qemu-utils
+Recommends: libfaketime, {firmware}, {qemu}, qemu-utils
 Suggests: ansible
 Description: sealed host images for Docker Swarm with DRBD
  Builds one reproducible Debian image whose hosts form a swarm with mirrored

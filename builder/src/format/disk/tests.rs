@@ -71,7 +71,11 @@ fn the_table_reads_back() {
     assert_eq!(found[2].flags, 1 << 60 | 1 << 63);
     assert_eq!(found[2].first_lba * SECTOR, layout.root.offset);
     assert_eq!((found[2].last_lba + 1) * SECTOR, layout.root.end());
-    for (partition, kind) in found.iter().zip([TYPE_ESP, TYPE_SEED, TYPE_ROOT]) {
+    for (partition, kind) in found.iter().zip([
+        TYPE_ESP,
+        TYPE_SEED,
+        Architecture::Amd64.root_partition_type(),
+    ]) {
         let guid = partition
             .part_type_guid
             .guid

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
 use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_inventory::options::{ETC_CONSOLE_PASSWORD, ETC_KERNEL_ARGUMENTS, ETC_SECURE_BOOT};
@@ -62,6 +63,25 @@ pub fn of_image(old: &Contents, new: &Contents) -> Vec<String> {
         }
     }
     lines
+}
+
+impl Contents {
+    /// The architecture of its kernel package.
+    pub fn architecture(&self) -> Option<Architecture> {
+        self.packages
+            .keys()
+            .find_map(|name| Architecture::of_kernel(name.strip_prefix("linux-image-")?))
+    }
+}
+
+/// Refuses to give a host the programs of another architecture.
+pub fn check_architecture(host: Option<Architecture>, stage: Architecture) -> anyhow::Result<()> {
+    match host {
+        Some(host) if host != stage => anyhow::bail!(
+            "the host is {host}, but the stage's image is for {stage}; set `image.architecture` to {host} and run `hive bake`"
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Docker's old and new major version, if they differ.

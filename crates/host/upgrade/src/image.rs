@@ -8,7 +8,7 @@ use hive_firstboot::blockdev::{Disk, FileDisk, Window};
 use hive_firstboot::gpt;
 
 use crate::manifest::{Manifest, split};
-use crate::slots::esp::{Esp, LOADER, UKIS};
+use crate::slots::esp::{Esp, UKIS};
 use crate::uki::{self, Description};
 
 /// An open `hive.raw`.
@@ -39,11 +39,11 @@ impl Image {
         let table = gpt::read(&disk)?.table;
         let mut esp = Esp::open(&disk)?;
         let (uki_path, _) = esp.own_files(UKIS)?.pop().context("it has no UKI")?;
-        let (uki, loader) = (
-            esp.volume.read_file(&uki_path)?,
-            esp.volume.read_file(LOADER)?,
-        );
+        let uki = esp.volume.read_file(&uki_path)?;
         let description = uki::describe(&uki)?;
+        let loader = esp
+            .volume
+            .read_file(description.image.architecture().boot_loader())?;
         let root = table
             .with_guid(description.root_guid)
             .context("it has no root partition")?;

@@ -40,7 +40,10 @@ pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Resu
 
 /// The site layer files that do not come from [`BakeRequest::settings`].
 pub fn layer(stage: &Stage) -> Result<Vec<site_layer::LayerFile>> {
-    Ok(site_layer::options::render(&stage.options))
+    Ok(site_layer::options::render_for(
+        &stage.options,
+        stage.image.architecture(),
+    ))
 }
 
 /// The steps of a bake and whether each is cached. Adds the stage's public keys to `request`, but creates none.

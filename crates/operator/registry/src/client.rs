@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use hive_builder::oci::{Blob, Descriptor, Digest, Image, MANIFEST_TYPES, Manifest};
+use hive_inventory::architecture::Architecture;
 use hive_system::Program;
 use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
 use oci_client::errors::{OciDistributionError, OciErrorCode};
@@ -240,6 +241,14 @@ impl Registry {
     /// # Errors
     /// The image does not exist, a digest does not match, or the transfer fails.
     pub fn pull(&self, name: &Name, dir: &Path) -> Result<Pulled> {
+        self.pull_for(Architecture::Amd64, name, dir)
+    }
+
+    /// [`Self::pull`] for hosts of any architecture.
+    ///
+    /// # Errors
+    /// As [`Self::pull`].
+    pub fn pull_for(&self, architecture: Architecture, name: &Name, dir: &Path) -> Result<Pulled> {
         let reference = &name.0;
         let manifest = |reference: &Reference| {
             self.manifest(reference)?
@@ -265,7 +274,8 @@ impl Registry {
         let first = manifest(reference)?;
         Ok(Pulled {
             digest: first.digest.clone(),
-            image: Image::resolve(first, &fetch).with_context(|| format!("pulling {reference}"))?,
+            image: Image::resolve_for(architecture, first, &fetch)
+                .with_context(|| format!("pulling {reference}"))?,
         })
     }
 

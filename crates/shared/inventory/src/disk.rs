@@ -18,8 +18,8 @@ pub const GIB: u64 = 1 << 30;
 pub const TYPE_ESP: &str = "C12A7328-F81F-11D2-BA4B-00A0C93EC93B";
 /// Partition type of the seed partition: basic data, so that any laptop shows it when the stick is plugged in.
 pub const TYPE_SEED: &str = "EBD0A0A2-B9E5-4433-87C0-68B6B72699C7";
-/// Partition type of both root slots (DPS: root, x86-64).
-pub const TYPE_ROOT: &str = "4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709";
+/// Partition type of both root slots on a host of this program's architecture.
+pub const TYPE_ROOT: &str = crate::architecture::Architecture::NATIVE.root_partition_type();
 /// Partition type of the state partition (DPS: variable data).
 pub const TYPE_STATE: &str = "4D21B016-B534-45C2-A9FB-5C16E091FD2D";
 

@@ -2,9 +2,28 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::architecture::Architecture;
+
 /// Stands for `image.backports_kernel` in [`ImageSettings::packages`]. Other programs construct that struct, so it cannot
 /// get another field.
 pub const BACKPORTS_KERNEL: &str = "linux-image/backports";
+/// Stands for `image.architecture: arm64` in the same way, and in the request of a locked set.
+const ARM64: &str = "architecture/arm64";
+
+impl Architecture {
+    /// The entry that selects it in a package list. amd64 has none.
+    pub fn marker(self) -> Option<String> {
+        (self == Self::Arm64).then(|| ARM64.into())
+    }
+
+    /// The architecture that a package list selects.
+    pub fn of_packages(names: &[String]) -> Self {
+        match names.iter().any(|name| name == ARM64) {
+            true => Self::Arm64,
+            false => Self::Amd64,
+        }
+    }
+}
 
 /// The `image:` section of a stage, with defaults filled in. What it holds decides the sealed root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +76,18 @@ impl Default for ImageSettings {
 }
 
 impl ImageSettings {
+    /// The hosts' CPU architecture.
+    pub fn architecture(&self) -> Architecture {
+        Architecture::of_packages(&self.packages)
+    }
+
+    /// [`Self::packages`] without the entries that stand for other settings.
+    pub fn package_names(&self) -> impl Iterator<Item = &String> {
+        self.packages
+            .iter()
+            .filter(|name| ![BACKPORTS_KERNEL, ARM64].contains(&name.as_str()))
+    }
+
     /// CPU microcode and the firmware of common server network cards. Virtual machines need neither.
     pub fn default_firmware(&self) -> Vec<String> {
         if self.kernel != KernelFlavour::Generic {
@@ -75,7 +106,15 @@ impl ImageSettings {
         ];
         // Intel E800 cards. In bookworm their firmware is in firmware-misc-nonfree.
         let intel = (self.suite != "bookworm").then_some("firmware-intel-misc");
-        common.into_iter().chain(intel).map(str::to_owned).collect()
+        let exists = |name: &&str| {
+            self.architecture() == Architecture::Amd64 || !name.ends_with("-microcode")
+        };
+        common
+            .into_iter()
+            .chain(intel)
+            .filter(exists)
+            .map(str::to_owned)
+            .collect()
     }
 }
 
@@ -83,9 +122,9 @@ impl ImageSettings {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KernelFlavour {
-    /// `linux-image-cloud-amd64`: virtual machines only, small.
+    /// `linux-image-cloud-ARCH`: virtual machines only, small.
     Cloud,
-    /// `linux-image-amd64`: every driver that Debian builds.
+    /// `linux-image-ARCH`: every driver that Debian builds.
     Generic,
 }
 
@@ -171,6 +210,13 @@ pub struct BakedImage {
     pub root_hash: String,
     /// Version of the DRBD module that the image loads.
     pub drbd: String,
+}
+
+impl BakedImage {
+    /// The architecture of its kernel.
+    pub fn architecture(&self) -> Architecture {
+        Architecture::of_kernel(&self.kernel).unwrap_or_default()
+    }
 }
 
 /// The version of [`BakedImage`] that this release writes.

@@ -6,6 +6,7 @@
 //! machine *this* host, at [`node`] for what a machine reports back, and at [`image`] for what a
 //! site may choose about its image.
 
+pub mod architecture;
 pub mod cloud;
 pub mod disk;
 pub mod encryption;

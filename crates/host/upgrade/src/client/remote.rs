@@ -5,6 +5,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 
 use anyhow::{Context, Result, anyhow};
 use hive_firstboot::cmdline::hex;
+use hive_inventory::architecture::Architecture;
 use hive_system::Program;
 use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
@@ -154,6 +155,13 @@ impl Remote {
             .get_or_insert_with(|| hex(digest(&SHA256, agent.unwrap_or_default()).as_ref()));
         let open = |login: &Program| match (Self::start(login, version, hash), agent) {
             (Err(error), Some(agent)) if error.is::<NoAgent>() => {
+                if let Some(expected) = Architecture::of_elf(agent) {
+                    let machine = as_root(login, "uname -m").text()?;
+                    crate::changes::check_architecture(
+                        Architecture::parse(machine.trim()),
+                        expected,
+                    )?;
+                }
                 let script = format!(
                     "set -e; mkdir -p {DIRECTORY}; cd {DIRECTORY}; rm -f hived-*; cat >hived-$$; \
                      echo \"{hash}  hived-$$\" | sha256sum -c --quiet; chmod 700 hived-$$; sync hived-$$; mv hived-$$ hived-{hash}"

@@ -8,12 +8,13 @@ use anyhow::{Context, Result, ensure};
 use hive_fat::{FatError, Volume};
 use hive_firstboot::blockdev::{Disk, Window};
 use hive_firstboot::gpt;
+use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{NAME_ESP, uki_name};
 use hive_inventory::upgrade::{ESP_FAILURE, TRIAL_ENTRY};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const UKIS: &str = "EFI/Linux";
-pub(crate) const LOADER: &str = "EFI/BOOT/BOOTX64.EFI";
+pub(crate) const LOADER: &str = Architecture::NATIVE.boot_loader();
 const ENTRIES: &str = "loader/entries";
 const ACCEPTED: &str = "loader/entries/hive_accepted.conf";
 

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use aws_sdk_ec2::types::{
-    ArchitectureType, BootModeType, DomainType, InstanceStateName, InstanceTypeInfo, LocationType,
-    ResourceType,
+    BootModeType, DomainType, InstanceStateName, InstanceTypeInfo, LocationType, ResourceType,
 };
 use ipnet::Ipv4Net;
 use reqwest::Method;
@@ -34,14 +33,15 @@ fn describe_type(aws: &Aws<'_>, name: &str) -> Result<InstanceTypeInfo> {
 pub fn instance_type(aws: &Aws<'_>, machine: &Machine<'_>) -> Result<()> {
     let name = machine.instance_type;
     let info = describe_type(aws, name)?;
-    let is_x86 = info.processor_info().is_some_and(|cpu| {
+    let matches = info.processor_info().is_some_and(|cpu| {
         cpu.supported_architectures()
-            .contains(&ArchitectureType::X8664)
+            .contains(&aws.spec.architecture().aws().into())
     });
-    ensure!(
-        is_x86,
-        "instance type {name} is not x86-64; choose one such as t3.medium"
-    );
+    aws.spec.require_architecture(
+        matches,
+        format!("instance type {name}"),
+        ["t3.medium", "t4g.medium"],
+    )?;
     ensure!(
         info.supported_boot_modes().contains(&BootModeType::Uefi),
         "instance type {name} does not support UEFI; choose one such as t3.medium"

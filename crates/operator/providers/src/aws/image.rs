@@ -8,8 +8,8 @@ use std::sync::{PoisonError, RwLock};
 use anyhow::{Context, Result, bail};
 use aws_sdk_ebs::types::{ChecksumAggregationMethod, ChecksumAlgorithm, Tag};
 use aws_sdk_ec2::types::{
-    ArchitectureValues, BlockDeviceMapping, BootModeValues, EbsBlockDevice, ImageState,
-    ImdsSupportValues, ResourceType, SnapshotState, VolumeType,
+    BlockDeviceMapping, BootModeValues, EbsBlockDevice, ImageState, ImdsSupportValues,
+    ResourceType, SnapshotState, VolumeType,
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hive_inventory::disk::GIB;
@@ -111,7 +111,7 @@ pub fn publish(aws: &Aws<'_>, upload: &Upload<'_>, existing: &[Resource]) -> Res
         .ec2
         .register_image()
         .name(full_name(aws, upload.name))
-        .architecture(ArchitectureValues::X8664)
+        .architecture(aws.spec.architecture().aws().into())
         .virtualization_type("hvm")
         .boot_mode(BootModeValues::Uefi)
         .ena_support(true)

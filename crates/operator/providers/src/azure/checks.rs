@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use hive_inventory::architecture::Architecture;
 use serde::Deserialize;
 
 use super::Azure;
@@ -87,10 +88,15 @@ pub fn size<'s>(azure: &'s Azure<'_>, name: &str) -> Result<&'s Size> {
 pub fn check(azure: &Azure<'_>, machine: &Machine<'_>) -> Result<()> {
     let (name, zone) = (machine.instance_type, machine.host.zone.as_ref());
     let size = size(azure, name)?;
-    ensure!(
-        !size.has("CpuArchitectureType", "Arm64"),
-        "VM size {name} is not x86-64; choose one such as Standard_D2s_v5"
-    );
+    let architecture = size
+        .value("CpuArchitectureType")
+        .and_then(Architecture::parse)
+        .unwrap_or_default();
+    azure.spec.require_architecture(
+        architecture == azure.spec.architecture(),
+        format!("VM size {name}"),
+        ["Standard_D2s_v5", "Standard_D2ps_v5"],
+    )?;
     ensure!(
         size.has("HyperVGenerations", "V2"),
         "VM size {name} does not support UEFI; choose one such as Standard_D2s_v5"

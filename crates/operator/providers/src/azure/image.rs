@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hive_builder::format::vhd;
+use hive_inventory::architecture::Architecture;
 use md5::{Digest, Md5};
 use reqwest::Method;
 use serde::Deserialize;
@@ -36,6 +37,7 @@ struct Disk {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Definition {
+    architecture: String,
     features: Vec<Feature>,
 }
 
@@ -98,7 +100,7 @@ fn ensure_definition(azure: &Azure<'_>) -> Result<()> {
         // Azure then expects no provisioning agent.
         "osState": "Specialized",
         "hyperVGeneration": "V2",
-        "architecture": "x64",
+        "architecture": azure.spec.architecture().azure(),
         "identifier": {"publisher": "hive", "offer": "hive", "sku": azure.spec.stage.name.name()},
         "features": [
             {"name": "DiskControllerTypes", "value": "NVMe,SCSI"},
@@ -108,12 +110,24 @@ fn ensure_definition(azure: &Azure<'_>) -> Result<()> {
     }});
     // An earlier release may have left a definition with that default. One that has versions is known to work.
     let definition_id = format!("{gallery}/{DEFINITION}");
-    if let Some(existing) = azure.get_owned::<Definition>(&definition_id)?
-        && !(existing.properties().features.iter())
-            .any(|f| f.name == SECURITY_TYPE && f.value == "Standard")
-        && azure.items::<NoProperties>(Kind::Image)?.is_empty()
-    {
-        azure.operate(&Method::DELETE, &definition_id, None)?;
+    if let Some(existing) = azure.get_owned::<Definition>(&definition_id)? {
+        let Definition {
+            architecture,
+            features,
+        } = existing.properties();
+        let architecture = Architecture::parse(architecture).unwrap_or_default();
+        let matches = architecture == azure.spec.architecture();
+        let is_standard = features
+            .iter()
+            .any(|f| f.name == SECURITY_TYPE && f.value == "Standard");
+        if !(matches && is_standard) && azure.items::<NoProperties>(Kind::Image)?.is_empty() {
+            azure.operate(&Method::DELETE, &definition_id, None)?;
+        } else {
+            anyhow::ensure!(
+                matches,
+                "the stage's gallery holds {architecture} images; restore `image.architecture`, or destroy the stage with `hive build-infra -D`"
+            );
+        }
     }
     for (id, body) in [(gallery, json!({})), (definition_id, definition)] {
         let existing = azure.get_owned::<NoProperties>(&id)?;
@@ -133,11 +147,15 @@ fn write_disk(azure: &Azure<'_>, disk: &str, upload: &Upload<'_>) -> Result<()> 
     if azure.get_owned::<Disk>(disk)?.is_some() {
         delete_disk(azure, disk)?;
     }
-    let properties = json!({
+    let mut properties = json!({
         "osType": "Linux",
         "hyperVGeneration": "V2",
         "creationData": {"createOption": "Upload", "uploadSizeBytes": size + footer.len() as u64},
     });
+    if azure.spec.architecture() != Architecture::Amd64 {
+        properties["supportedCapabilities"] =
+            json!({"architecture": azure.spec.architecture().azure()});
+    }
     azure.put(
         disk,
         upload.name,

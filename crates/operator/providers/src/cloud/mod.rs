@@ -4,6 +4,7 @@
 
 mod account;
 pub(crate) mod api;
+mod architecture;
 pub(crate) mod balancer;
 pub(crate) mod doctor;
 pub(crate) mod execute;
@@ -23,7 +24,7 @@ pub(crate) mod tags;
 pub(crate) mod tls;
 mod zones;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
 
@@ -170,11 +171,17 @@ impl<'a> Cloud<'a> {
                 plan::review(&wanted, &observed)?,
             ]
             .concat();
+            let mut types = BTreeSet::new();
             for name in instances(&changes) {
+                let machine = self.spec.machine(name)?;
+                types.insert(machine.instance_type);
                 self.api
-                    .check(self.spec.machine(name)?)
+                    .check(machine)
                     .with_context(|| format!("checking host {name}"))
                     .map_err(explain)?;
+            }
+            if !types.is_empty() {
+                self.check_existing_architecture(&observed, types)?;
             }
             for change in changes.iter().filter(|c| c.action == Action::Create) {
                 let new = &change.resource;

@@ -98,6 +98,7 @@ impl Cloud<'_> {
         if self.baked().is_none() {
             (self.local.bake)()?;
         }
+        self.check_baked_architecture()?;
         let (name, raw) = self
             .baked()
             .context("the stage has no baked image; run `hive bake`")?;

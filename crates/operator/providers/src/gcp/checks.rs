@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
+use hive_inventory::architecture::Architecture;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -27,7 +28,7 @@ pub struct MachineType {
     pub accelerators: Vec<IgnoredAny>,
 }
 
-/// Every x86-64 machine type supports UEFI.
+/// Every machine type supports UEFI.
 pub fn machine_type(gcp: &Gcp<'_>, machine: &Machine<'_>) -> Result<MachineType> {
     let (zone, name) = (zone(machine)?, machine.instance_type);
     ensure!(
@@ -44,10 +45,16 @@ pub fn machine_type(gcp: &Gcp<'_>, machine: &Machine<'_>) -> Result<MachineType>
         gcp.get(&gcp.path(&format!("zones/{zone}/machineTypes/{name}"))),
     )?;
     let found = found.with_context(|| format!("zone {zone} has no machine type {name}; check `instance_type`, `available_zone` and `az_suffix_list`"))?;
-    ensure!(
-        found.architecture.as_deref() != Some("ARM64"),
-        "machine type {name} is not x86-64; choose one such as n2-standard-2"
-    );
+    let architecture = found
+        .architecture
+        .as_deref()
+        .and_then(Architecture::parse)
+        .unwrap_or_default();
+    gcp.spec.require_architecture(
+        architecture == gcp.spec.architecture(),
+        format!("machine type {name}"),
+        ["n2-standard-2", "t2a-standard-2"],
+    )?;
     Ok(found)
 }
 

@@ -16,8 +16,8 @@ const HDD: &str = "pd-standard";
 const BALANCED: &str = "pd-balanced";
 const HYPERDISK: &str = "hyperdisk-balanced";
 /// The series whose default is [`HDD`], and which boot from Persistent Disk only. `custom` is N1.
-const EARLY_SERIES: [&str; 13] = [
-    "a2", "c2", "c2d", "custom", "e2", "f1", "g1", "m1", "m2", "n1", "n2", "n2d", "t2d",
+const EARLY_SERIES: [&str; 14] = [
+    "a2", "c2", "c2d", "custom", "e2", "f1", "g1", "m1", "m2", "n1", "n2", "n2d", "t2a", "t2d",
 ];
 /// The other series that support Persistent Disk. Later ones have only Hyperdisk.
 const MIXED_SERIES: [&str; 7] = ["a3", "c3", "c3d", "g2", "h3", "m3", "z3"];

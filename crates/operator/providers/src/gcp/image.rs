@@ -121,7 +121,7 @@ pub fn publish(gcp: &Gcp<'_>, upload: &Upload<'_>, existing: &[Resource]) -> Res
         "name": name,
         "description": serde_json::to_string(&gcp.tags(upload.name))?,
         "labels": gcp.labels(),
-        "architecture": "X86_64",
+        "architecture": gcp.spec.architecture().gcp(),
         "guestOsFeatures": features,
         "storageLocations": [gcp.spec.region],
         "rawDisk": {"source": format!("{STORAGE}/{bucket}/{}", gce::FILE)},

@@ -1,6 +1,7 @@
 //! Compute Engine instances.
 
 use anyhow::{Context, Result, ensure};
+use hive_inventory::architecture::Architecture;
 use hive_inventory::cloud::GCE_SEED_KEY;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -205,6 +206,9 @@ pub fn launch(gcp: &Gcp<'_>, launch: &Launch<'_>, observed: &Observed) -> Result
     });
     if let Some(tag) = gcp.network_tag() {
         body["tags"] = json!({"items": [tag]});
+    }
+    if gcp.spec.architecture() == Architecture::Arm64 {
+        body["networkInterfaces"][0]["nicType"] = json!("GVNIC");
     }
     // Such instances cannot migrate.
     if !checks::machine_type(gcp, machine)?.accelerators.is_empty() {

@@ -44,7 +44,13 @@ impl Qemu<'_> {
                     host.is_hive() && (starts || self.machine(host).made().is_some())
                 });
                 let cpus = thread::available_parallelism().map_or(1, usize::from);
-                default_speed(self.how.accelerator, nodes.count(), cpus)
+                default_speed(
+                    self.how
+                        .accelerator
+                        .for_guest(self.stage.image.architecture()),
+                    nodes.count(),
+                    cpus,
+                )
             }
         };
         if speed >= 1.0 {

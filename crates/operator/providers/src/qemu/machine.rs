@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use hive_builder::bake::record::Record;
+use hive_inventory::architecture::Architecture;
 use hive_inventory::options::local_disk_serial;
 use hive_qemu::{
     Accelerator, Disk, Error as VmError, Forward, Nic, ScaledClock, Smbios, Switch, Vm, VmConfig,
@@ -50,6 +51,9 @@ pub struct Made {
     pub ssh_port: u16,
     /// The seed on the disk.
     seed: String,
+    /// Earlier releases, which had only amd64, do not record it.
+    #[serde(default)]
+    architecture: String,
 }
 
 impl Machine<'_> {
@@ -102,6 +106,7 @@ impl Machine<'_> {
     /// # Errors
     /// It is gone, or larger than the disk is to be.
     pub fn image(&self, record: &Record) -> Result<PathBuf> {
+        record.check_architecture(self.stage.image.architecture())?;
         disk::raw_image(record, self.gigabytes())
     }
 
@@ -132,8 +137,13 @@ impl Machine<'_> {
                 seed_offset: record.seed_offset,
                 ssh_port: 0,
                 seed: String::new(),
+                architecture: record.image.architecture().to_string(),
             },
         };
+        let installed = Architecture::parse(&made.architecture).unwrap_or_default();
+        if installed != self.stage.image.architecture() {
+            return Err(anyhow::anyhow!("its disk holds an {installed} system; restore `image.architecture`, or erase the disks with `hive run --fresh`").into());
+        }
         if let Some(image) = image {
             // Before the disk, which may outlive a start that fails: then it is known what it is made of.
             made.seed.clone_from(&seed);
@@ -218,7 +228,9 @@ impl Machine<'_> {
                 *isolated = self.context.isolation_marker().exists();
             }
         }
-        config.accelerator = accelerator;
+        let architecture = self.stage.image.architecture();
+        config.program = architecture.qemu().into();
+        config.accelerator = accelerator.for_guest(architecture);
         config.smbios = Smbios {
             serial: Some(name.to_owned()),
             ..Smbios::default()

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use bollard::query_parameters::BuildImageOptions;
 use futures_util::StreamExt;
 use hive_context::output;
+use hive_inventory::architecture::Architecture;
 use hive_inventory::kills::BATCH_CPU_SHARES;
 use walkdir::WalkDir;
 
@@ -35,6 +36,14 @@ impl BuildContext {
     /// # Errors
     /// There is no Dockerfile, a pattern is invalid, or a file cannot be read.
     pub fn pack(directory: &Path, context: &Path) -> Result<Self> {
+        Self::pack_for(Architecture::Amd64, directory, context)
+    }
+
+    /// [`Self::pack`] for hosts of any architecture.
+    ///
+    /// # Errors
+    /// As [`Self::pack`].
+    pub fn pack_for(architecture: Architecture, directory: &Path, context: &Path) -> Result<Self> {
         let dockerfile = ["Dockerfile", "dockerfile"]
             .into_iter()
             .find(|name| directory.join(name).exists())
@@ -75,7 +84,7 @@ impl BuildContext {
             archive,
             dockerfile,
             secrets: BTreeMap::new(),
-            syntax: Syntax::read(&String::from_utf8_lossy(&text)),
+            syntax: Syntax::read_for(architecture, &String::from_utf8_lossy(&text)),
         })
     }
 

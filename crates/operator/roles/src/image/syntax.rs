@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hive_inventory::architecture::Architecture;
+
 use super::stages::{self, Stage};
 
 /// The only options of `RUN`, `COPY` and `ADD` that the classic builder has.
@@ -23,6 +25,10 @@ pub struct Syntax {
 impl Syntax {
     /// Reads a Dockerfile. Errors in it are left to the builder.
     pub fn read(text: &str) -> Self {
+        Self::read_for(Architecture::Amd64, text)
+    }
+
+    pub(super) fn read_for(architecture: Architecture, text: &str) -> Self {
         let (mut syntax, mut stages) = (Self::default(), Vec::<Stage>::new());
         let (mut platforms, mut defaults) = (BTreeSet::new(), BTreeSet::new());
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
@@ -84,7 +90,7 @@ impl Syntax {
             }
         }
         syntax.needs_buildkit |= !platforms.is_subset(&defaults);
-        syntax.bases = stages::bases(&stages, syntax.needs_buildkit);
+        syntax.bases = stages::bases(&stages, syntax.needs_buildkit, architecture);
         syntax
     }
 }
@@ -131,6 +137,8 @@ mod tests {
             let text = format!("FROM a AS on-amd64\nFROM b AS on-arm64\nFROM c AS tools\n{last}");
             assert_eq!(Syntax::read(&text).bases.join(" "), expected, "{last}");
         }
+        let text = "FROM a AS on-amd64\nFROM b AS on-arm64\nFROM on-$TARGETARCH";
+        assert_eq!(Syntax::read_for(Architecture::Arm64, text).bases, ["b"]);
     }
 
     #[test]

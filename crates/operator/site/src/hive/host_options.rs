@@ -156,7 +156,7 @@ fn console(image: &Fields<'_>, report: &mut Report<'_>) -> Option<String> {
     let is_mode = mode.len() <= 12
         && mode.starts_with(|c: char| c.is_ascii_digit())
         && mode.bytes().all(|b| b.is_ascii_alphanumeric());
-    if is_device("ttyS") && is_mode {
+    if (is_device("ttyS") || is_device("ttyAMA")) && is_mode {
         return Some(format!("{device},{mode}"));
     }
     if (is_device("tty") || is_device("hvc")) && device == text {

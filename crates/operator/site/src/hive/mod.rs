@@ -14,6 +14,7 @@
 //! | `sealed`, `package_sources` | `mirror`, `image` and `drbd` |
 
 pub mod addresses;
+mod architecture;
 mod attributes;
 pub mod cloud;
 pub mod definition;

@@ -7,11 +7,13 @@ use hive_inventory::image::{
     NoQuorum,
 };
 
+use super::architecture::Selected;
 use super::package_sources::{archives, debs, mirror, packages};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::{Place, Report};
 
 const IMAGE_KEYS: &[&str] = &[
+    "architecture",
     "suite",
     "mirror",
     "security_mirror",
@@ -46,6 +48,7 @@ const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")
 pub(crate) struct Sealed {
     pub image: ImageSettings,
     pub drbd: DrbdSettings,
+    pub architecture: Option<Selected>,
     docker: Option<Place>,
     module: Option<Place>,
     /// False after `firmware: []`.
@@ -63,6 +66,7 @@ impl Sealed {
         Self {
             image,
             drbd: DrbdSettings::default(),
+            architecture: None,
             docker: None,
             module: None,
             has_default_firmware: true,
@@ -90,6 +94,7 @@ impl Sealed {
     }
 
     fn overlay_image(&mut self, fields: &Fields<'_>, report: &mut Report<'_>) {
+        over_option(&mut self.architecture, Selected::read(fields, report));
         let image = &mut self.image;
         if let Some(suite) = choice(fields, "suite", SUITES, report) {
             image.suite = suite.into();
@@ -162,7 +167,11 @@ impl Sealed {
             module,
             has_default_firmware,
             backports_kernel,
+            architecture,
         } = self;
+        image
+            .packages
+            .extend(architecture.and_then(|it| it.architecture.marker()));
         image
             .packages
             .extend(backports_kernel.then(|| BACKPORTS_KERNEL.into()));

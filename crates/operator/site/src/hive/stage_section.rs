@@ -115,11 +115,15 @@ pub(crate) fn read(
     let mut sealed = Sealed::new(kernel);
     sealed.overlay(around.top, report);
     sealed.overlay(&fields, report);
+    let architecture = sealed.architecture;
     let (mut image, drbd) = sealed.finish(report);
 
     let provider = provider?;
     let levels = [around.top, &fields];
     super::encryption::read(levels, provider, &mut options, &mut image, report);
+    if let Some(architecture) = architecture {
+        architecture.check(provider, &image, &drbd, &options, report);
+    }
     rules::provider_needs(&fields, provider, separate, report);
     let mut cloud = CloudSettings::read(&fields, provider, report);
 

@@ -122,6 +122,7 @@ route:
   via: [string, Gateway; omit it for a network on the same link]
 
 image:
+  architecture: ["'amd64' or 'arm64'", CPU architecture of the hosts; default amd64]
   suite: ["'trixie' or 'bookworm'", Debian release; default trixie]
   mirror: [string or mirror, Debian archive]
   security_mirror: [string or security_mirror, Debian security archive]
@@ -130,7 +131,7 @@ image:
   console_password: [string, "Password hash for the admin user at the console, and for the rescue shell"]
   kernel_arguments: [list of string, Extra kernel arguments]
   secure_boot: ["boolean or 'enroll'", "Sign for UEFI Secure Boot; enroll also enrolls the key in setup mode"]
-  console: [string, "Console for systemd's errors; default the screen for prepared and kickstart, else ttyS0,115200"]
+  console: [string, "Console for systemd's errors; default the screen for prepared and kickstart, else the first serial port"]
   backports_kernel: [boolean, "Use the newer kernel of Debian's backports"]
   software_watchdog: [boolean, Use softdog even if the machine has a watchdog]
   firmware: [list of string, "Packages from non-free-firmware besides the defaults of `kernel: generic`; an empty list omits those"]

@@ -8,6 +8,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use hive_builder::bake::Format;
 use hive_builder::bake::record::Record;
 use hive_builder::cache::sha256_file;
+use hive_inventory::architecture::Architecture;
 use hive_upgrade::agent::check_signer;
 use hive_upgrade::changes::{self, Contents};
 use hive_upgrade::client::in_parallel;
@@ -33,9 +34,9 @@ pub fn install_everywhere(global: &Global) -> Result<()> {
 /// Upgrades or rolls back the selected hosts.
 pub fn run(global: &Global, options: &Options, is_rollback: bool, boot_timeout: u64) -> Result<()> {
     let folder = SiteFolder::open(global)?;
-    folder.stage(global)?;
+    let architecture = folder.stage(global)?.image.architecture();
     let baked = (!is_rollback)
-        .then(|| baked(&folder.context().images()))
+        .then(|| baked(&folder.context().images(), architecture))
         .transpose()?;
     let mut rollout = Rollout::open(global, &folder, options)?;
     let previous = rollback_images(&rollout.seen, &rollout.selected, rollout.is_limited());
@@ -86,14 +87,15 @@ pub fn run(global: &Global, options: &Options, is_rollback: bool, boot_timeout: 
     Ok(())
 }
 
-fn baked(directory: &Path) -> anyhow::Result<(Image, Contents)> {
-    let raw = Record::load(directory).and_then(|record| {
-        record
-            .files
-            .into_iter()
-            .find(|file| file.format == Format::Raw)
-    });
-    let raw = raw.context("the stage has no image; run `hive bake`")?;
+fn baked(directory: &Path, architecture: Architecture) -> anyhow::Result<(Image, Contents)> {
+    const MISSING: &str = "the stage has no image; run `hive bake`";
+    let record = Record::load(directory).context(MISSING)?;
+    record.check_architecture(architecture)?;
+    let raw = record
+        .files
+        .into_iter()
+        .find(|file| file.format == Format::Raw)
+        .context(MISSING)?;
     let image = Image::open(&raw.path)?;
     ensure!(
         sha256_file(&raw.path)? == (raw.sha256, raw.size),
@@ -136,6 +138,8 @@ fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()
             continue;
         };
         let old: Contents = rollout.fleet.call(&name, &Request::Contents)?;
+        changes::check_architecture(old.architecture(), image.manifest.image.architecture())
+            .context(name.clone())?;
         check_signer(state, &old.settings, &new.settings).context(name)?;
         let drbd = state
             .status

@@ -50,7 +50,10 @@ fn connect(context: &Context<'_>, host: &Host, ssh: Program) -> Remote {
         ssh.args(options.flat_map(|option| ["-o", option]))
             .arg(&host.name)
     };
-    let agent = Remote::new(login(ssh, &[]), node_programs::get("hived").ok());
+    let agent = Remote::new(
+        login(ssh, &[]),
+        node_programs::get_for(stage.image.architecture(), "hived").ok(),
+    );
     if ssh_files::is_custom(private) {
         return agent;
     }

@@ -22,6 +22,7 @@ pub mod missing;
 pub(crate) mod missing_images;
 pub mod networks;
 pub mod plan_text;
+pub(crate) mod platforms;
 pub mod pulls;
 pub mod reachability;
 pub mod reveal;

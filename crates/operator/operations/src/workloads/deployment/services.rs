@@ -227,6 +227,12 @@ impl Run<'_> {
             self.account.is(State::Pulling);
             let start = Instant::now();
             pulled = pulls::pull(&self.connected.service_engines(), &picked, credentials).await?;
+            super::platforms::check(
+                &self.connected.engines,
+                &pulled,
+                self.context.stage.image.architecture(),
+            )
+            .await?;
             self.report.pulled_ms = start.elapsed().as_millis();
             self.account.is(State::Looking);
         }

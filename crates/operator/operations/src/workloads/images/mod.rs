@@ -74,7 +74,9 @@ pub fn redirect(context: &Context<'_>, hive: &mut HiveWide) -> Result<()> {
 }
 
 pub(crate) fn imported(context: &Context<'_>) -> Result<Imported> {
-    Ok(Imported::load(&context.private.path(""))?)
+    let imported = Imported::load(&context.private.path(""))?;
+    imported.check_architecture(context.stage.image.architecture())?;
+    Ok(imported)
 }
 
 /// The full reference of an imported image in the site registry.

@@ -119,7 +119,7 @@ impl Sources {
         Ok(match source {
             Source::Registry => self.pull(context, reference, scratch)?,
             Source::Imported => imported(context)?.image(reference)?.into(),
-            Source::File(path) => from_file(reference, path, scratch)?.into(),
+            Source::File(path) => from_file(context, reference, path, scratch)?.into(),
             Source::Lock(spec) => from_lock(context, spec)?.into(),
         })
     }
@@ -153,15 +153,15 @@ impl Sources {
         };
         let (reporter, step) = (Reporter::new(), format!("pull {reference}"));
         reporter.begin(&step, "");
-        let pulled = registry.pull(&name, scratch)?;
+        let pulled = registry.pull_for(context.stage.image.architecture(), &name, scratch)?;
         reporter.end(&step);
         Ok(pulled)
     }
 }
 
 /// The only image in a file, or the one named `reference`.
-fn from_file(reference: &str, path: &Path, scratch: &Path) -> Result<Image> {
-    let contents = Contents::read(path, scratch)?;
+fn from_file(context: &Context<'_>, reference: &str, path: &Path, scratch: &Path) -> Result<Image> {
+    let contents = Contents::read_for(context.stage.image.architecture(), path, scratch)?;
     let image = archives::select(&contents, reference);
     Ok(image
         .with_context(|| format!("selecting an image from {}", path.display()))?

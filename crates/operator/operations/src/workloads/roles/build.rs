@@ -212,7 +212,11 @@ fn source(context: &Context<'_>, defined: &Service, build: &ImageBuild) -> Resul
     Ok(match build.base() {
         ImageBase::Reference(reference) => Source::Reference(reference),
         ImageBase::Dockerfile(directory) => {
-            let mut packed = BuildContext::pack(&context.folder.root.join(directory), &scratch)?;
+            let mut packed = BuildContext::pack_for(
+                context.stage.image.architecture(),
+                &context.folder.root.join(directory),
+                &scratch,
+            )?;
             let what = format!("reading the build secrets of service {service} ({file}:{line})");
             for name in defined.build_secrets() {
                 let value = secrets::value(context, name).map_err(|error| error.about(&what))?;

@@ -195,6 +195,12 @@ impl Deployment {
             account.is(State::Pulling);
             let services: Vec<&DesiredService> = resolved.iter().collect();
             pulled = pulls::pull(&connected.service_engines(), &services, logins).await?;
+            crate::workloads::deployment::platforms::check(
+                &connected.engines,
+                &pulled,
+                context.stage.image.architecture(),
+            )
+            .await?;
             account.is(State::Looking);
         }
         let images = pulls::survey(&mut connected, &resolved, &pulled).await?;
