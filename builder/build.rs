@@ -21,40 +21,21 @@ use node_build::PROGRAMS;
 fn main() -> Result<(), String> {
     println!("cargo::rerun-if-env-changed={}", node_build::ARCHITECTURES);
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
-    let mut table = String::from("&[\n");
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let own = Architecture::parse(&env::var("CARGO_CFG_TARGET_ARCH").unwrap_or_default());
     let requested = node_build::requested(own.unwrap_or_default())?;
-    for architecture in Architecture::ALL {
-        let variable = node_build::prebuilt_variable(architecture);
-        println!("cargo::rerun-if-env-changed={variable}");
-        let prebuilt = env::var_os(variable);
-        let dir = match &prebuilt {
-            Some(dir) => dir.into(),
-            None if is_release && requested.contains(&architecture) => {
-                build_node_binaries(architecture, &out)?
-            }
-            None => continue,
-        };
-        for name in PROGRAMS {
-            let path = dir.join(name).display().to_string();
-            if prebuilt.is_some() {
-                println!("cargo::rerun-if-changed={path}");
-            }
-            let bytes =
-                fs::read(&path).map_err(|error| format!("{variable}: reading {path}: {error}"))?;
-            if Architecture::of_elf(&bytes) != Some(architecture) {
-                return Err(format!(
-                    "{variable}: {path} is not a program for {architecture}"
-                ));
-            }
-            table.push_str(&format!(
-                "    (Architecture::{architecture:?}, {name:?}, include_bytes!({path:?}).as_slice()),\n"
-            ));
+    node_build::embed(|architecture| {
+        let in_cli = node_build::cli_variable(architecture);
+        if is_release {
+            println!("cargo::rerun-if-env-changed={in_cli}");
         }
-    }
-    table.push_str("]\n");
-    fs::write(out.join("node_programs.rs"), table).expect("OUT_DIR can be written");
+        let compiles =
+            is_release && requested.contains(&architecture) && env::var_os(in_cli).is_none();
+        match node_build::watched(node_build::prebuilt_variable(architecture)) {
+            None if compiles => build_node_binaries(architecture, &out).map(Some),
+            prebuilt => Ok(prebuilt),
+        }
+    })?;
 
     println!("cargo::rerun-if-changed=../images");
     let mut hash = Sha256::new();

@@ -1,10 +1,12 @@
-//! Builds the static node binaries. Shared by `build.rs` and `cargo xtask`.
+//! Builds and embeds the static node binaries. Shared by build scripts and `cargo xtask`.
 //!
 //! They are part of every image, so their bytes must not depend on the build machine's paths or cargo configuration.
 
-use std::env;
+#![allow(dead_code, reason = "each user needs a part")]
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 use crate::architecture::Architecture;
 
@@ -17,6 +19,49 @@ const PROFILE: &str = "node";
 /// The variable that names a directory with prebuilt node binaries.
 pub const fn prebuilt_variable(architecture: Architecture) -> &'static str {
     architecture.select("HIVE_NODE_PROGRAMS", "HIVE_NODE_PROGRAMS_ARM64")
+}
+
+/// Like [`prebuilt_variable`], but the CLI embeds them instead of the builder, so a change rebuilds only the CLI.
+pub const fn cli_variable(architecture: Architecture) -> &'static str {
+    architecture.select("HIVE_CLI_NODE_PROGRAMS", "HIVE_CLI_NODE_PROGRAMS_ARM64")
+}
+
+/// For build scripts: the directory that `variable` names. cargo then watches its binaries.
+pub fn watched(variable: &str) -> Option<PathBuf> {
+    println!("cargo::rerun-if-env-changed={variable}");
+    let directory = PathBuf::from(env::var_os(variable)?);
+    for name in PROGRAMS {
+        println!("cargo::rerun-if-changed={}", directory.join(name).display());
+    }
+    Some(directory)
+}
+
+/// For build scripts: writes `node_programs.rs`, a table with the binaries in each architecture's directory.
+pub fn embed(
+    directory: impl Fn(Architecture) -> Result<Option<PathBuf>, String>,
+) -> Result<(), String> {
+    let mut rows = String::new();
+    for architecture in Architecture::ALL {
+        let Some(directory) = directory(architecture)? else {
+            continue;
+        };
+        for name in PROGRAMS {
+            let path = directory.join(name).display().to_string();
+            let bytes = fs::read(&path)
+                .map_err(|error| format!("reading the node binary {path}: {error}"))?;
+            if Architecture::of_elf(&bytes) != Some(architecture) {
+                return Err(format!(
+                    "the node binary {path} is not a program for {architecture}"
+                ));
+            }
+            rows +=
+                &format!("(Architecture::{architecture:?}, {name:?}, include_bytes!({path:?})),\n");
+        }
+    }
+    let path =
+        Path::new(&env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?).join("node_programs.rs");
+    fs::write(&path, format!("&[{rows}]"))
+        .map_err(|error| format!("writing {}: {error}", path.display()))
 }
 
 /// The architectures in [`ARCHITECTURES`], or else only `default`.

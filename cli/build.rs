@@ -1,4 +1,10 @@
-//! Records the commit for `hive --version`.
+//! Records the commit for `hive --version`, and embeds the node binaries that `cargo xtask` has built.
+
+#[allow(dead_code, reason = "only some of the names are needed here")]
+#[path = "../crates/shared/inventory/src/architecture.rs"]
+mod architecture;
+#[path = "../builder/node_build.rs"]
+mod node_build;
 
 use std::path::Path;
 use std::process::Command;
@@ -14,7 +20,7 @@ fn git(args: &[&str]) -> Option<String> {
     output.status.success().then(|| text.trim().to_owned())
 }
 
-fn main() {
+fn main() -> Result<(), String> {
     println!("cargo::rerun-if-env-changed=HIVE_COMMIT");
     let commit = std::env::var("HIVE_COMMIT").ok().or_else(|| {
         for name in ["HEAD", "logs/HEAD"] {
@@ -27,4 +33,7 @@ fn main() {
     });
     let commit = commit.as_deref().unwrap_or("unknown commit");
     println!("cargo::rustc-env=HIVE_COMMIT={commit}");
+    node_build::embed(|architecture| {
+        Ok(node_build::watched(node_build::cli_variable(architecture)))
+    })
 }

@@ -14,13 +14,18 @@ mod reference;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
-use hive_builder::namespace;
+use hive_builder::{namespace, node_programs};
 use hive_context::{calendar, context_folder, error, output};
+use hive_inventory::architecture::Architecture;
 use hive_operations::names;
 use hive_seeds::{admin_key, rotated_host_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 
+static NODE_BINARIES: node_programs::Table =
+    include!(concat!(env!("OUT_DIR"), "/node_programs.rs"));
+
 fn main() -> ExitCode {
+    node_programs::provide(NODE_BINARIES);
     #[cfg(target_env = "gnu")]
     if cfg!(target_feature = "crt-static") {
         name_service::use_built_in_sources();

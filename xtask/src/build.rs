@@ -9,7 +9,7 @@ use crate::debian;
 use crate::node_build::{self, PROGRAMS, prebuilt_variable};
 use crate::step::{self, Result, cargo, root, target};
 
-/// The variables that make the builder embed node binaries.
+/// The variables that make the CLI embed node binaries.
 pub type NodeBinaries = Vec<(&'static str, PathBuf)>;
 
 /// Builds the optimized CLI and returns its path.
@@ -74,7 +74,7 @@ pub fn node_programs() -> Result<NodeBinaries> {
 pub fn node_binaries(architectures: &[Architecture]) -> Result<NodeBinaries> {
     architectures
         .iter()
-        .map(|it| Ok((prebuilt_variable(*it), directory(*it)?)))
+        .map(|it| Ok((node_build::cli_variable(*it), directory(*it)?)))
         .collect()
 }
 

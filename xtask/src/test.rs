@@ -160,7 +160,7 @@ fn join<T>(thread: thread::ScopedJoinHandle<T>) -> T {
 
 fn doctests(node: &NodeBinaries) -> Result {
     let mut docs = cargo(&["test", "--workspace", "--locked", "--doc", "--quiet"]);
-    // With other node binaries the builder would be rebuilt.
+    // With other node binaries the CLI would be rebuilt.
     step::run(docs.envs(node.clone()))
 }
 

@@ -1,6 +1,6 @@
 //! CPU architectures, and the names that depend on them.
 //!
-//! The builder's build script and `cargo xtask` include this file, so it uses only the standard library.
+//! Build scripts and `cargo xtask` include this file, so it uses only the standard library.
 
 use std::fmt;
 
