@@ -9,7 +9,9 @@ use hive_firstboot::etc_layer::{SiteLayer, render};
 use hive_firstboot::gpt::{self, Partition, Table};
 use hive_firstboot::state::{random_guid, write_lasting};
 use hive_inventory::seed::{Seed, SignedSeed};
-use hive_testkit::{Namespace, Switch, wait, with_dockerd};
+use hive_testkit::host::write;
+pub use hive_testkit::host::{TREE, stdout};
+use hive_testkit::{HostSpec, Namespace, Switch, wait};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -18,34 +20,15 @@ name: test
 stages:
   private: {provider: qemu, cidr: 10.77.0.0/24, number_of_hosts: 3, number_of_managers: 1, separate_repository: false}
 ";
-pub const TREE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../images/node/tree");
 const IMAGE_FILES: &str = "usr/lib/hive etc/hive/*.yml etc/systemd/system/hive*";
+const DAEMONS: &str = "install -d -o docker-registry /var/lib/docker-registry
+for unit in hived hive-agent hive-logs; do systemctl start $unit; done";
 
 pub struct Stage {
     /// A manager, a worker, and a worker that is the repository host.
     pub hosts: Vec<Namespace>,
     switch: Switch,
     directory: TempDir,
-}
-
-#[track_caller]
-pub fn stdout(output: Output) -> String {
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        output.status.success(),
-        "{text}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    text.trim().to_owned()
-}
-
-fn write(path: &Path, content: impl AsRef<[u8]>) {
-    let mode = if content.as_ref().starts_with(b"#!") {
-        0o755
-    } else {
-        0o644
-    };
-    write_lasting(path, mode, content.as_ref()).unwrap();
 }
 
 /// A disk with an ESP and an empty seed partition.
@@ -135,8 +118,8 @@ impl Stage {
             );
             stage.hosts.push(host);
         }
-        write(&stage.path(".hive/private/ssh_config"), config);
-        write(&stage.path(".hive/private/known_hosts"), known);
+        write(&stage.path(".hive/private/ssh_config"), &config);
+        write(&stage.path(".hive/private/known_hosts"), &known);
         stage.hive("setup-hosts --timeout 300");
         stage
     }
@@ -168,51 +151,25 @@ impl Stage {
                 },
             ),
             ("etc/machine-id", name),
-            ("etc/resolv.conf", ""),
             ("usr/bin/hived", include_str!("hived.sh")),
-            ("usr/bin/hived.real", ""),
             ("usr/bin/systemctl", include_str!("systemctl.sh")),
             ("usr/bin/systemd-run", "#!/bin/sh\n"),
-            (
-                "usr/bin/sudo",
-                "#!/bin/sh\n[ \"$1\" != -n ] || shift\nexec \"$@\"\n",
-            ),
         ] {
             write(&root.join(path), content);
         }
         create_disk(&root.join("disk"));
-        let copy = format!("cp -r --parents {IMAGE_FILES} \"$0\" && chmod -R +x \"$0/usr\"");
-        stdout(
-            Command::new("sh")
-                .current_dir(TREE)
-                .args(["-c", &copy])
-                .arg(&root)
-                .output()
-                .unwrap(),
-        );
-        let (script, address) = (
-            with_dockerd(include_str!("host.sh")),
-            seed.me().unwrap().address.to_string(),
-        );
-        let host = Namespace::start(
-            &["-m", "-n", "-u", "-p", "--mount-proc"],
-            &[
-                "sh",
-                "-c",
-                &script,
-                "host",
-                root.to_str().unwrap(),
-                name,
-                &address,
-                env!("CARGO_BIN_EXE_hived"),
-            ],
-        );
-        self.switch.connect(name, &host);
-        // Nothing may run in the namespace while it still sees the machine's /run and /etc.
-        wait("the host's mounts", || {
-            root.join("dockerd.log").exists().then_some(())
-        });
-        host
+        let (hived, target) = (env!("CARGO_BIN_EXE_hived"), root.join("usr/bin/hived.real"));
+        fs::hard_link(hived, &target)
+            .or_else(|_| fs::copy(hived, &target).map(drop))
+            .unwrap();
+        let address = &seed.me().unwrap().address.to_string();
+        HostSpec {
+            directory: &root,
+            name,
+            address,
+            port: name,
+        }
+        .boot(&self.switch, IMAGE_FILES, DAEMONS)
     }
 
     /// Makes a host unreachable for the operator and its peers, or undoes that.
@@ -270,12 +227,7 @@ impl Stage {
 
     /// Runs a script on a host, in the site directory.
     pub fn output(&self, host: usize, script: &str) -> Output {
-        let mut shell = self.hosts[host].command("sh");
-        shell
-            .env_clear()
-            .env("PATH", std::env::var_os("PATH").unwrap());
-        let script = format!("cd {}; {script}", self.path("").display());
-        shell.args(["-ec", &script]).output().unwrap()
+        self.hosts[host].shell(&format!("cd {}; {script}", self.path("").display()))
     }
 
     #[track_caller]

@@ -24,25 +24,20 @@ use rustix::net::sockopt::socket_acceptconn;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 pub use hive_testkit::Switch;
-use hive_testkit::{Namespace, with_dockerd};
+use hive_testkit::{HostSpec, Namespace};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::runtime::Runtime;
 
-/// What a machine runs: its name, network and engine, then hived as its first process.
+/// What a machine runs: its engine, then hived as its first process.
 const MACHINE: &str = r#"
-hostname "$1"
-ip link set lo up
-until ip link show eth0 >/dev/null 2>&1; do sleep 0.1; done
-ip address add "$2/24" dev eth0
-ip link set eth0 up
 # As systemd would: both are started again half a second after they end. On a busy machine Docker gives its containerd up.
 while :; do
-    (exec_dockerd "$3" "$3/run")
+    (exec_dockerd "$1" "$1/run")
     sleep 0.5
 done &
-[ -z "$5" ] || while :; do "$5" --below "$3" >>"$3/follow.log" 2>&1; sleep 0.5; done &
-exec "$4" --below "$3" >>"$3/hived.log" 2>&1
+[ -z "$5" ] || while :; do "$5" --below "$1" >>"$1/follow.log" 2>&1; sleep 0.5; done &
+exec "$4" --below "$1" >>"$1/hived.log" 2>&1
 "#;
 
 /// What questions to engines run on.
@@ -87,29 +82,18 @@ impl Machine {
         fs::create_dir_all(paths.seed.parent().unwrap()).unwrap();
         fs::write(&paths.seed, serde_json::to_vec(seed).unwrap()).unwrap();
         File::create(self.folder.join("dockerd.log")).unwrap();
-        let folder = self.folder.display().to_string();
-        let (short, address) = (seed.short_name().to_owned(), self.address.to_string());
         let hived = env!("CARGO_BIN_EXE_hived");
         let follow = match self.follows {
             true => env!("CARGO_BIN_EXE_follow-swarm-service"),
             false => "",
         };
-        let space = Namespace::start(
-            &["-m", "-n", "-u", "-p", "--mount-proc"],
-            &[
-                "sh",
-                "-c",
-                &with_dockerd(MACHINE),
-                "machine",
-                &short,
-                &address,
-                &folder,
-                hived,
-                follow,
-            ],
-        );
-        switch.connect(&self.port, &space);
-        self.power = Some(space);
+        let host = HostSpec {
+            directory: &self.folder,
+            name: seed.short_name(),
+            address: &self.address.to_string(),
+            port: &self.port,
+        };
+        self.power = Some(host.start(switch, MACHINE, &[hived, follow]));
     }
 
     /// Pulls its cable out of the switch, or puts it back. Neither end sees its link go down.

@@ -22,11 +22,7 @@ exec unshare -n -u sh -c "$4" machine "$1" "$2" "$3"
 "#;
 
 const ENGINE: &str = r#"
-hostname "$2"
-ip link set lo up
-until ip link show eth0 >/dev/null 2>&1; do sleep 0.1; done
-ip address add "$3/24" dev eth0
-ip link set eth0 up
+configure_network "$2" "$3"
 exec_dockerd "$1" /run
 "#;
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use hive_testkit::{Namespace, Switch, wait, with_dockerd};
+use hive_testkit::{HostSpec, Namespace, Switch, wait};
 use tempfile::TempDir;
 
 pub const PROGRAMS: &[&str] = &[
@@ -21,22 +21,17 @@ pub const PROGRAMS: &[&str] = &[
 /// Every generated file must escape this.
 const SITE: &str = "my 19\" site";
 
-/// Arguments: directory, host name, last byte of the address.
+/// Arguments: directory, host name.
 const MACHINE: &str = r#"
 set -e
 cd "$1"
 mkdir "$2"
 exec > "$2/log" 2>&1
-hostname "$2"
 mount -t tmpfs tmpfs /run
 mkdir /run/sshd /run/etc /run/work
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work overlay /etc
 printf '127.0.0.1 localhost origin.test %s\n192.0.2.11 p-hive1.roles.test\n' "$2" > /etc/hosts
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
-ip link set lo up
-until ip link show eth0; do sleep 0.1; done
-ip address add "192.0.2.$3/24" dev eth0
-ip link set eth0 up
 if [ "$2" = operator ]; then
     ip route add 198.51.100.0/24 via 192.0.2.11
     busybox httpd -p 127.0.0.1:8080 -h www
@@ -100,18 +95,14 @@ impl Stage {
         let switch = Switch::new();
         let [operator, node, repository] =
             [("operator", "2"), ("p-hive0", "10"), ("p-hive1", "11")].map(|(name, byte)| {
-                let program = [
-                    "sh",
-                    "-c",
-                    &with_dockerd(MACHINE),
-                    "machine",
-                    path,
+                let address = &format!("192.0.2.{byte}");
+                HostSpec {
+                    directory: directory.path(),
                     name,
-                    byte,
-                ];
-                let machine = Namespace::start(&["-m", "-n", "-u", "-p", "--mount-proc"], &program);
-                switch.connect(name, &machine);
-                machine
+                    address,
+                    port: name,
+                }
+                .start(&switch, MACHINE, &[])
             });
         for name in ["p-hive0", "p-hive1"] {
             let log = directory.path().join(name).join("dockerd.log");

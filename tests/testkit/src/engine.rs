@@ -6,37 +6,18 @@ use std::process::{Command, Output};
 
 use bollard::{API_DEFAULT_VERSION, Docker};
 
+use crate::host::with_dockerd;
 use crate::namespace::Namespace;
 use crate::prerequisites::missing;
 use crate::wait::wait;
 
-const EXEC_DOCKERD: &str = r#"
-exec_dockerd() {
-    directory=$1 run=$2
-    shift 2
-    mkdir -p "$run"
-    exec dockerd --data-root "$directory/var/lib/docker" --exec-root "$run/docker" -H "unix://$run/docker.sock" \
-        --pidfile "$run/docker.pid" --storage-driver vfs --iptables=false --ip6tables=false --bridge=none "$@" \
-        >>"$directory/dockerd.log" 2>&1
-}
-"#;
-
 const SINGLE_HOST: &str = r#"
-hostname h1
 mount -t tmpfs tmpfs /run
-ip link set lo up
 ip link add eth0 type veth peer name eth1
-ip address add 10.77.0.1/24 dev eth0
-ip link set eth0 up
+configure_network h1 10.77.0.1
 ip link set eth1 up
 exec_dockerd "$1" "$1/run"
 "#;
-
-/// Prefixes a shell script with the function `exec_dockerd DIRECTORY RUN [OPTION…]`, which replaces the shell with
-/// dockerd. Data and `dockerd.log` are below `DIRECTORY`; `docker.sock` and `docker.pid` are in `RUN`.
-pub fn with_dockerd(script: &str) -> String {
-    format!("{EXEC_DOCKERD}{script}")
-}
 
 /// One engine, host name `h1`, at 10.77.0.1 in a network namespace with no route out. It is killed on drop.
 #[derive(Debug)]

@@ -4,6 +4,7 @@
 
 pub mod cloud;
 mod engine;
+pub mod host;
 mod namespace;
 mod prerequisites;
 mod python;
@@ -11,7 +12,8 @@ pub mod released;
 mod switch;
 mod wait;
 
-pub use engine::{Engine, with_dockerd};
+pub use engine::Engine;
+pub use host::{HostSpec, with_dockerd};
 pub use namespace::Namespace;
 pub use prerequisites::{missing, skip, which};
 pub use python::venv;

@@ -53,6 +53,15 @@ impl Namespace {
         command
     }
 
+    /// Runs a shell script in the namespaces, with only `PATH` in its environment.
+    pub fn shell(&self, script: &str) -> Output {
+        let mut shell = self.command("sh");
+        shell
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap());
+        shell.args(["-ec", script]).output().unwrap()
+    }
+
     /// Runs a program with its arguments in the namespaces.
     pub fn within(&self, argv: &[&str]) -> Output {
         self.command(argv[0]).args(&argv[1..]).output().unwrap()

@@ -1,17 +1,19 @@
 //! A manager, a worker and a separate repository host in namespaces, each with a real engine and agent.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use hive_inventory::seed::{Identity, Member, Seed};
-use hive_testkit::{Namespace, Switch, wait, with_dockerd};
+pub use hive_testkit::host::{stdout, write};
+use hive_testkit::{HostSpec, Namespace, Switch, wait};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const IMAGE_FILES: &str = "usr/bin usr/lib/hive etc/hive/*.yml etc/systemd/system/hive-*";
+const DAEMONS: &str = "hived repository agent &
+if [ -e /etc/hive/repository ]; then hived repository logs & fi";
 
 pub struct Host {
     pub namespace: Namespace,
@@ -39,17 +41,6 @@ pub fn available(programs: &[&str]) -> bool {
 }
 
 #[track_caller]
-pub fn stdout(output: Output) -> String {
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        output.status.success(),
-        "{text}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    text.trim().to_owned()
-}
-
-#[track_caller]
 pub fn assert_fails(output: Output, message: &str) {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(
@@ -57,17 +48,6 @@ pub fn assert_fails(output: Output, message: &str) {
         "{}, expected {message:?}: {errors}",
         output.status
     );
-}
-
-pub fn write(path: &Path, content: &str) {
-    fs::create_dir_all(path.parent().unwrap()).unwrap();
-    fs::write(path, content).unwrap();
-    let mode = if content.starts_with("#!") {
-        0o755
-    } else {
-        0o644
-    };
-    fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
 }
 
 pub fn generated_seeds() -> [Seed; 3] {
@@ -166,7 +146,6 @@ impl Host {
         put("seed.json", &json!(seed).to_string());
         put("status.json", &format!("{status}\n"));
         put("etc/hosts", &format!("127.0.0.1 localhost\n{hosts}"));
-        put("etc/resolv.conf", "");
         put("etc/hive/tls/authority.pem", &identity.authority);
         put("etc/hive/tls/certificate.pem", &identity.certificate);
         put("etc/hive/tls/key.pem", &identity.key);
@@ -188,45 +167,22 @@ impl Host {
         put("usr/sbin/smartctl", include_str!("smartctl.sh"));
         put("etc/environment", "");
         put("usr/bin/systemctl", include_str!("systemctl.sh"));
-        put(
-            "usr/bin/sudo",
-            "#!/bin/sh\n[ \"$1\" != -n ] || shift\nexec \"$@\"\n",
-        );
         if me.groups.contains("repository") {
             put("etc/hive/repository", "");
         }
-        let copy = format!(
-            "cp -r --parents {IMAGE_FILES} \"$0\"; cp \"$1\" \"$0/usr/bin\" && chmod -R +x \"$0/usr\""
-        );
-        let (root, tree) = (
-            root.to_str().unwrap(),
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../../../images/node/tree"),
-        );
-        stdout(
-            Command::new("sh")
-                .current_dir(tree)
-                .args(["-c", &copy, root, env!("CARGO_BIN_EXE_hived-repository")])
-                .output()
-                .unwrap(),
-        );
-        let script = with_dockerd(include_str!("host.sh"));
-        let namespace = Namespace::start(
-            &["-m", "-n", "-u", "-p", "--mount-proc"],
-            &[
-                "sh",
-                "-c",
-                &script,
-                "host",
-                root,
-                seed.short_name(),
-                &me.address.to_string(),
-            ],
-        );
-        switch.connect(seed.short_name(), &namespace);
-        // Nothing may run in the namespace while it still sees the machine's /run and /etc.
-        wait("the host's mounts", || {
-            Path::new(root).join("dockerd.log").exists().then_some(())
-        });
+        fs::copy(
+            env!("CARGO_BIN_EXE_hived-repository"),
+            root.join("usr/bin/hived-repository"),
+        )
+        .unwrap();
+        let (name, address) = (seed.short_name(), &me.address.to_string());
+        let namespace = HostSpec {
+            directory: &root,
+            name,
+            address,
+            port: name,
+        }
+        .boot(switch, IMAGE_FILES, DAEMONS);
         Self { namespace, seed }
     }
 
@@ -244,11 +200,7 @@ impl Host {
     }
 
     pub fn output(&self, script: &str) -> Output {
-        let mut shell = self.namespace.command("sh");
-        shell
-            .env_clear()
-            .env("PATH", std::env::var_os("PATH").unwrap());
-        shell.args(["-ec", script]).output().unwrap()
+        self.namespace.shell(script)
     }
 
     #[track_caller]
