@@ -69,7 +69,7 @@ impl Selection {
 /// The program with the three-host checklists and benchmarks.
 pub const SERVICES: Selection = all("tests services").cluster();
 /// The measurement of `cargo xtask bench proxy`.
-pub const PROXY_BENCHMARK: Selection = all("appliance access").only("proxy_benchmark::");
+pub const PROXY_BENCHMARK: Selection = all("appliance cli_workflows").only("proxy_benchmark::");
 /// The program that needs a CLI with the node binaries of both architectures.
 pub const ARM64: Selection = all("tests arm64");
 const SMOKE: Selection = SERVICES.only("smoke_test");
@@ -80,7 +80,7 @@ pub const FIRST_BOOT: Selection = all("tests boot").only("a_host_boots_and_runs_
 
 /// `cargo xtask bench scale`.
 pub const SCALE: &[Selection] = &[
-    all("appliance follow_engines").only("scale::"),
+    all("appliance service_failover").only("scale::"),
     all("tests failover").only("scale::").cluster(),
 ];
 
@@ -218,11 +218,11 @@ pub const SUITES: &[Suite] = &[
     suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")])
         .covers(&["crates/operator/runner", "cli/src/commands/test", "tests/tests/runner"]),
     suite("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
-        all("appliance follow_engines").only("eviction::"),
+        all("appliance service_failover").only("eviction::"),
         all("tests failover").only("postgresql::").cluster(),
     ]).minutes(35)
         .covers(&["appliance/src/eviction", "appliance/src/volumes/failover", "crates/operator/runner/src/failover",
-            "appliance/tests/eviction", "tests/tests/failover/postgresql.rs"]),
+            "appliance/tests/service_failover/eviction", "tests/tests/failover/postgresql.rs"]),
     suite("sick", "one VM whose containers exhaust it, then three: daemons, links and disks fail under PostgreSQL", &[
         all("tests starvation"),
         all("tests failover").only("sick::").cluster(),
@@ -260,75 +260,75 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/network/wireguard.rs", "appliance/src/docker/network.rs", "tests/tests/encryption"]),
     suite("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
-        all("appliance three_engines").only("hands_over"),
-        all("appliance three_engines").only("overlay_probe"),
-        all("tests rollout").only("released_hosts").cluster(),
+        all("appliance membership").only("hands_over"),
+        all("appliance membership").only("overlay_probe"),
+        all("tests maintenance").only("released_hosts").cluster(),
     ])
         .covers(&["crates/host/upgrade/src/rollout", "appliance/src/membership/handover.rs", "crates/shared/inventory",
-            "tests/tests/rollout"]),
+            "tests/tests/maintenance"]),
     suite("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
-        all("appliance access").only("keys::"),
-        all("tests rollout").only("keys::").cluster(),
+        all("appliance cli_workflows").only("keys::"),
+        all("tests maintenance").only("keys::").cluster(),
     ])
         .covers(&["crates/operator/seeds", "crates/operator/operations/src/access/keys", "appliance/src/peers",
-            "appliance/tests/access/keys.rs"]),
+            "appliance/tests/cli_workflows/keys.rs"]),
     suite("teams", "daemons in namespaces, then one VM: clones, roles, releases, the stage lock, removals, and a model of joining and leaving", &[
-        all("appliance access").only("team::"),
-        all("tests rollout").only("team::"),
+        all("appliance cli_workflows").only("team::"),
+        all("tests maintenance").only("team::"),
     ])
         .covers(&["crates/host/access", "crates/operator/seeds", "crates/operator/ssh",
-            "crates/operator/operations/src/access", "crates/operator/operations/src/swarm", "cli/src/policy.rs", "appliance/tests/access/team"]),
+            "crates/operator/operations/src/access", "crates/operator/operations/src/swarm", "cli/src/policy.rs", "appliance/tests/cli_workflows/team"]),
     suite("recovery", "daemons in namespaces, then three VMs: hosts are retired, lost and recovered under a writer", &[
-        all("appliance access").only("retire::"),
-        all("appliance three_engines").only("recovery::"),
-        all("tests rollout").only("recovery::").cluster(),
+        all("appliance cli_workflows").only("retire::"),
+        all("appliance membership").only("recovery::"),
+        all("tests maintenance").only("recovery::").cluster(),
     ])
         .covers(&["crates/operator/operations/src/workflow/retire.rs", "crates/host/membership", "crates/operator/storage",
-            "appliance/tests/recovery", "appliance/tests/access/retire.rs"]),
+            "appliance/tests/membership/recovery", "appliance/tests/cli_workflows/retire.rs"]),
     suite("sets", "daemons in namespaces, then three VMs: services with several or shared volumes start and fail over", &[
-        all("appliance follow_engines").only("sets::"),
-        all("tests rollout").only("sets::").cluster(),
+        all("appliance service_failover").only("sets::"),
+        all("tests maintenance").only("sets::").cluster(),
     ])
         .covers(&["crates/host/volumes/src/sets", "crates/host/records", "crates/operator/operations/src/storage/mirrored",
-            "appliance/tests/eviction/sets.rs"]),
+            "appliance/tests/service_failover/eviction/sets.rs"]),
     suite("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
-        all("appliance access").only("jobs::"),
+        all("appliance cli_workflows").only("jobs::"),
     ])
         .covers(&["crates/host/access/src/jobs", "crates/operator/operations/src/workloads/jobs",
-            "appliance/tests/access/jobs"]),
+            "appliance/tests/cli_workflows/jobs"]),
     suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
-        all("appliance access").only("domains::"),
+        all("appliance cli_workflows").only("domains::"),
     ])
         .covers(&["crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "crates/operator/operations/src/workloads/deployment",
-            "appliance/tests/access/domains"]),
+            "appliance/tests/cli_workflows/domains"]),
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
-        all("appliance access").only("usage::"),
+        all("appliance cli_workflows").only("usage::"),
     ])
         .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/site_status",
-            "appliance/tests/access/usage.rs"]),
+            "appliance/tests/cli_workflows/usage.rs"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
-        all("appliance access").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
+        all("appliance cli_workflows").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
     ])
-        .covers(&["crates/operator/roles/src/image", "appliance/tests/access/buildkit.rs"]),
-    suite("registry", "daemons in namespaces: garbage collection of the site registry", &[all("appliance access").only("registry::")])
+        .covers(&["crates/operator/roles/src/image", "appliance/tests/cli_workflows/buildkit.rs"]),
+    suite("registry", "daemons in namespaces: garbage collection of the site registry", &[all("appliance cli_workflows").only("registry::")])
         .covers(&["crates/operator/operations/src/workloads/images", "crates/host/repository/src/registry.rs",
-            "images/node/tree/usr/lib/hive/registry", "appliance/tests/access/registry.rs"]),
+            "images/node/tree/usr/lib/hive/registry", "appliance/tests/cli_workflows/registry.rs"]),
     suite("resync", "no VM: a rollout waits for a resync", &[all("upgrade host").only("resync::")])
         .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
     suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
             "crates/host/repository/src/backup/freeze.rs", "tests/tests/services/volumes/one_host"]),
-    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance access").only("packages::")])
-        .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/access/packages.rs"]),
+    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
+        .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
-        all("appliance access").only("health::"),
+        all("appliance cli_workflows").only("health::"),
     ])
-        .covers(&["appliance/src/network/health.rs", "appliance/tests/access/health.rs"]),
+        .covers(&["appliance/src/network/health.rs", "appliance/tests/cli_workflows/health.rs"]),
     suite("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
-        all("appliance three_engines").only("promotion::"),
+        all("appliance membership").only("promotion::"),
     ])
-        .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "appliance/tests/promotion"]),
+        .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "appliance/tests/membership/promotion"]),
     suite("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]).minutes(16)
         .covers(&["appliance/src", "images/node", "tests/tests/services"]),
     suite("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]).needs(debian::FOR_CLOUD)
@@ -345,11 +345,11 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/deploy", "crates/operator/operations/src/workloads/desired",
             "crates/operator/operations/src/workloads/stack", "tests/tests/services"]),
     suite("vip", "engines in namespaces, then three VMs: virtual IPs", &[
-        all("appliance follow_engines").only("leases::"),
+        all("appliance service_failover").only("leases::"),
         all("tests prober"),
         SERVICES.only("every_box_of_virtual_ips"),
     ])
-        .covers(&["appliance/src/virtual_ips", "crates/host/lease", "crates/host/links", "appliance/tests/leases"]),
+        .covers(&["appliance/src/virtual_ips", "crates/host/lease", "crates/host/links", "appliance/tests/service_failover/leases"]),
     suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]).minutes(60)
         .covers(&["appliance/src/volumes", "crates/host/volumes", "crates/host/records",
             "crates/operator/operations/src/storage", "crates/operator/storage"]),

@@ -1,6 +1,6 @@
 //! `cargo xtask bench proxy`: requests per second through the HTTPS proxy, beside the same Caddy set up by hand.
 //!
-//! The measurement is a test in `appliance/tests/access`, which has hosts in namespaces.
+//! The measurement is a test in `appliance/tests/cli_workflows`, which has hosts in namespaces.
 
 use crate::step::Result;
 use crate::{debian, suites, test};

@@ -1,4 +1,4 @@
-//! Who can reach a host, and with which keys. Real daemons run in namespaces that have no route out.
+//! The CLI against real daemons, in namespaces that have no route out. Each module covers one workflow.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

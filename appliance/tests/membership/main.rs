@@ -3,12 +3,13 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
-#[allow(dead_code)] // follow_engines uses the rest.
+#[allow(dead_code)] // service_failover uses the rest.
+#[path = "../engines/mod.rs"]
 mod engines;
 mod promotion;
 mod recovery;
 #[allow(dead_code)] // Tests of the crate use the rest.
-#[path = "../src/peers/sample.rs"]
+#[path = "../../src/peers/sample.rs"]
 mod sample;
 
 use std::collections::BTreeSet;

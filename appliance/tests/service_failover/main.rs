@@ -5,12 +5,13 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
-#[allow(dead_code)] // three_engines uses the rest.
+#[allow(dead_code)] // membership uses the rest.
+#[path = "../engines/mod.rs"]
 mod engines;
 mod eviction;
 mod leases;
 #[allow(dead_code)] // Tests of the crate use the rest.
-#[path = "../src/peers/sample.rs"]
+#[path = "../../src/peers/sample.rs"]
 mod sample;
 mod scale;
 

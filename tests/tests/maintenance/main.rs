@@ -1,4 +1,4 @@
-//! Three hosts baked by the last release are upgraded while a service writes to a mirrored volume.
+//! Upgrades, key rotations and host replacements while a service writes to a mirrored volume.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -21,7 +21,7 @@ use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 
-const RELEASE: &str = "7bb4273";
+const RELEASE: &str = "7ab83a65";
 const SERVICES: &str = "plugin: hive_services
 services:
   writer:

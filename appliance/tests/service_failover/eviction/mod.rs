@@ -1,7 +1,7 @@
 //! Early eviction on real engines. The volumes are records only, since namespaces have no DRBD.
 
 #[allow(dead_code, reason = "the crate's tests use the rest")]
-#[path = "../../src/volumes/sample.rs"]
+#[path = "../../../src/volumes/sample.rs"]
 mod volumes;
 
 mod sets;
