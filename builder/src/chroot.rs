@@ -5,6 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use hive_inventory::architecture::Architecture;
 use hive_system::{Output, Program};
 use rustix::mount::{
     MountFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive, mount_remount, unmount,
@@ -129,6 +130,8 @@ impl Chroot {
             .env("DEBIAN_FRONTEND", "noninteractive")
             .env("DEBCONF_NONINTERACTIVE_SEEN", "true")
             .env("SYSTEMD_OFFLINE", "1")
+            // Only qemu-user reads this. Its default for arm64 has pointer authentication, which halves its speed.
+            .env("QEMU_CPU", Architecture::NATIVE.select("cortex-a72", "max"))
             // Tools that would write today's date write this one.
             .env("SOURCE_DATE_EPOCH", SOURCE_DATE);
         let variables = self.environment.iter();

@@ -75,7 +75,7 @@ impl Contents {
 }
 
 /// Refuses to give a host the programs of another architecture.
-pub fn check_architecture(host: Option<Architecture>, stage: Architecture) -> anyhow::Result<()> {
+pub fn check_architecture(host: Option<Architecture>, stage: Architecture) -> Result<()> {
     match host {
         Some(host) if host != stage => anyhow::bail!(
             "the host is {host}, but the stage's image is for {stage}; set `image.architecture` to {host} and run `hive bake`"
