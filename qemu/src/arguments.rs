@@ -36,6 +36,7 @@ pub(crate) fn program(config: &VmConfig, version: Version, code: Option<&Path>) 
         // The 64-bit entry point: the 32-bit one ends at 64 KiB of tables.
         Architecture::Amd64 => ("q35,smbios-entry-point-type=64", &["-vga", "std"]),
         // The SATA controller, which q35 has built in, takes VGA's slot, so interfaces have the same names.
+        // The firmware cannot boot from it.
         Architecture::Arm64 => (
             "virt,gic-version=max",
             &["-device", "ramfb", "-device", "ich9-ahci,id=ide"],

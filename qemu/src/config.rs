@@ -124,8 +124,9 @@ impl VmConfig {
     /// The value of QEMU's `-cpu`.
     pub(crate) fn cpu(&self, version: Version) -> &'static str {
         match (self.architecture(), self.accelerator) {
-            // It has neither pointer authentication nor SVE, which are slow to emulate.
-            (Architecture::Arm64, Accelerator::Tcg) => "neoverse-n1",
+            // These extensions are slow to emulate. Older models lack E0PD, so Linux isolates its page tables, and
+            // QEMU flushes its TLB at every system call.
+            (Architecture::Arm64, Accelerator::Tcg) => "max,pauth=off,sve=off,sme=off,lpa2=off",
             _ => self.accelerator.cpu(version),
         }
     }
