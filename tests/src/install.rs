@@ -25,20 +25,29 @@ pub fn from_iso(config: &VmConfig, iso: &Path) {
     Installer::start(config, &cdrom(iso)).finish();
 }
 
+const SATA_CD: &[&str] = &["ide-cd,drive=cd,bus=ide.5,bootindex=0"];
+const USB_CD: &[&str] = &[
+    "qemu-xhci,addr=10",
+    "usb-bot,id=bot",
+    "scsi-cd,drive=cd,bus=bot.0,bootindex=0",
+];
+
 /// QEMU arguments for a CD drive that is first in the boot order.
 pub fn cdrom(iso: &Path) -> Vec<String> {
+    cd_drive(iso, SATA_CD)
+}
+
+fn cd_drive(iso: &Path, devices: &[&str]) -> Vec<String> {
     let drive = format!(
         "if=none,id=cd,format=raw,readonly=on,file={}",
         iso.display()
     );
-    [
-        "-drive",
-        &drive,
-        "-device",
-        "ide-cd,drive=cd,bus=ide.5,bootindex=0",
-    ]
-    .map(str::to_owned)
-    .into()
+    let devices = devices.iter().flat_map(|device| ["-device", device]);
+    ["-drive", &drive]
+        .into_iter()
+        .chain(devices)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Creates an empty disk in the site directory.
@@ -159,10 +168,13 @@ stages:
         }
     }
 
-    /// Makes the stage and its machines arm64.
+    /// Makes the stage and its machines arm64. That firmware cannot boot from SATA, so they have NVMe disks and USB CD drives.
     #[must_use]
     pub fn arm64(mut self) -> Self {
         self.site.image("architecture: arm64");
+        // The NVMe disk takes a PCI slot.
+        self.site.edit("enp0s4", "enp0s5");
+        self.site.edit("enp0s3", "enp0s4");
         self.architecture = Architecture::Arm64;
         self
     }
@@ -173,8 +185,12 @@ stages:
         let configs: Vec<VmConfig> = (0..self.hosts)
             .map(|index| self.machine(index, ports))
             .collect();
+        let drive = cd_drive(
+            &self.site.path("install.iso"),
+            self.architecture.select(SATA_CD, USB_CD),
+        );
         for config in &configs {
-            let installer = Installer::start(config, &cdrom(&self.site.path("install.iso")));
+            let installer = Installer::start(config, &drive);
             if self.hosts > 1 {
                 installer.answer("type a number", &config.name);
             }
@@ -214,7 +230,7 @@ stages:
                 self.site,
                 &format!("{name}.raw"),
                 12,
-                Interface::Sata,
+                self.architecture.select(Interface::Sata, Interface::Nvme),
             ))
             .nic(isolated_nic(Mac::local(2 * index), ports))
             .nic(Nic::switch(

@@ -150,7 +150,7 @@ fn arm64_hosts_get_their_platform_or_an_error() {
     let directory = tempfile::tempdir().unwrap();
     let read = |tar| {
         let path = directory.path().join("image.tar");
-        std::fs::write(&path, tar).unwrap();
+        fs::write(&path, tar).unwrap();
         Contents::read_for(
             hive_inventory::architecture::Architecture::Arm64,
             &path,

@@ -138,7 +138,10 @@ mod tests {
             assert_eq!(Syntax::read(&text).bases.join(" "), expected, "{last}");
         }
         let text = "FROM a AS on-amd64\nFROM b AS on-arm64\nFROM on-$TARGETARCH";
-        assert_eq!(Syntax::read_for(Architecture::Arm64, text).bases, ["b"]);
+        assert_eq!(
+            Syntax::read_for(hive_inventory::architecture::Architecture::Arm64, text).bases,
+            ["b"]
+        );
     }
 
     #[test]
