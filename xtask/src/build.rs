@@ -14,26 +14,24 @@ pub type NodeBinaries = Vec<(&'static str, PathBuf)>;
 
 /// Builds the optimized CLI and returns its path.
 pub fn hive() -> Result<PathBuf> {
-    step::run(&mut cli(&["--release"])?)?;
+    hive_for(&node_build::requested(Architecture::NATIVE)?)
+}
+
+/// [`hive`] with the node binaries of these architectures.
+pub fn hive_for(architectures: &[Architecture]) -> Result<PathBuf> {
+    step::run(cli(&["--release"]).envs(node_binaries(architectures)?))?;
     Ok(target().join("release/hive"))
 }
 
 /// Builds the CLI with little optimization and without the AWS SDK, which takes minutes to compile.
 pub fn quick_hive() -> Result<PathBuf> {
-    step::run(&mut cli(&["--profile", "quick", "--no-default-features"])?)?;
+    step::run(cli(&["--profile", "quick", "--no-default-features"]).envs(node_programs()?))?;
     Ok(target().join("quick/hive"))
 }
 
 /// Builds the CLI as a static binary. With the profile `quick` it lacks the AWS SDK.
 pub fn static_hive(architecture: Architecture, profile: &str) -> Result<PathBuf> {
-    let mut build = cargo(&[
-        "build",
-        "--locked",
-        "--package",
-        "hive",
-        "--profile",
-        profile,
-    ]);
+    let mut build = cli(&["--profile", profile]);
     build.args((profile == "quick").then_some("--no-default-features"));
     build.envs(node_binaries(&node_build::requested(architecture)?)?);
     debian::cross_toolchain(architecture)?;
@@ -52,10 +50,10 @@ pub fn named_or(build: impl FnOnce() -> Result<PathBuf>) -> Result<PathBuf> {
         .map_or_else(build, Ok)
 }
 
-fn cli(options: &[&str]) -> Result<Command> {
+fn cli(options: &[&str]) -> Command {
     let mut build = cargo(&["build", "--locked", "--package", "hive"]);
-    build.args(options).envs(node_programs()?);
-    Ok(build)
+    build.args(options);
+    build
 }
 
 /// Builds all and says where.

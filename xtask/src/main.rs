@@ -47,6 +47,7 @@ cargo xtask bench backup    volumes of 2 and 20 GB beside plain restic; backup_s
 cargo xtask bench bake      how long bakes take, beside mmdebstrap
 cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
+cargo xtask bench cross     an arm64 bake on an amd64 machine, beside a native one
 cargo xtask bench failover  PostgreSQL outage after a power failure (beside the CLI in HIVE_BASELINE) and on a sick host
 cargo xtask bench import    importing 2 GB and 20 GB (or HIVE_GIGABYTES) into a volume, beside rsync over ssh
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
@@ -91,6 +92,7 @@ fn main() -> ExitCode {
         ["bench", "bake"] => bench::bake::run(),
         ["bench", "boot"] => bench::boot::run(),
         ["bench", "bundle"] => bench::bundle::run(),
+        ["bench", "cross"] => bench::cross::run(),
         ["bench", "failover"] => test::failover_benchmark(),
         ["bench", "import"] => bench::import::run(),
         ["bench", "join"] => bench::join::run(),

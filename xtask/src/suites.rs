@@ -159,7 +159,7 @@ pub const SUITES: &[Suite] = &[
             "crates/operator/operations/src/provisioning/install_media.rs", "crates/host/disks", "tests/tests/install"]),
     suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()])
         .covers(&["crates/operator/operations/src/provisioning/install_media.rs", "tests/tests/kickstart"]),
-    suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).needs(debian::FOR_PREPARED)
+    suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).minutes(15).needs(debian::FOR_PREPARED)
         .covers(&["crates/operator/providers/src/prepared", "crates/host/disks", "appliance/src/network/interfaces.rs",
             "tests/tests/prepared"]),
     suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")])
@@ -239,10 +239,10 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
-    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()])
+    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()]).minutes(92)
         .covers(&["examples/https", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "tests/tests/failover/https.rs"]),
-    suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()])
+    suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()]).minutes(46)
         .covers(&["examples/compose", "crates/operator/site/src/stacks", "crates/operator/compose/src/project",
             "crates/operator/operations/src/workloads/deployment/first_mount.rs", "tests/tests/failover/compose.rs"]),
     suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]).minutes(66).needs(debian::FOR_REPOSITORY)

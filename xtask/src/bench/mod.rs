@@ -4,6 +4,7 @@ pub mod backup;
 pub mod bake;
 pub mod boot;
 pub mod bundle;
+pub mod cross;
 pub mod deploy;
 pub mod import;
 pub mod join;
