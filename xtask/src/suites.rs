@@ -199,7 +199,7 @@ pub const SUITES: &[Suite] = &[
         ARM64.only("bake::"),
         ARM64.only("install::"),
         ARM64.only("cluster::").cluster(),
-    ]).needs(debian::FOR_ARM64)
+    ]).minutes(55).needs(debian::FOR_ARM64)
         .covers(&["crates/shared/inventory/src/architecture.rs", "builder/node_build.rs", "builder/src/namespace",
             "images/initrd", "qemu/src/arguments.rs", "tests/tests/arm64"]),
     suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
@@ -327,7 +327,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["appliance/src/network/health.rs", "appliance/tests/cli_workflows/health.rs"]),
     suite("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance membership").only("promotion::"),
-    ])
+    ]).minutes(26)
         .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "appliance/tests/membership/promotion"]),
     suite("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]).minutes(16)
         .covers(&["appliance/src", "images/node", "tests/tests/services"]),
