@@ -167,6 +167,7 @@ fn the_index_lists_every_page() {
     let docs = workspace().join("docs");
     let links = Page::read(&docs.join("SUMMARY.md")).links;
     let mut pages = markdown_files(&docs);
+    pages.extend(markdown_files(&docs.join("../examples")));
     pages.retain(|page| !page.ends_with("SUMMARY.md"));
     pages.retain(|page| !links.iter().any(|link| docs.join(link) == *page));
     // Released hosts print the path of this one page, which points to its successor.
