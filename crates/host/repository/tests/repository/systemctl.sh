@@ -11,6 +11,7 @@ esac
 [ "$1" != stop ] || exit 0
 setting LoadCredential | while IFS=: read -r id path; do install -D "$path" "/run/credentials/$name.service/$id"; done
 install -d -m 777 "/run/$name"
+for directory in $(setting StateDirectory); do mkdir -p "/var/lib/$directory"; done
 command=$(setting ExecStart)
 setsid $command </dev/null >"/run/$name.log" 2>&1 9<&- &
 echo $! >"/run/$name.pid"
