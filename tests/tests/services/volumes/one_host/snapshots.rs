@@ -17,6 +17,14 @@ services:
       - {source: log, target: /log, type: volume, drbd: {fstype: xfs, size: 300M}}
 ";
 const DB: &str = "/var/lib/hive/volumes/db/data";
+/// A restore ends by connecting to the peer, which these volumes lack. This makes drbdadm ignore only that error.
+const WITHOUT_PEER: &str = r#"cat >/var/tmp/drbdadm <<'END'
+#!/bin/bash
+[[ " $* " = *" adjust "* ]] || exec -a "$0" /run/drbdadm.real "$@"
+output=$(exec -a "$0" /run/drbdadm.real "$@" 2>&1) || [[ $output = *"without knowing my peer"* ]] || { echo "$output" >&2; exit 1; }
+END
+chmod +x /var/tmp/drbdadm; touch /run/drbdadm.real
+mount --bind --make-private /usr/sbin/drbdadm /run/drbdadm.real; mount --bind /var/tmp/drbdadm /usr/sbin/drbdadm"#;
 
 #[test]
 #[ignore = "suite snapshots"]
@@ -74,6 +82,7 @@ fn a_set_is_snapshotted_restored_and_deleted_together() {
     ));
     snapshot("restore db killed -y", 1, "was interrupted");
 
+    sh(WITHOUT_PEER);
     // The second run is what finishes an interrupted restore.
     snapshot("restore log good -y", 0, "volume db returns");
     snapshot("restore db good -y", 0, "volume log returns");
