@@ -149,9 +149,9 @@ pub const SUITES: &[Suite] = &[
         all("tests boot").only("altered::in_the_root_file_system"),
         SMOKE,
     ]).minutes(9),
-    suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")])
+    suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]).minutes(9)
         .covers(&["builder", "images", "crates/shared/fat", "crates/shared/gpt", "tests/tests/bake"]),
-    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")])
+    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]).minutes(48)
         .covers(&["firstboot", "images/node", "appliance/src/boot", "appliance/src/status",
             "crates/operator/seeds/src/seeds", "tests/tests/boot", "qemu"]),
     suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")])
@@ -164,18 +164,18 @@ pub const SUITES: &[Suite] = &[
             "tests/tests/prepared"]),
     suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")])
         .covers(&["crates/operator/providers/src/qemu", "tests/tests/vagrant"]),
-    suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")])
+    suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]).minutes(13)
         .covers(&["crates/operator/roles", "crates/operator/templates", "crates/operator/operations/src/workloads/roles",
             "crates/operator/operations/src/workloads/images", "cli/tests/roles"]),
     suite("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
         all("cli roles").only("apply::"),
         all("tests upgrade").only("apply::"),
-    ])
+    ]).minutes(28)
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",
             "crates/operator/operations/src/workloads/deployment"]),
     suite("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
-    ])
+    ]).minutes(2)
         .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
             "crates/operator/operations/src/site/credentials.rs"]),
     suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")])
@@ -212,7 +212,7 @@ pub const SUITES: &[Suite] = &[
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository"),
-    ]).needs(debian::FOR_REPOSITORY)
+    ]).minutes(135).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
     suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")])
@@ -293,7 +293,7 @@ pub const SUITES: &[Suite] = &[
             "appliance/tests/service_failover/eviction/sets.rs"]),
     suite("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
         all("appliance cli_workflows").only("jobs::"),
-    ])
+    ]).minutes(12)
         .covers(&["crates/host/access/src/jobs", "crates/operator/operations/src/workloads/jobs",
             "appliance/tests/cli_workflows/jobs"]),
     suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
@@ -304,19 +304,19 @@ pub const SUITES: &[Suite] = &[
             "appliance/tests/cli_workflows/domains"]),
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance cli_workflows").only("usage::"),
-    ])
+    ]).minutes(1)
         .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/site_status",
             "appliance/tests/cli_workflows/usage.rs"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance cli_workflows").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
-    ])
+    ]).minutes(2)
         .covers(&["crates/operator/roles/src/image", "appliance/tests/cli_workflows/buildkit.rs"]),
     suite("registry", "daemons in namespaces: garbage collection of the site registry", &[all("appliance cli_workflows").only("registry::")])
         .covers(&["crates/operator/operations/src/workloads/images", "crates/host/repository/src/registry.rs",
             "images/node/tree/usr/lib/hive/registry", "appliance/tests/cli_workflows/registry.rs"]),
     suite("resync", "no VM: a rollout waits for a resync", &[all("upgrade host").only("resync::")])
         .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
-    suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
+    suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")]).minutes(18)
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
             "crates/host/repository/src/backup/freeze.rs", "tests/tests/services/volumes/one_host"]),
     suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
