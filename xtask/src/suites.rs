@@ -263,7 +263,7 @@ pub const SUITES: &[Suite] = &[
         all("appliance membership").only("hands_over"),
         all("appliance membership").only("overlay_probe"),
         all("tests maintenance").only("released_hosts").cluster(),
-    ])
+    ]).minutes(45)
         .covers(&["crates/host/upgrade/src/rollout", "appliance/src/membership/handover.rs", "crates/shared/inventory",
             "tests/tests/maintenance"]),
     suite("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
