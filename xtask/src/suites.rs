@@ -162,7 +162,7 @@ pub const SUITES: &[Suite] = &[
     suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).minutes(15).needs(debian::FOR_PREPARED)
         .covers(&["crates/operator/providers/src/prepared", "crates/host/disks", "appliance/src/network/interfaces.rs",
             "tests/tests/prepared"]),
-    suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")])
+    suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")]).minutes(6)
         .covers(&["crates/operator/providers/src/qemu", "tests/tests/vagrant"]),
     suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]).minutes(13)
         .covers(&["crates/operator/roles", "crates/operator/templates", "crates/operator/operations/src/workloads/roles",
