@@ -5,6 +5,7 @@
 mod altered;
 mod drbd9;
 mod first_boot;
+mod journal;
 mod power_cuts;
 mod seeds;
 mod stick;
