@@ -87,3 +87,21 @@ fn a_host_becomes_ready_and_keeps_only_its_state() {
     );
     assert_eq!(host.sh("cat /etc/machine-id"), machine_id);
 }
+
+#[test]
+fn only_a_tagged_volume_group_is_activated_when_its_disk_appears() {
+    let site = Site::alone();
+    first_boot(&site);
+    let host = site.host("p-hive0");
+    host.sh("set -e; cd /var/lib; for group in other own; do
+        truncate -s 32M $group.raw; vgcreate $group $(losetup -f --show $group.raw); lvcreate -n data -l1 $group
+        done; vgchange --addtag hive.activate own; sync");
+    host.power_cut();
+    host.run();
+    host.ready();
+    host.sh(r#"set -e; losetup -f /var/lib/other.raw; losetup -f /var/lib/own.raw; udevadm settle
+        timeout 120 sh -c "while systemctl is-active lvm-activate-other lvm-activate-own; do sleep 1; done""#);
+    let volumes =
+        host.sh("echo $(lvs --noheadings --binary -o vg_name,lv_active_locally other own)");
+    assert_eq!(volumes, "other 0 own 1");
+}
