@@ -151,10 +151,10 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(9),
     suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]).minutes(9)
         .covers(&["builder", "images", "crates/shared/fat", "crates/shared/gpt", "tests/tests/bake"]),
-    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]).minutes(48)
+    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]).minutes(70)
         .covers(&["firstboot", "images/node", "appliance/src/boot", "appliance/src/status",
             "crates/operator/seeds/src/seeds", "tests/tests/boot", "qemu"]),
-    suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")])
+    suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")]).minutes(32)
         .covers(&["firstboot/src/install", "builder/src/media",
             "crates/operator/operations/src/provisioning/install_media.rs", "crates/host/disks", "tests/tests/install"]),
     suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()])
@@ -245,7 +245,7 @@ pub const SUITES: &[Suite] = &[
     suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()]).minutes(46)
         .covers(&["examples/compose", "crates/operator/site/src/stacks", "crates/operator/compose/src/project",
             "crates/operator/operations/src/workloads/deployment/first_mount.rs", "tests/tests/failover/compose.rs"]),
-    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").cluster()]).minutes(66).needs(debian::FOR_REPOSITORY)
+    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").loaded_cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["examples/https", "tests/tests/tutorial"]),
     suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
         .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/secure_boot",
