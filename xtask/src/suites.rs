@@ -205,7 +205,7 @@ pub const SUITES: &[Suite] = &[
     suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),
-    ])
+    ]).minutes(35)
         .covers(&["builder/src/bundle", "crates/operator/registry", "tests/tests/airgap"]),
     suite("repository", "engines in namespaces and one VM: backups, imports, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
