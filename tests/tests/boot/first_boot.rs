@@ -33,6 +33,11 @@ fn first_boot(site: &Site) -> String {
     );
     let failed = host.sh("systemctl --failed --no-legend --plain");
     assert_eq!(failed, "", "failed units");
+    let is_emulated = host.sh("cat /proc/cpuinfo").contains("TCG");
+    assert_eq!(
+        host.sh("cat /proc/$(systemctl show --value -p MainPID docker)/timerslack_ns"),
+        if is_emulated { "4000000" } else { "50000" }
+    );
     let slots = host.sh("lsblk -bnro NAME,SIZE,PARTLABEL /dev/vda");
     let labels: Vec<&str> = slots
         .lines()

@@ -17,6 +17,11 @@ type Gaps = [[f64; 3]; 2];
 /// Measures `HIVE_ROUNDS` times on one stage.
 fn median_gaps(options: &[&str]) -> Gaps {
     let site = Tested::new();
+    if std::env::var_os("HIVE_BASELINE").is_some() {
+        // Releases up to 0.3.0 lack this tuning for emulated CPUs, which would distort the comparison.
+        site.0
+            .image("kernel_arguments: [systemd.mask=hive-timer-slack.service]");
+    }
     let services = include_str!("services.yml");
     fs::write(site.0.path("inventory/services.yml"), services).unwrap();
     fs::create_dir(site.0.path("tests/probes")).unwrap();

@@ -33,10 +33,11 @@ pub fn run() -> Result {
     debian::subordinate_ids()?;
     let site = Site::make("boot", build::hive()?)?;
     use_one_host(&site)?;
-    // The same packages for both; only the stock image has a use for these.
+    // The same packages for both; only the stock image has a use for these. It has no tuning for emulated CPUs.
     site.append(
         "hive.yml",
-        "image:\n  packages: [initramfs-tools, linux-base, zstd]",
+        "image:\n  packages: [initramfs-tools, linux-base, zstd]\n  \
+         kernel_arguments: [systemd.mask=hive-timer-slack.service]",
     )?;
     step::run(&mut site.hive(&["bake"]))?;
     let stock = Stock::make(&site)?;
