@@ -157,7 +157,7 @@ pub const SUITES: &[Suite] = &[
     suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")]).minutes(32)
         .covers(&["firstboot/src/install", "builder/src/media",
             "crates/operator/operations/src/provisioning/install_media.rs", "crates/host/disks", "tests/tests/install"]),
-    suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()])
+    suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()]).minutes(13)
         .covers(&["crates/operator/operations/src/provisioning/install_media.rs", "tests/tests/kickstart"]),
     suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).minutes(15).needs(debian::FOR_PREPARED)
         .covers(&["crates/operator/providers/src/prepared", "crates/host/disks", "appliance/src/network/interfaces.rs",
@@ -215,7 +215,7 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(135).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
-    suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")])
+    suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]).minutes(15)
         .covers(&["crates/operator/runner", "cli/src/commands/test", "tests/tests/runner"]),
     suite("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
         all("appliance service_failover").only("eviction::"),
@@ -257,7 +257,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["firstboot/src/encryption", "crates/host/disks", "tests/tests/encryption"]),
     suite("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
         all("tests encryption").only("network::").cluster(),
-    ])
+    ]).minutes(35)
         .covers(&["appliance/src/network/wireguard.rs", "appliance/src/docker/network.rs", "tests/tests/encryption"]),
     suite("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance membership").only("hands_over"),
