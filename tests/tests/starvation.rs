@@ -21,8 +21,8 @@ while :; do
   dd if=/dev/zero of=/data/wal bs=8k count=1 conv=notrunc,fsync 2>/dev/null && cut -d. -f1 /proc/uptime >>/dev/shm/commits
   sleep 0.5
 done"#;
-/// Grows quickly to `$0` MB, and then by 4 MB a second.
-const LEAK: &str = r#"exec awk -v N=$0 'BEGIN { s = sprintf("%1000000s", "")
+/// Grows quickly to `$0` MB, and then by 4 MB a second. It also runs in the host's mawk, whose `sprintf` is limited to 8 KiB.
+const LEAK: &str = r#"exec awk -v N=$0 'BEGIN { s = sprintf("%7812s", ""); for (i = 0; i < 7; i++) s = s s
   for (i = 0; ; i++) { a[i] = s i; if (i > N && i % 4 == 0) system("sleep 1") } }'"#;
 /// Retries, where a shell would exit at the first failed fork.
 const FORK_BOMB: &str = "exec perl -e 'while (1) { defined(fork) or sleep 20 }'";
