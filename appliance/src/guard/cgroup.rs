@@ -127,6 +127,21 @@ impl Cgroups {
         Ok(groups)
     }
 
+    /// Sets the memory that the kernel does not reclaim from `system.slice`.
+    pub fn protect_system(&self, bytes: u64) -> io::Result<()> {
+        fs::write(self.system.join("memory.min"), bytes.to_string())
+    }
+
+    /// The memory of the build steps in `system.slice` that cannot be reclaimed.
+    pub fn unconfined_memory(&self) -> io::Result<u64> {
+        let children = children(&self.system)?;
+        let steps = (children.iter()).filter(|(name, _)| name.starts_with(UNCONFINED_STEP));
+        // Any of them may have ended.
+        Ok(steps
+            .map(|(_, path)| memory(path).map_or(0, |(held, _)| held))
+            .sum())
+    }
+
     /// Makes the kernel's OOM killer choose these processes first. A build step inherits dockerd's protection.
     pub fn expose_to_oom_killer(&self, group: &Group) {
         // Any of them may have exited.

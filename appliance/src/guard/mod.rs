@@ -75,6 +75,9 @@ fn watch(paths: &Paths, kills: &Sender<Kill>) -> io::Result<()> {
     let (mut guard, start) = (Guard::new(paths), Instant::now());
     let mut host_memory = 0;
     loop {
+        if host_memory > 0 {
+            guard.protect_daemons(Limits::for_host(host_memory))?;
+        }
         let slice = guard.cgroups.slice()?;
         // At the start, and after memory was added to a running machine.
         if slice.host_memory != host_memory {
@@ -111,6 +114,8 @@ struct Guard<'a> {
     cgroups: Cgroups,
     /// By the keys of [`Cgroups::groups`].
     descriptions: BTreeMap<String, Description>,
+    /// The last reading of [`Cgroups::unconfined_memory`].
+    unconfined_memory: u64,
     pressure: Pressure,
     trend: Trend,
     memory: Ranking,
@@ -123,11 +128,23 @@ impl<'a> Guard<'a> {
             paths,
             cgroups: Cgroups::below(paths.root()),
             descriptions: BTreeMap::new(),
+            unconfined_memory: 0,
             pressure: Pressure::default(),
             trend: Trend::default(),
             memory: Ranking::default(),
             processes: Ranking::default(),
         }
+    }
+
+    /// Adds the steps of a plain `docker build` to the protection of `system.slice`, in which they run. Otherwise they
+    /// use it up, dockerd loses its page cache and misses its heartbeats, and the swarm stops the host's tasks.
+    fn protect_daemons(&mut self, limits: Limits) -> io::Result<()> {
+        let steps = self.cgroups.unconfined_memory()?;
+        if steps > 0 || self.unconfined_memory > 0 {
+            self.cgroups.protect_system(limits.protected + steps)?;
+        }
+        self.unconfined_memory = steps;
+        Ok(())
     }
 
     /// Returns the cgroup to kill, if there is a shortage.
@@ -313,6 +330,41 @@ mod tests {
             [60, 90, 200, 300].map(score),
             ["1000", "1000", "-500", "-500"]
         );
+    }
+
+    #[test]
+    fn a_plain_build_does_not_use_up_the_protection_of_the_daemons() {
+        const MIB: u64 = 1 << 20;
+        let root = tempfile::tempdir().unwrap();
+        let paths = Paths::below(root.path());
+        let cgroups = root.path().join("sys/fs/cgroup");
+        let write = |path: &str, text: String| {
+            durable::replace(&cgroups.join(path), text.as_bytes()).unwrap()
+        };
+        let limits = Limits::for_host(1536 * MIB);
+        write("system.slice/memory.min", limits.protected.to_string());
+        write(
+            "system.slice/docker.service/memory.stat",
+            format!("active_anon {}", 100 * MIB),
+        );
+        let mut guard = Guard::new(&paths);
+        let mut protection = || {
+            guard.protect_daemons(limits).unwrap();
+            let text = fs::read_to_string(cgroups.join("system.slice/memory.min")).unwrap();
+            text.parse::<u64>().unwrap() - limits.protected
+        };
+        assert_eq!(protection(), 0);
+
+        let step = |name: &str| format!("system.slice/containers.slice:docker:{name}");
+        for name in ["a", "b"] {
+            let stat = format!("active_anon {}\nactive_file {}", 200 * MIB, 50 * MIB);
+            write(&format!("{}/memory.stat", step(name)), stat);
+        }
+        assert_eq!(protection(), 400 * MIB);
+        for (name, left) in [("a", 200), ("b", 0)] {
+            fs::remove_dir_all(cgroups.join(step(name))).unwrap();
+            assert_eq!(protection(), left * MIB);
+        }
     }
 
     #[test]
