@@ -39,11 +39,9 @@ pub fn released_cli(release: &str) -> PathBuf {
             &["archive", "-o", archive.to_str().unwrap(), release],
         );
         run("tar", &source, &["-xf", "source.tar"]);
-        run(
-            "cargo",
-            &source,
-            &["run", "--locked", "--package", "xtask", "--", "build"],
-        );
+        // Three-VM suites preload libfaketime, with which rustc deadlocks.
+        let build = "--unset=LD_PRELOAD cargo run --locked --package xtask -- build";
+        run("env", &source, &Vec::from_iter(build.split(' ')));
     }
     cli
 }
