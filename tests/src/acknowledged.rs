@@ -167,16 +167,18 @@ while echo; do
         docker ps -q --no-trunc -f {label} -f status=running -f status=exited
         exec docker events --since $since -f type=container -f event=start -f {label} --format "{{{{.ID}}}}"
     )
-    events=$!
+    events=$! partial=
     while :; do
-        id=
         read -r -t 2 -u 3 id
         case $? in
-        0)  [ -z "${{read[$id]:-}}" ] || continue
+        0)  id=$partial$id partial=
+            [ -z "${{read[$id]:-}}" ] || continue
             read[$id]=1
             follow $id & ;;
         1)  break ;;
-        *)  echo || break ;;
+        # A timeout can occur in the middle of a line.
+        *)  partial+=$id
+            echo || break ;;
         esac
     done
     exec 3<&-
@@ -206,6 +208,25 @@ mod tests {
         assert!(all.contradictions().is_empty());
         let all = heard(&["1 10 a", "2 11 a", "2 12 b"]);
         assert_eq!(all.contradictions().len(), 1);
+    }
+
+    #[test]
+    fn a_container_is_followed_although_a_timeout_splits_its_id() {
+        let docker = r#"#!/bin/sh
+case $1 in
+    events) printf abc; sleep 3; echo def ;;
+    logs) echo "followed $3" ;;
+    ps | inspect) ;;
+    *) exit 2 ;;
+esac"#;
+        let script = r#"printf %s "$1" >docker; chmod +x docker
+            PATH=$PWD:$PATH bash -c "$2" | grep -m1 followed"#;
+        let directory = tempfile::tempdir().unwrap();
+        let output = std::process::Command::new("bash")
+            .args(["-c", script, "bash", docker, &reading("writer")])
+            .current_dir(&directory)
+            .output();
+        assert_eq!(output.unwrap().stdout, b"followed abcdef\n");
     }
 
     #[test]
