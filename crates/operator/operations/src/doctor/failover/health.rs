@@ -1,6 +1,7 @@
 //! Whether the stage can lose any one host.
 
 use anyhow::anyhow;
+use bollard::models::{Task, TaskState};
 use futures_util::future::join_all;
 use hive_inventory::seed::WITNESS;
 use hive_storage::doctor::diagnose;
@@ -10,7 +11,7 @@ use crate::error::Result;
 use crate::site::phase_context::Context;
 use crate::site_status::{self, HostStatus, services};
 use crate::storage::mirrored::admin::Admin;
-use crate::swarm::cluster::tasks::Running;
+use crate::swarm::cluster::tasks::{Running, is_current, service_name, state};
 use crate::{remote, ssh_files};
 
 fn require_none(problems: Vec<String>) -> Result<()> {
@@ -20,7 +21,7 @@ fn require_none(problems: Vec<String>) -> Result<()> {
     }
 }
 
-/// Returns the names of the services, or what is degraded.
+/// Returns the names of the running services, or what is degraded.
 pub async fn check(context: &Context<'_>) -> Result<Vec<String>> {
     let config = &ssh_files::config_file(&context.private);
     let hosts = join_all(context.stage.hosts().iter().map(|host| async {
@@ -76,9 +77,41 @@ pub async fn check(context: &Context<'_>) -> Result<Vec<String>> {
             .map(|problem| format!("service {} {problem}", problem.service)),
     );
     require_none(problems)?;
-    Ok(running
+    Ok(with_running_tasks(&running))
+}
+
+/// The services that a host's failure can interrupt.
+fn with_running_tasks(running: &Running) -> Vec<String> {
+    let is_running = |task: &Task| is_current(task) && state(task) == TaskState::RUNNING;
+    running
         .services
-        .into_iter()
-        .filter_map(|service| service.spec?.name)
-        .collect())
+        .iter()
+        .filter(|service| running.of_service(service).any(is_running))
+        .map(|service| service_name(service).to_owned())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn finished_jobs_and_stopped_services_are_not_interrupted() {
+        let mut running = Running::default();
+        for (name, desired, state) in [
+            ("web", "running", "running"),
+            ("finished-job", "complete", "complete"),
+            ("running-job", "complete", "running"),
+            ("stopped", "shutdown", "shutdown"),
+        ] {
+            let service = json!({"ID": name, "Spec": {"Name": name}});
+            let task =
+                json!({"ServiceID": name, "DesiredState": desired, "Status": {"State": state}});
+            running.services.push(from_value(service).unwrap());
+            running.tasks.push(from_value(task).unwrap());
+        }
+        assert_eq!(with_running_tasks(&running), ["web", "running-job"]);
+    }
 }
