@@ -9,7 +9,7 @@ use std::{fs, thread};
 
 use hive_qemu::Vm;
 use hive_tests::swarm::eventually;
-use hive_tests::{Site, cloud_guest, is_root, skipped};
+use hive_tests::{Site, cloud_guest, is_root, said, skipped};
 
 use crate::{assert_line, card, flashed, load_image, sh, site};
 
@@ -80,10 +80,9 @@ fn two_servers_and_a_witness_lose_no_write() {
         &["p-hive1", "paused"],
     );
     server.sh("docker node update --availability active p-hive1");
-    assert_line(
-        &site.refused(&["doctor", "failover"]),
-        &["will be interrupted", "web"],
-    );
+    let unconfirmed = site.hive(&["doctor", "failover"]);
+    assert_line(&said(&unconfirmed), &["will be interrupted", "web"]);
+    assert_eq!(unconfirmed.status.code(), Some(2));
     let output = site
         .command(&["doctor", "failover", "--yes"])
         .stderr(Stdio::inherit())
