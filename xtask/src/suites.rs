@@ -192,7 +192,7 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(35).needs(debian::FOR_USED)
         .covers(&["crates/host/disks", "appliance/src/network", "appliance/src/boot/clock.rs", "firstboot/src/install/check.rs",
             "crates/operator/operations/src/doctor/hardware", "tests/tests/servers"]),
-    suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()]).minutes(45)
+    suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()]).minutes(39)
         .covers(&["crates/operator/operations/src/doctor", "crates/operator/site/src/hive/public_addresses.rs",
             "crates/operator/site/src/hive/witness.rs", "firstboot/src/etc_layer/network", "tests/tests/servers"]),
     suite("arm64", "cross builds and bakes; one VM installs and falls back from an upgrade; three VMs fail over", &[
