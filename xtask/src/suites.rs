@@ -339,7 +339,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/providers/src/aws", "crates/operator/providers/src/azure",
             "crates/operator/providers/src/gcp", "crates/operator/providers/src/openstack",
             "crates/operator/providers/src/cloud", "cli/tests/clouds"]),
-    suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()])
+    suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]).minutes(41)
         .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "tests/tests/swarm"]),
     suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")])
         .covers(&["crates/operator/deploy", "crates/operator/operations/src/workloads/desired",
