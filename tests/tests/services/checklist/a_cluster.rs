@@ -323,7 +323,9 @@ fn sole_manager(c: &Cluster) {
 # Whoever leads hands the swarm over first, and meanwhile nothing is taken.
 demote() { docker node demote $1 >/dev/null 2>&1; }
 within 60 demote p-hive1; within 60 demote p-hive2
-same 1 "$(docker info --format '{{.Swarm.Managers}}')"
+# A demoted manager leaves Raft after the command has returned.
+is_sole_manager() { [ "$(docker info --format '{{.Swarm.Managers}}')" = 1 ]; }
+within 60 is_sole_manager
 create --name t-work --mode global --publish published=8281,target=80,mode=host box:1
 within 60 runs t-work 3
 systemctl stop docker.socket docker
