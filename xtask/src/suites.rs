@@ -341,7 +341,7 @@ pub const SUITES: &[Suite] = &[
             "crates/operator/providers/src/cloud", "cli/tests/clouds"]),
     suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]).minutes(41)
         .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "tests/tests/swarm"]),
-    suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")])
+    suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]).minutes(97)
         .covers(&["crates/operator/deploy", "crates/operator/operations/src/workloads/desired",
             "crates/operator/operations/src/workloads/stack", "tests/tests/services"]),
     suite("vip", "engines in namespaces, then three VMs: virtual IPs", &[
