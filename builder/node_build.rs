@@ -54,8 +54,9 @@ pub fn embed(
                     "the node binary {path} is not a program for {architecture}"
                 ));
             }
-            rows +=
-                &format!("(Architecture::{architecture:?}, {name:?}, include_bytes!({path:?})),\n");
+            // The path is complete, since an import would be unused when the table is empty.
+            let variant = format!("hive_inventory::architecture::Architecture::{architecture:?}");
+            rows += &format!("({variant}, {name:?}, include_bytes!({path:?})),\n");
         }
     }
     let path =
