@@ -4,13 +4,14 @@
 //! signer, and only that key or one of its successors can sign the next. A former administrator's copy of the seed key
 //! is therefore useless once the host has seen the rotation.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use hive_inventory::disk::RUN_SEED;
 use hive_inventory::seed::{Seed, SigningKey, VerifyingKey};
 use hive_inventory::upgrade::RUN_LOCK;
+use hive_system::LockFile;
 use hive_system::atomic::{self, Durability};
 use serde::{Deserialize, Serialize};
 
@@ -197,7 +198,7 @@ fn write(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Updates `authorized_keys` below `root` from the newest list: the one learned earlier, or the one that a peer has
 /// `offered`. Returns its revision if the file changed. Does nothing while the seed may be changing.
 pub fn follow(root: &Path, offered: Option<&[u8]>) -> io::Result<Option<u64>> {
-    let lock = File::create(root.join(RUN_LOCK.trim_start_matches('/')))?;
+    let lock = LockFile::create(root.join(RUN_LOCK.trim_start_matches('/')))?;
     match lock.try_lock() {
         Ok(()) => update(root, offered),
         Err(_) => Ok(None),

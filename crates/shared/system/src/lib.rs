@@ -9,7 +9,9 @@ pub mod docker_http;
 pub mod drbd;
 pub mod file_system;
 pub mod heartbeat;
+mod lock_file;
 pub mod lvm;
 mod program;
 
+pub use lock_file::LockFile;
 pub use program::{Failure, Output, Program};

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use hive_access::jobs::runner;
+use hive_system::LockFile;
 
 use super::incremental::download::{self, Stored};
 use super::job::{self, Job, Source};
@@ -41,7 +42,7 @@ pub(super) struct Restore<'a> {
     steps: &'a [RestoreStep],
     /// Whether this run or the one that it resumes has changed data.
     changed: bool,
-    _running: File,
+    _running: LockFile,
     backup_lock: Option<Lock>,
 }
 

@@ -1,9 +1,9 @@
 //! The record of unfinished restores. Each change to services or data is recorded before it is made.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::path::Path;
 
+use hive_system::LockFile;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -99,8 +99,8 @@ impl Journal {
 }
 
 /// Marks a restore as running until the result is dropped. Only the holder may change the journal.
-pub fn mark_running(root: &Path) -> Result<File> {
-    let file = File::create(below(root, RUNNING))?;
+pub fn mark_running(root: &Path) -> Result<LockFile> {
+    let file = LockFile::create(below(root, RUNNING))?;
     if file.try_lock().is_err() {
         log("waiting for another restore or import");
         file.lock()?;
@@ -110,7 +110,7 @@ pub fn mark_running(root: &Path) -> Result<File> {
 
 /// The restores that failed or were interrupted.
 pub fn unfinished(root: &Path) -> Result<Vec<Entry>> {
-    let running = File::open(below(root, RUNNING));
+    let running = LockFile::open(below(root, RUNNING));
     match running.as_ref().is_ok_and(|f| f.try_lock_shared().is_err()) {
         true => Ok(Vec::new()),
         false => Ok(Journal::load(root)?.entries),

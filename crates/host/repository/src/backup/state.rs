@@ -1,10 +1,11 @@
 //! The outcome of each backup, and the lock that serializes backups and restores.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hive_system::LockFile;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -93,7 +94,7 @@ fn load(root: &Path, in_progress: bool) -> State {
 
 /// Whether a backup or restore is in progress.
 pub(super) fn is_locked(root: &Path) -> bool {
-    File::open(below(root, LOCK)).is_ok_and(|lock| lock.try_lock_shared().is_err())
+    LockFile::open(below(root, LOCK)).is_ok_and(|lock| lock.try_lock_shared().is_err())
 }
 
 /// The state of all nightly backups.
@@ -171,13 +172,13 @@ pub fn notices(root: &Path) -> Vec<String> {
 pub(super) struct Lock {
     root: PathBuf,
     state: State,
-    _file: File,
+    _file: LockFile,
 }
 
 impl Lock {
     pub fn acquire(root: &Path) -> Result<Self> {
         fs::create_dir_all(below(root, "/run/hive"))?;
-        let file = File::create(below(root, LOCK))?;
+        let file = LockFile::create(below(root, LOCK))?;
         // Readers of the state hold the lock briefly.
         for _ in 0..20 {
             if file.try_lock().is_ok() {

@@ -18,7 +18,7 @@ use hive_inventory::disk::{BOOT_REPORT, RUN_SEED, RUN_STATUS};
 use hive_inventory::node::BootReport;
 use hive_inventory::seed::{Member, Seed};
 use hive_inventory::upgrade::RUN_LOCK;
-use hive_system::Program;
+use hive_system::{LockFile, Program};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -164,9 +164,9 @@ impl Agent {
     }
 
     /// Excludes other agents while this one changes the host.
-    fn lock(&self) -> Result<File> {
+    fn lock(&self) -> Result<LockFile> {
         let file =
-            File::create(self.path(RUN_LOCK)).context("locking the host; this needs root")?;
+            LockFile::create(self.path(RUN_LOCK)).context("locking the host; this needs root")?;
         file.lock()?;
         Ok(file)
     }

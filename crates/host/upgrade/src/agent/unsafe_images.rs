@@ -1,11 +1,10 @@
 //! Installed images with which a thief could unlock disks that are bound to Secure Boot.
 
-use std::fs::File;
-
 use anyhow::{Result, ensure};
 use hive_firstboot::blockdev::{Disk as _, FileDisk};
 use hive_inventory::encryption::{DIRECTORY, ETC_DISK_ENCRYPTION};
 use hive_inventory::upgrade::RUN_LOCK;
+use hive_system::LockFile;
 
 use super::Agent;
 use crate::changes::{self, Weakness};
@@ -63,7 +62,7 @@ impl Agent {
             return Vec::new();
         }
         let check = || -> Result<Vec<String>> {
-            let lock = File::create(self.path(RUN_LOCK))?;
+            let lock = LockFile::create(self.path(RUN_LOCK))?;
             if lock.try_lock().is_err() {
                 return Ok(Vec::new());
             }

@@ -1,9 +1,8 @@
 //! Applies a [`Plan`] by running the phases that it needs. Each phase is idempotent and the next plan lists what
 //! is left, so repeating the command finishes an interrupted run.
 
-use std::fs::File;
-
 use anyhow::{Context as _, anyhow};
+use hive_system::LockFile;
 
 use crate::Phase;
 use crate::error::{CommandError, Interrupted, Result};
@@ -64,7 +63,7 @@ impl Apply<'_> {
         if plan.changes.iter().any(|change| is_applied(change.kind)) {
             confirm()?;
             crate::swarm::claim::before_change()?;
-            let lock = File::create(private.made()?.path("apply.lock"))?;
+            let lock = LockFile::create(private.made()?.path("apply.lock"))?;
             lock.try_lock()
                 .context("another `hive apply` is running for this stage")?;
             _lock = Some(lock);

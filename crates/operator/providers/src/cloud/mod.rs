@@ -25,7 +25,6 @@ pub(crate) mod tls;
 mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
@@ -33,6 +32,7 @@ use hive_builder::progress::Progress;
 use hive_seeds::admin_key::AdminKey;
 use hive_seeds::known_swarm;
 use hive_site::Provider as Vendor;
+use hive_system::LockFile;
 
 pub use account::{forget_account, is_new, is_recorded};
 pub use doctor::{Check, Status};
@@ -207,9 +207,10 @@ impl<'a> Cloud<'a> {
     }
 
     /// Keeps two commands on this machine from creating the same resources.
-    fn lock(&self) -> Result<File> {
+    fn lock(&self) -> Result<LockFile> {
         let path = self.local.context.clone().made()?.path("cloud.lock");
-        let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;
+        let file =
+            LockFile::create(&path).with_context(|| format!("creating {}", path.display()))?;
         file.try_lock()
             .context("another hive command is changing this stage; wait for it to finish")?;
         Ok(file)

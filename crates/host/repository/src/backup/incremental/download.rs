@@ -1,12 +1,12 @@
 //! Reads a volume's snapshot back: into the volume, or as an archive.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::process::Stdio;
 
 use hive_inventory::seed::Peer;
-use hive_system::Program;
+use hive_system::{LockFile, Program};
 
 use super::Listed;
 use super::access::Access;
@@ -77,7 +77,7 @@ pub fn verify(host: &Host, store: &Store, file: &str, no_undo: bool) -> Result<O
 
 /// Removes what a killed download left, unless one is running.
 pub fn remove_scratch(host: &Host) -> Result {
-    let lock = File::create(host.path(SCRATCH_LOCK))?;
+    let lock = LockFile::create(host.path(SCRATCH_LOCK))?;
     match lock.try_lock() {
         Ok(()) => files::remove_directory(&host.path(SCRATCH)),
         Err(_) => Ok(()),
@@ -227,7 +227,7 @@ impl<'a> Stored<'a> {
     /// Passes on the files as tar.gz. restic's own archives are not exact, so they are only the fallback.
     pub fn archive(&self, sink: Sink<'_>) -> Result {
         let (scratch, lock) = (self.host.path(SCRATCH), self.host.path(SCRATCH_LOCK));
-        let lock = File::create(lock)?;
+        let lock = LockFile::create(lock)?;
         lock.lock()?;
         files::remove_directory(&scratch)?;
         if !self.can_extract()? {

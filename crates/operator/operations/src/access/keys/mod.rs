@@ -7,12 +7,12 @@ mod steps;
 mod swarm;
 
 use std::collections::BTreeSet;
-use std::fs::File;
 
 use anyhow::anyhow;
 use hive_seeds::roster::Roster;
 use hive_seeds::rotation::{self, Key, Rotation};
 use hive_site::{Host, Provider};
+use hive_system::LockFile;
 
 use super::{host_copy, operators, team};
 use crate::context_folder::make_folder;
@@ -76,10 +76,10 @@ pub(super) fn resume(context: &Context<'_>) -> Result<()> {
     complete_steps()
 }
 
-fn lock(context: &Context<'_>) -> Result<File> {
+fn lock(context: &Context<'_>) -> Result<LockFile> {
     let directory = context.private.path(rotation::DIRECTORY);
     make_folder(&directory)?;
-    let lock = File::open(directory)?;
+    let lock = LockFile::open(directory)?;
     lock.try_lock()
         .map_err(|_| anyhow!("another `hive keys rotate` is running for this stage"))?;
     Ok(lock)

@@ -1,7 +1,6 @@
 //! The `build-images` phase.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 
 use anyhow::{Context as _, anyhow};
 use hive_builder::oci;
@@ -10,6 +9,7 @@ use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
 use hive_site::Host;
 use hive_site::service::model::{ImageBuild, Service};
 use hive_site::service::{HiveWide, ImageBase, built_name};
+use hive_system::LockFile;
 
 use crate::error::{Bug, CommandError, Result};
 use crate::site::credentials;
@@ -121,7 +121,7 @@ fn build(
     force: bool,
 ) -> Result<()> {
     let host = repository(context)?;
-    let lock = File::create(context.private.path("build-images.lock"))?;
+    let lock = LockFile::create(context.private.path("build-images.lock"))?;
     lock.try_lock()
         .context("another `hive build-images` is running for this stage")?;
     let ansible = super::prepare(context)?;
