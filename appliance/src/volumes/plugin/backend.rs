@@ -136,7 +136,7 @@ impl Hands for Host {
             }
             Step::Check => self.file_systems.check(&record.identity).await?,
             Step::Mount => role::mount(self, record).await?,
-            Step::Unmount => self.file_systems.unmount(&record.identity.name).await?,
+            Step::Unmount => recovery::unmount_unused(self, record).await?,
             Step::Demote => role::demote(self, record).await?,
         }
         Ok(())

@@ -112,6 +112,35 @@ fn remounts(host: &Host, record: &Record) -> Vec<u64> {
     (remounts.get(&record.identity.birthmark).cloned()).unwrap_or_default()
 }
 
+fn count_remount(host: &Host, record: &Record) {
+    let (mut remounts, now) = (locked(&host.remounts), calendar::now());
+    let times = remounts
+        .entry(record.identity.birthmark.clone())
+        .or_default();
+    times.retain(|time| Limit::REMOUNTS.recent(&[*time], now) > 0);
+    times.push(now);
+}
+
+/// Unmounts a volume whose last container has exited, and reports it if its file system was dead. An application may
+/// crash from that before the next reconcile pass, which then finds a working file system.
+pub async fn unmount_unused(host: &Host, record: &Record) -> Result<()> {
+    let name = &record.identity.name;
+    let error = host.file_systems.probe(name).await;
+    host.file_systems.unmount(name).await?;
+    if let Some(error) = error {
+        warn!(
+            event = "recovery",
+            volume = %name,
+            "volume {name}: unmounted the dead file system after its containers exited ({error})."
+        );
+        let seen = observe::quick(host, record).await;
+        if !seen.is_ok_and(|seen| recovery::is_aborted(record, &seen)) {
+            count_remount(host, record);
+        }
+    }
+    Ok(())
+}
+
 /// The caller holds the volume's lock. `file` is the wanted resource file.
 pub(super) async fn execute(
     host: &Host,
@@ -124,9 +153,7 @@ pub(super) async fn execute(
     match action {
         Action::Remount => {
             unmount(host, record).await?;
-            let mut remounts = locked(&host.remounts);
-            let times = remounts.entry(identity.birthmark.clone()).or_default();
-            times.push(calendar::now());
+            count_remount(host, record);
         }
         Action::Unmount => unmount(host, record).await?,
         Action::Demote => role::demote(host, record).await?,

@@ -38,7 +38,7 @@ type Fault = fn(&Database) -> Option<Duration>;
 
 /// The first case whose leader fits runs next, since moving the leader is slow. [`LAST`] runs last.
 #[rustfmt::skip]
-const CASES: [(&str, &str, Leader, Fault); 21] = [
+const CASES: [(&str, &str, Leader, Fault); 22] = [
     ("O4", "dockerd hangs on the leader", Leader::Primary, hosts::hung_docker),
     ("leader", "The leader loses power", Leader::Primary, hosts::power_failure),
     ("link", "The link to the leader breaks", Leader::Third, hosts::broken_link),
@@ -46,6 +46,7 @@ const CASES: [(&str, &str, Leader, Fault); 21] = [
     ("O5", "The primary's disk hangs", Leader::Any, storage::hung_disk),
     ("O3", "A neighbor leaks memory", Leader::Any, hosts::leaking_neighbor),
     ("O6", "The file system dies", Leader::Any, storage::dead_file_system),
+    ("crash", "The file system dies, and the database exits", Leader::Any, storage::crash_on_dead_file_system),
     ("hived", "hived hangs", Leader::Any, hosts::hung_daemon),
     ("O7", "A disk fails without quorum", Leader::Any, storage::failed_disk_without_quorum),
     ("calm", "Load and a restart of Docker", Leader::Any, hosts::no_false_takeover),

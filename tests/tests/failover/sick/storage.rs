@@ -16,16 +16,31 @@ fn series(metric: &str, host: &str, value: u32) -> String {
     format!(r#"{metric}{{volume="{VOLUME}",host="{host}"}} {value}"#)
 }
 
-pub fn dead_file_system(db: &Database) -> Option<Duration> {
+/// Shuts down the database's file system and runs `then`, with its main process in `$pid`. That must count as one remount.
+fn shut_down_file_system(db: &Database, then: &str) -> Duration {
     let Roles { primary, third, .. } = db.roles();
-    let gap = db.under_load(third, || {
-        (db.cluster).sh(
-            primary,
-            "xfs_io -x -c shutdown /var/lib/hive/volumes/db_data",
-        );
-        db.wait_for_metric(third, &series("hive_volume_remounts", primary, 1));
-    });
-    Some(gap)
+    let remounts = |count| series("hive_volume_remounts", primary, count);
+    let metrics = db.cluster.sh(third, "hived repository metrics");
+    let before = (0..3).find(|count| metrics.lines().any(|line| line == remounts(*count)));
+    let script = format!(
+        "pid=$(docker inspect -f '{{{{.State.Pid}}}}' $(container db))
+         xfs_io -x -c shutdown /var/lib/hive/volumes/db_data; {then}"
+    );
+    let expected = remounts(before.expect("fewer than three remounts") + 1);
+    db.under_load(third, || {
+        db.cluster.sh(primary, &script);
+        db.wait_for_metric(third, &expected);
+    })
+}
+
+/// The database cannot exit, so `hived` has to kill it.
+pub fn dead_file_system(db: &Database) -> Option<Duration> {
+    Some(shut_down_file_system(db, "kill -STOP $pid"))
+}
+
+/// The database exits at once, so Docker usually unmounts the volume before a reconcile pass has probed it.
+pub fn crash_on_dead_file_system(db: &Database) -> Option<Duration> {
+    Some(shut_down_file_system(db, "kill -KILL $pid"))
 }
 
 pub fn failed_primary_disk(db: &Database) -> Option<Duration> {

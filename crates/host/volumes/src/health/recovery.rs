@@ -139,6 +139,11 @@ pub fn next(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts) -
         .or_else(|| failed_disk(record, me, epoch, seen, facts))
 }
 
+/// Whether the device fails all I/O, so that a dead file system does not count towards [`Limit::REMOUNTS`].
+pub fn is_aborted(record: &Record, seen: &Seen) -> bool {
+    aborted(record, seen).is_some()
+}
+
 /// A DRBD 8.4 primary without a disk or a peer fails all I/O once it is no longer suspended.
 fn aborted(record: &Record, seen: &Seen) -> Option<Next> {
     let resource = seen.resource.as_ref()?;
