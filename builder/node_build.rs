@@ -54,8 +54,8 @@ pub fn embed(
                     "the node binary {path} is not a program for {architecture}"
                 ));
             }
-            // The path is complete, since an import would be unused when the table is empty.
-            let variant = format!("hive_inventory::architecture::Architecture::{architecture:?}");
+            // An absolute path needs no import, which an empty table would not use, and causes no warning beside one.
+            let variant = format!("::hive_inventory::architecture::Architecture::{architecture:?}");
             rows += &format!("({variant}, {name:?}, include_bytes!({path:?})),\n");
         }
     }
