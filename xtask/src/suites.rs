@@ -90,7 +90,7 @@ pub struct Suite {
     pub name: &'static str,
     about: &'static str,
     pub tests: &'static [Selection],
-    /// How long it takes on two cores without KVM, where that has been measured.
+    /// How long it takes on two cores without KVM, where that has been measured. Separate runs of its cases are added up.
     minutes: Option<u16>,
     /// The packages that only this suite needs.
     pub packages: &'static [Need],
@@ -178,7 +178,7 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(2)
         .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
             "crates/operator/operations/src/site/credentials.rs"]),
-    suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")])
+    suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]).minutes(56)
         .covers(&["crates/host/layers", "appliance/src/boot/layers.rs", "crates/operator/operations/src/workflow/setup",
             "tests/tests/addons"]),
     suite("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")])
@@ -232,7 +232,7 @@ pub const SUITES: &[Suite] = &[
     suite("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
         all("tests failover").only("chaos::a_database_survives_each").cluster(),
         all("tests failover").only("chaos::a_database_survives_correlated").loaded_cluster(),
-    ])
+    ]).minutes(176)
         .covers(&["crates/operator/runner/src/chaos", "crates/operator/runner/src/fault", "tests/tests/failover/chaos.rs"]),
     suite("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
         all("tests failover").only("chaos::ordinary").loaded_cluster(),
@@ -253,7 +253,7 @@ pub const SUITES: &[Suite] = &[
     suite("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
         all("tests encryption").only("clock::"),
-    ]).needs(debian::FOR_ENCRYPTION)
+    ]).minutes(117).needs(debian::FOR_ENCRYPTION)
         .covers(&["firstboot/src/encryption", "crates/host/disks", "tests/tests/encryption"]),
     suite("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
         all("tests encryption").only("network::").cluster(),
@@ -319,7 +319,7 @@ pub const SUITES: &[Suite] = &[
     suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")]).minutes(18)
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
             "crates/host/repository/src/backup/freeze.rs", "tests/tests/services/volumes/one_host"]),
-    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
+    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")]).minutes(23)
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance cli_workflows").only("health::"),
