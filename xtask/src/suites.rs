@@ -236,7 +236,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/runner/src/chaos", "crates/operator/runner/src/fault", "tests/tests/failover/chaos.rs"]),
     suite("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
         all("tests failover").only("chaos::ordinary").loaded_cluster(),
-    ])
+    ]).minutes(54)
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
     suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()]).minutes(92)
