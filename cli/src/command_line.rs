@@ -70,7 +70,7 @@ pub enum Command {
     /// List the people and pipelines of a stage, or update their access
     #[command(subcommand)]
     Operators(commands::operators::Operators),
-    /// Resolve the image's packages and pin them in hive.lock
+    /// Pin packages and container images in hive.lock, or update them
     Lock(commands::lock::Lock),
     /// List known vulnerabilities of the stage's images
     Audit(commands::audit::Audit),

@@ -173,6 +173,12 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(28)
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",
             "crates/operator/operations/src/workloads/deployment"]),
+    suite("pins", "daemons in namespaces with a registry: locked images, confirmed plans, and a model of both", &[
+        all("appliance cli_workflows").only("pins::"),
+    ])
+        .covers(&["crates/operator/operations/src/workloads/pins", "crates/operator/operations/src/workloads/deployment",
+            "crates/operator/operations/src/workflow", "crates/operator/deploy", "crates/operator/roles/src/image",
+            "builder/src/lock/images.rs", "appliance/tests/cli_workflows/pins"]),
     suite("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
     ]).minutes(2)

@@ -9,6 +9,7 @@ mod health;
 mod jobs;
 mod keys;
 mod packages;
+mod pins;
 mod plugins;
 mod proxy_benchmark;
 mod registry;

@@ -24,6 +24,17 @@ pub struct Update {
     pub sets: Vec<String>,
 }
 
+impl Update {
+    /// A change of a container image, whose `sets` are stages.
+    pub fn of_image(change: Change, stages: Vec<String>) -> Self {
+        Self {
+            change,
+            security: false,
+            sets: stages,
+        }
+    }
+}
+
 /// Lists the pending updates of these stages, sorted by package name.
 ///
 /// # Errors

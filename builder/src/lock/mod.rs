@@ -3,9 +3,11 @@
 //! `hive.lock` lies in the site folder and belongs into version control. It names archives, never
 //! their addresses, so a site can move to another mirror without a change of the lock. Start at
 //! [`Lock`]; [`resolve`] makes one with apt's own resolver (`apt`), [`archive`] knows where archives are.
+//! The same file pins registry images; see [`images`].
 
 pub(crate) mod apt;
 pub mod archive;
+pub mod images;
 #[cfg(test)]
 mod mirror_tests;
 pub mod resolve;
@@ -21,14 +23,16 @@ use anyhow::{Context, Result, bail};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-/// The version of the lock that this release writes and reads.
+/// The version of a lock that has only packages.
 pub const LOCK_VERSION: u32 = 1;
+/// The version of a lock that also has images. Earlier releases refuse it, rather than deploy other images.
+const WITH_IMAGES: u32 = 2;
 /// The file's name in the site folder.
 pub const LOCK_FILE: &str = "hive.lock";
 /// The name under which packages from local files stand; their path is relative to the site folder.
 pub const LOCAL: &str = "local";
 
-/// The whole lock file.
+/// The packages of the lock file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lock {
@@ -43,6 +47,74 @@ pub struct Lock {
     /// The packages.
     #[serde(default, rename = "package")]
     pub packages: Vec<LockedPackage>,
+}
+
+/// The whole lock file.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Document {
+    version: u32,
+    #[serde(default, rename = "archive", skip_serializing_if = "Vec::is_empty")]
+    archives: Vec<LockedArchive>,
+    #[serde(default, rename = "set", skip_serializing_if = "Vec::is_empty")]
+    sets: Vec<LockedSet>,
+    #[serde(default, rename = "package", skip_serializing_if = "Vec::is_empty")]
+    packages: Vec<LockedPackage>,
+    #[serde(default, rename = "image", skip_serializing_if = "Vec::is_empty")]
+    images: Vec<images::Entry>,
+}
+
+impl Document {
+    fn load(site: &Path) -> Result<Option<Self>> {
+        let path = site.join(LOCK_FILE);
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(e) => return Err(e).with_context(|| format!("reading {}", path.display())),
+        };
+        #[derive(Deserialize)]
+        struct Head {
+            version: u32,
+        }
+        let document = toml::from_str::<Self>(&text);
+        let version = match &document {
+            Ok(document) => document.version,
+            Err(_) => (toml::from_str::<Head>(&text).with_context(|| broken(&path))?).version,
+        };
+        if ![LOCK_VERSION, WITH_IMAGES].contains(&version) {
+            bail!(
+                "{} has version {version}, and this `hive` reads versions {LOCK_VERSION} and {WITH_IMAGES}; use the release that wrote it",
+                path.display(),
+            );
+        }
+        let document = document.with_context(|| broken(&path))?;
+        images::check(&document.images)?;
+        Ok(Some(document))
+    }
+
+    /// Writes it, sorted, by one rename.
+    fn save(mut self, site: &Path) -> Result<()> {
+        let path = site.join(LOCK_FILE);
+        let writing = || format!("writing {}", path.display());
+        self.version = match self.images.is_empty() {
+            true => LOCK_VERSION,
+            false => WITH_IMAGES,
+        };
+        self.archives.sort();
+        self.sets.sort();
+        self.packages.sort();
+        self.images.sort();
+        let body = toml::to_string(&self).context("writing the lock as TOML")?;
+        let mut file = tempfile::NamedTempFile::new_in(site).with_context(writing)?;
+        write!(file, "# Written by `hive lock`; keep it in version control. Move it with `hive lock --update`.\n{body}")
+            .and_then(|()| file.as_file().sync_all())
+            .with_context(writing)?;
+        // Temporary files are private; the lock is for everyone who reads the site.
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o644);
+        fs::set_permissions(file.path(), mode).with_context(writing)?;
+        file.persist(&path).with_context(writing)?;
+        Ok(())
+    }
 }
 
 /// The right to change a site's lock: what was read before it was had may be old.
@@ -101,30 +173,18 @@ pub struct LockedPackage {
 }
 
 impl Lock {
-    /// Reads the lock of a site; `None` when there is none yet.
+    /// Reads the lock of a site; `None` when there is none yet, or it has only images.
     ///
     /// # Errors
     /// It can't be read, is not a lock, or is of another release.
     pub fn load(site: &Path) -> Result<Option<Self>> {
-        let path = site.join(LOCK_FILE);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(e).with_context(|| format!("reading {}", path.display())),
-        };
-        #[derive(Deserialize)]
-        struct Head {
-            version: u32,
-        }
-        let head: Head = toml::from_str(&text).with_context(|| broken(&path))?;
-        if head.version != LOCK_VERSION {
-            bail!(
-                "{} has version {}, this `hive` reads version {LOCK_VERSION}: use the release that wrote it, or run `hive lock --update`",
-                path.display(),
-                head.version
-            );
-        }
-        Ok(Some(toml::from_str(&text).with_context(|| broken(&path))?))
+        let has_packages = |it: &Document| it.images.is_empty() || !it.sets.is_empty();
+        Ok(Document::load(site)?.filter(has_packages).map(|it| Self {
+            version: LOCK_VERSION,
+            archives: it.archives,
+            sets: it.sets,
+            packages: it.packages,
+        }))
     }
 
     /// Waits for others that change the lock of a site, and keeps them waiting until the answer is dropped.
@@ -143,31 +203,18 @@ impl Lock {
         Ok(Turn { _folder: folder })
     }
 
-    /// Writes the lock, sorted, by one rename.
+    /// Writes the lock, and keeps the images that the file has.
     ///
     /// # Errors
-    /// The site folder can't be written.
+    /// The file is invalid, or the site folder can't be written.
     pub fn save(&self, site: &Path) -> Result<()> {
-        let path = site.join(LOCK_FILE);
-        let mut sorted = self.clone();
-        sorted.archives.sort();
-        sorted.sets.sort();
-        sorted.packages.sort();
-        let body = toml::to_string(&sorted).context("writing the lock as TOML")?;
-        let mut file = tempfile::NamedTempFile::new_in(site)
-            .with_context(|| format!("writing {}", path.display()))?;
-        write!(file, "# Written by `hive lock`; keep it in version control. Move it with `hive lock --update`.\n{body}")
-            .and_then(|()| file.as_file().sync_all())
-            .with_context(|| format!("writing {}", path.display()))?;
-        // Temporary files are private; the lock is for everyone who reads the site.
-        fs::set_permissions(
-            file.path(),
-            std::os::unix::fs::PermissionsExt::from_mode(0o644),
-        )
-        .with_context(|| format!("writing {}", path.display()))?;
-        file.persist(&path)
-            .with_context(|| format!("writing {}", path.display()))?;
-        Ok(())
+        let document = Document {
+            archives: self.archives.clone(),
+            sets: self.sets.clone(),
+            packages: self.packages.clone(),
+            ..Document::load(site)?.unwrap_or_default()
+        };
+        document.save(site)
     }
 
     /// The packages of a set, by name.

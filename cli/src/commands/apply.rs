@@ -8,7 +8,7 @@ use hive_operations::deployment::reveal::Reveal;
 use hive_operations::deployment::waiting::PATIENCE;
 use hive_operations::plan::{self, Plan};
 use hive_operations::site_folder::SiteFolder;
-use hive_operations::{apply, confirmation, zones};
+use hive_operations::{apply, zones};
 
 use crate::error::Result;
 use crate::output;
@@ -16,8 +16,9 @@ use crate::output;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Shows the same plan as `hive plan`, asks once, and runs the phases that it needs, starting from an \
-     empty stage or any later state. Only services that it creates are initialized. It deletes no volume or \
+    after_help = "Shows the same plan as `hive plan`, asks, and runs the phases that it needs, starting from an \
+     empty stage or any later state. If another change turns out to be needed, it asks again, or stops with --yes. \
+     Services get the images that hive.lock pins. Only services that it creates are initialized. It deletes no volume or \
      machine, and reboots no host without --upgrade. After an interruption or a failure, run it again."
 )]
 pub struct Apply {
@@ -35,6 +36,9 @@ pub struct Apply {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
+    /// With --yes, also apply updates that undo a rollback, a release or an image that hive.lock does not know
+    #[arg(long)]
+    allow_revert: bool,
 }
 
 impl Apply {
@@ -58,8 +62,7 @@ impl Apply {
             timeout: self.timeout,
             upgrade: self.upgrade,
         };
-        let question = format!("These changes will be applied to stage {}.", plan.stage);
-        run.run(|| confirmation::ask(&question, "apply", self.yes))?;
+        run.ask_and_run(self.yes, self.allow_revert)?;
         Ok(ExitCode::SUCCESS)
     }
 }

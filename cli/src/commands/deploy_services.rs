@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use hive_operations::Phase;
 use hive_operations::args::Global;
 use hive_operations::deployment::reveal::Reveal;
-use hive_operations::deployment::services::{How, deploy};
+use hive_operations::deployment::services::{How, deploy, deploy_locked};
 use hive_operations::deployment::waiting::Waiting;
 use hive_operations::phases::{self, Options};
 
@@ -15,7 +15,8 @@ use crate::error::Result;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The plan is printed, then applied. Missing networks and driver volumes are \
+    after_help = "The plan is printed, then applied. Running services get the newest image of their tag, \
+     which is recorded in hive.lock. Missing networks and driver volumes are \
      created; use build-networks and build-volumes for existing ones and for mirrored volumes. \
      Exits with status 1 on a conflict or if a service fails to start."
 )]
@@ -28,6 +29,9 @@ pub struct DeployServices {
     /// Remove the services, their secrets and configs
     #[arg(short = 'D', long)]
     destroy: bool,
+    /// Deploy the images that hive.lock pins, instead of the newest ones of their tags
+    #[arg(long, conflicts_with = "destroy")]
+    locked: bool,
     #[command(flatten)]
     waiting: Waiting,
     #[command(flatten)]
@@ -54,8 +58,14 @@ impl DeployServices {
             yes: self.yes,
             ..How::default()
         };
-        phases::run(global, Phase::DeployServices, options, |context| {
-            deploy(context, &how)
-        })
+        phases::run(
+            global,
+            Phase::DeployServices,
+            options,
+            |context| match self.locked {
+                true => deploy_locked(context, &how),
+                false => deploy(context, &how),
+            },
+        )
     }
 }

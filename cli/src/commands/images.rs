@@ -11,6 +11,7 @@ use hive_operations::images::sources::Sources;
 use hive_operations::images::{self, garbage, registry};
 use hive_operations::phases::Context;
 use hive_operations::site_folder::SiteFolder;
+use hive_operations::workflow::image_updates;
 use hive_registry::{Name, archives, preload};
 
 use crate::error::{Result, Usage};
@@ -132,6 +133,14 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
     for (name, image) in targets {
         registry::push(&registry, image, &name)?;
         output::data(&format!("{prefix}{name}@{}\n", image.digest()))?;
+        let pinned =
+            image_updates::pinned_to_other(context, &format!("{prefix}{name}"), image.digest())?;
+        if !pinned.is_empty() {
+            let names = Vec::from_iter(pinned).join(" ");
+            output::say(&format!(
+                "hive.lock pins another image for this tag; `hive lock --update {names}` takes the new one"
+            ));
+        }
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! `hive lock`: which packages, exactly.
+//! `hive lock`: pins packages and registry images.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
@@ -7,6 +8,7 @@ use anyhow::anyhow;
 use hive_builder::bake::{outdated, packages, relock};
 use hive_builder::cache::Cache;
 use hive_builder::lock::archive::SECURITY;
+use hive_builder::lock::images::ImageLock;
 use hive_builder::lock::{Change, Lock as LockFile};
 use hive_builder::progress::Progress;
 use hive_inventory::options::SecureBoot;
@@ -15,6 +17,7 @@ use hive_operations::baking;
 use hive_operations::images;
 use hive_operations::progress::Reporter;
 use hive_operations::site_folder::SiteFolder;
+use hive_operations::workflow::image_updates::{ImageUpdates, Outdated, PREFIX};
 use hive_site::Stage;
 use serde::Serialize;
 
@@ -28,17 +31,20 @@ const UPDATES_PENDING: u8 = 100;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Without --update, only newly requested packages are resolved; the others keep \
-     their versions while the mirror has them. Without -s, all stages are locked. Keep hive.lock \
-     in version control."
+     their versions while the mirror has them. A service's image is pinned when it is first deployed, and \
+     updated only by name. Without -s, all stages are locked. Keep hive.lock in version control."
 )]
 pub struct Lock {
-    /// Update the named packages, or all, to the latest versions
-    #[arg(long, value_name = "PKG", num_args = 0..)]
+    /// Update the named packages and the images of the named services or stacks; without a name, all packages
+    #[arg(long, value_name = "NAME", num_args = 0..)]
     update: Option<Vec<String>>,
-    /// List pending updates without changing hive.lock; exit with status 100 if there are any
+    /// Pin the images that these services or stacks run on the selected stage
+    #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with_all = ["update", "outdated"])]
+    keep_running: Vec<String>,
+    /// List pending updates and moved tags without changing hive.lock; exit with status 100 if there are any
     #[arg(long, conflicts_with = "update")]
     outdated: bool,
-    /// With --outdated, consider only security updates
+    /// With --outdated, consider only security updates of packages
     #[arg(long, requires = "outdated", conflicts_with = "update")]
     security: bool,
     /// Print what changed as JSON
@@ -51,6 +57,8 @@ pub struct Lock {
 struct Outcome {
     packages: usize,
     changes: Vec<Change>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    images: Vec<Change>,
 }
 
 impl Lock {
@@ -60,6 +68,7 @@ impl Lock {
     /// An archive can't be reached or trusted, a package does not exist, or the lock can't be written.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let folder = match global.stage {
+            _ if !self.keep_running.is_empty() => SiteFolder::open(global)?,
             Some(_) => SiteFolder::open(global)?,
             None => SiteFolder::open_all_stages(global)?,
         };
@@ -68,27 +77,26 @@ impl Lock {
             None => folder.site.stages.values().collect(),
         };
         let cache = Cache::open(global.cache.as_deref())?;
-        if self.outdated {
-            return self.list_outdated(&folder, &stages, &cache);
-        }
-        let reporter = Reporter::new();
+        let updates = ImageUpdates::new(global, &folder, &stages);
         let before = LockFile::load(&folder.root)?.unwrap_or_default();
-        let unknown = self
-            .update
-            .iter()
-            .flatten()
-            .find(|name| before.packages.iter().all(|p| p.name != **name));
-        if let Some(name) = unknown {
-            return Err(
-                CommandError::from(anyhow!("hive.lock has no package {name} to update"))
-                    .hint("packages to add go under `packages:` in inventory/hive.yml"),
-            );
+        if self.outdated {
+            return self.list_outdated(&folder, &stages, &cache, &updates, &before);
         }
+        let (packages, services) = self.names(&before, &updates)?;
+        let images = match self.keep_running.is_empty() {
+            true => updates.update(&services)?,
+            false => updates.keep_running(&self.keep_running)?,
+        };
+        if !self.keep_running.is_empty() || packages.is_empty() && !services.is_empty() {
+            return self.report(&folder, &before, images);
+        }
+        let update = self.update.is_some().then_some(packages.as_slice());
+        let reporter = Reporter::new();
         for stage in &stages {
             let request = baking::request(&folder, stage, Vec::new())?;
             let step = format!("lock {}", stage.name);
             reporter.begin(&step, "fetching package indexes");
-            let resolved = relock::relock(&request, &cache, self.update.as_deref(), &reporter);
+            let resolved = relock::relock(&request, &cache, update, &reporter);
             reporter.finish(&step, if resolved.is_ok() { "" } else { "failed" });
             resolved?;
             if stage.options.secure_boot != SecureBoot::Off {
@@ -97,12 +105,7 @@ impl Lock {
             let context = images::context(global, &folder, stage)?;
             match images::services(&context).and_then(|services| images::specs(&context, &services))
             {
-                Ok(specs) => drop(images::lock(
-                    &context,
-                    &specs,
-                    &cache,
-                    self.update.as_deref(),
-                )?),
+                Ok(specs) => drop(images::lock(&context, &specs, &cache, update)?),
                 // Service templates may need secrets that this machine does not have.
                 Err(error) => output::warn(&format!(
                     "the container images of stage {} were not locked:\n{}",
@@ -113,11 +116,53 @@ impl Lock {
         }
         if global.stage.is_none() {
             forget_old_stages(&folder)?;
+            updates.forget_old_stages()?;
         }
+        self.report(&folder, &before, images)
+    }
+
+    /// The packages, and the services or stacks, that `--update` names.
+    fn names(
+        &self,
+        lock: &LockFile,
+        images: &ImageUpdates<'_>,
+    ) -> Result<(Vec<String>, Vec<String>)> {
+        let (mut packages, mut services) = (Vec::new(), Vec::new());
+        for name in self.update.iter().flatten() {
+            let service = name.strip_prefix(PREFIX).unwrap_or(name);
+            match (is_package(lock, name), images.knows(service)) {
+                (true, is_service) => {
+                    if is_service {
+                        output::warn(&format!(
+                            "updating the package {name}; for the image of the service, use `--update {PREFIX}{name}`"
+                        ));
+                    }
+                    packages.push(name.clone());
+                }
+                (false, true) => services.push(service.to_owned()),
+                (false, false) => {
+                    let error = anyhow!(
+                        "hive.lock has no package {name} to update, and the site has no such service or stack"
+                    );
+                    return Err(CommandError::from(error)
+                        .hint("packages to add go under `packages:` in inventory/hive.yml"));
+                }
+            }
+        }
+        Ok((packages, services))
+    }
+
+    fn report(
+        &self,
+        folder: &SiteFolder,
+        before: &LockFile,
+        images: Vec<Change>,
+    ) -> Result<ExitCode> {
         let now = LockFile::load(&folder.root)?.unwrap_or_default();
         let outcome = Outcome {
             packages: now.packages.len(),
-            changes: now.changes_since(&before),
+            changes: now.changes_since(before),
+            images,
         };
         if self.json {
             output::json("lock", &outcome)?;
@@ -132,10 +177,13 @@ impl Lock {
         if !before.packages.is_empty() {
             output::data(&lines)?;
         }
-        let changed = outcome.changes.len();
-        output::say(&match changed {
-            0 => format!("hive.lock is up to date: {} packages", outcome.packages),
-            _ => format!(
+        for change in &outcome.images {
+            output::data(&format!("{change}\n"))?;
+        }
+        output::say(&match (outcome.changes.len(), outcome.images.len()) {
+            (0, 0) => format!("hive.lock is up to date: {} packages", outcome.packages),
+            (0, _) => "hive.lock has changed; `hive plan` shows the effect".to_owned(),
+            (changed, _) => format!(
                 "hive.lock: {} packages, {changed} changed",
                 outcome.packages
             ),
@@ -148,6 +196,8 @@ impl Lock {
         folder: &SiteFolder,
         stages: &[&Stage],
         cache: &Cache,
+        images: &ImageUpdates<'_>,
+        lock: &LockFile,
     ) -> Result<ExitCode> {
         let requests = stages
             .iter()
@@ -163,8 +213,32 @@ impl Lock {
                     .hint("set `security_mirror` under `image:` in inventory/hive.yml"));
             }
         }
-        let mut updates = outdated::outdated(&requests, cache, &Reporter::new())?;
+        let has_only_images =
+            lock.sets.is_empty() && !ImageLock::load(&folder.root)?.entries().is_empty();
+        let mut updates = match has_only_images && !self.security {
+            true => Vec::new(),
+            false => outdated::outdated(&requests, cache, &Reporter::new())?,
+        };
         updates.retain(|update| update.security || !self.security);
+        let mut advice = Vec::new();
+        if !updates.is_empty() {
+            advice.push("run `hive lock --update` to apply these updates".to_owned());
+        }
+        let moved = match self.security {
+            true => Outdated::default(),
+            false => images.outdated()?,
+        };
+        let names = moved.updates.iter().map(|update| &update.change.name);
+        let names = names.map(|name| match is_package(lock, name) {
+            true => format!("{PREFIX}{name}"),
+            false => name.clone(),
+        });
+        advice.extend(
+            BTreeSet::from_iter(names)
+                .iter()
+                .map(|name| format!("`hive lock --update {name}` takes the new image")),
+        );
+        updates.extend(moved.updates);
         if self.json {
             output::json("outdated", &updates)?;
         } else if !updates.is_empty() {
@@ -176,17 +250,25 @@ impl Lock {
                     update.sets.join(", ")
                 ))?;
             }
-            output::say("run `hive lock --update` to apply these updates");
-        } else if std::io::stderr().is_terminal() {
+            advice.iter().for_each(|line| output::say(line));
+        } else if std::io::stderr().is_terminal() && moved.errors.is_empty() {
             // cron mails any output.
             output::say("no pending updates");
         }
-        Ok(ExitCode::from(if updates.is_empty() {
-            0
-        } else {
-            UPDATES_PENDING
-        }))
+        if !updates.is_empty() {
+            moved.errors.iter().for_each(|error| output::warn(error));
+            return Ok(ExitCode::from(UPDATES_PENDING));
+        }
+        match moved.errors.is_empty() {
+            true => Ok(ExitCode::SUCCESS),
+            false => Err(CommandError::from(anyhow!(moved.errors.join("\n")))
+                .hint("-s limits the check to one stage, and --security to packages")),
+        }
     }
+}
+
+fn is_package(lock: &LockFile, name: &str) -> bool {
+    lock.packages.iter().any(|package| package.name == name)
 }
 
 /// Drops from the lock what belonged to stages that the inventory no longer has.

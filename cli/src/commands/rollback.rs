@@ -11,6 +11,7 @@ use hive_operations::deployment::account::{Account, State};
 use hive_operations::deployment::connected::{Connected, told};
 use hive_operations::deployment::waiting::{self, Waiting};
 use hive_operations::names;
+use hive_operations::workflow::image_updates;
 use hive_site::service::https::CADDYFILE_LABEL;
 use serde_json::Value;
 
@@ -20,8 +21,9 @@ use crate::output;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "A second rollback restores the newer definition. The inventory is not changed, \
-     so the next deploy-services undoes the rollback."
+    after_help = "A second rollback restores the newer definition. If only the image's digest differs, hive.lock \
+     pins the restored one. The inventory is not changed: `hive apply` asks before it undoes the rollback, and \
+     `hive deploy-services` does not."
 )]
 pub struct Rollback {
     /// Service name
@@ -110,6 +112,15 @@ impl Rollback {
         output::say(&format!(
             "  service {name} is rolling back to its previous definition"
         ));
+        match image_updates::record_rollback(global, &cluster, name).await {
+            Ok(changes) => changes.iter().for_each(|change| {
+                output::say(&format!("hive.lock: {change}; keep it in version control"));
+            }),
+            Err(error) => output::warn(&format!(
+                "hive.lock was not updated ({}); run `hive lock --keep-running {name}`",
+                error.last_cause()
+            )),
+        }
         if self.waiting.detach {
             return Ok(());
         }

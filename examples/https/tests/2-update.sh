@@ -5,11 +5,9 @@ set -eux
 
 hive ssh -- sh -e <<END
 update() {
-    docker service update --quiet --force app
-    # A node changes when its last task leaves a network. Swarm would then stop its proxy before the new one runs.
-    while docker service ps -f desired-state=shutdown --format '{{.CurrentState}}' app | grep -q ^Running; do sleep 1; done
-    sleep 3
+    # In the order of \`hive apply\`.
     docker service update --quiet --force hive-proxy
+    docker service update --quiet --force app
 }
 update </dev/null &
 while kill -0 \$! 2>/dev/null; do

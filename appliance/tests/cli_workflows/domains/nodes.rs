@@ -4,7 +4,17 @@ use super::{LOCAL, Site};
 use crate::team::desk::assert_has;
 
 const WITH_IPV6: &str = "number_of_managers: 1\n    internal_cidr: 172.31.252.0/22\n    internal_cidr_v6: 'fd00:1::/64'";
-const UPDATE: &str = "echo 'hive_environment: {RELEASE: next}' >inventory/host_vars/hive-proxy.yml; hive apply --yes";
+/// `alone` moves to another network, which changes its node twice.
+const UPDATE: &str = "echo 'hive_environment: {RELEASE: next}' >inventory/host_vars/hive-proxy.yml
+    sed -i 's/networks: .first./networks: [second]/' inventory/services.yml; hive apply --yes";
+const ALONE: &str = "  alone:
+    image: \"{{ hive_registry }}/image_acme:latest\"
+    command: [sleep, 1d]
+    stop_grace_period: 1s
+    mode: global
+    networks: [first]
+networks: {first: {}, second: {}}
+";
 
 #[test]
 #[ignore = "suite domains"]
@@ -22,6 +32,7 @@ fn behind_a_virtual_ip_the_client_is_known_and_an_update_fails_no_request() {
             env!("CARGO_BIN_EXE_follow-swarm-service")
         ));
     }
+    site.add(ALONE);
     site.deploy();
     site.run(
         "ip address add fd77::200/64 dev eth0 nodad

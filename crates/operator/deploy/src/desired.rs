@@ -99,6 +99,12 @@ impl DesiredService {
             .and_then(|container| container.image.as_deref())
             .unwrap_or_default()
     }
+
+    /// Replaces the image.
+    pub fn set_image(&mut self, image: String) {
+        let task = self.spec.task_template.get_or_insert_default();
+        task.container_spec.get_or_insert_default().image = Some(image);
+    }
 }
 
 /// A network.

@@ -9,7 +9,7 @@ use crate::desired::DesiredService;
 use crate::images::registry_of;
 
 /// A service label. The swarm does not reveal a stored login, so plans compare this digest of it.
-const LABEL: &str = "hive.registry-login";
+pub const LABEL: &str = "hive.registry-login";
 
 /// Logins by `REGISTRY` or `REGISTRY/PATH`.
 pub type Logins = BTreeMap<String, DockerCredentials>;

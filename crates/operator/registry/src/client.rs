@@ -22,6 +22,7 @@ use crate::{Login, Name};
 
 const CATALOG_PAGE: usize = 100;
 const CHUNK: u64 = 1 << 20;
+const MAX_CONFIG: u64 = 8 << 20;
 
 /// A connection to one registry.
 pub struct Registry {
@@ -277,6 +278,38 @@ impl Registry {
             image: Image::resolve_for(architecture, first, &fetch)
                 .with_context(|| format!("pulling {reference}"))?,
         })
+    }
+
+    /// The digest by which services pin an image, and its configuration. No layer is downloaded.
+    ///
+    /// # Errors
+    /// As [`Self::pull`].
+    pub fn inspect(&self, architecture: Architecture, name: &Name) -> Result<(Digest, Vec<u8>)> {
+        let reference = &name.0;
+        let manifest = |reference: &Reference| {
+            self.manifest(reference)?
+                .with_context(|| format!("image {reference} does not exist"))
+        };
+        // `resolve_for` fetches the configuration before the layers.
+        let config = RefCell::new(None);
+        let fetch = |entry: &Descriptor| {
+            if MANIFEST_TYPES.contains(&entry.media_type.as_str()) {
+                return manifest(&reference.clone_with_digest(entry.digest.to_string()));
+            }
+            if config.borrow().is_some() {
+                return Ok(Blob::from_bytes(&[]));
+            }
+            ensure!(entry.size <= MAX_CONFIG, "its configuration exceeds 8 MiB");
+            let mut bytes = Vec::new();
+            let pull = (self.client).pull_blob(reference, entry.digest.as_str(), &mut bytes);
+            self.runtime.block_on(pull)?;
+            Ok(Blob::from_bytes(config.borrow_mut().insert(bytes)))
+        };
+        let first = manifest(reference)?;
+        let digest = first.digest.clone();
+        Image::resolve_for(architecture, first, &fetch)
+            .with_context(|| format!("inspecting {reference}"))?;
+        Ok((digest, config.take().unwrap_or_default()))
     }
 
     /// Lists all tagged images, sorted by reference.

@@ -206,7 +206,10 @@ impl Run<'_> {
         } else {
             &self.copy.hive()
         };
-        self.program(program, &[subcommand], directory, self.phase_timeout)
+        // A copy that is reused would otherwise get newer images than the stage.
+        let locked = (subcommand == "deploy-services").then_some("--locked");
+        let arguments = Vec::from_iter([subcommand].into_iter().chain(locked));
+        self.program(program, &arguments, directory, self.phase_timeout)
             .await
     }
 

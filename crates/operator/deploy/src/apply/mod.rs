@@ -170,7 +170,8 @@ async fn carry_out<M: Managers>(
         let actual = swarm.attempt(async |docker| Actual::read(&docker).await);
         let actual = actual.await?;
         match again(planned, &actual, inputs) {
-            Some(now) if now.action == planned.action => {
+            // An object that was removed and created again is not the one that the plan showed.
+            Some(now) if now.action == planned.action && now.target.id == planned.target.id => {
                 // The same plan and still refused: it is not a matter of versions.
                 if now.target == step.target && !refused.is_out_of_sequence() {
                     return Err(refused.into());

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use hive_builder::cache::sha256_hex;
+use hive_builder::lock::LOCK_FILE;
 use serde::{Deserialize, Serialize};
 
 use super::checkout::{commit, git, git_output};
@@ -111,7 +112,20 @@ fn in_tree(root: &Path, path: &str) -> Vec<u8> {
 }
 
 fn uncommitted(root: &Path, path: &str) -> Option<Difference> {
-    Difference::between(&in_commit(root, "HEAD", path), &in_tree(root, path))
+    let contents = [in_commit(root, "HEAD", path), in_tree(root, path)];
+    let [old, new] = contents.map(|content| match path == LOCK_FILE {
+        true => packages(&content),
+        false => content,
+    });
+    Difference::between(&old, &new)
+}
+
+/// A lock without its images. A deployment writes those itself, and `hive apply` recognizes a checkout that lacks them.
+fn packages(lock: &[u8]) -> Vec<u8> {
+    let text = String::from_utf8_lossy(lock);
+    let tables = text.lines().skip_while(|line| !line.starts_with('['));
+    let tables = tables.take_while(|line| line.trim_end() != "[[image]]");
+    Vec::from_iter(tables).join("\n").into_bytes()
 }
 
 impl Edits {
@@ -239,6 +253,16 @@ mod tests {
             ),
         ] {
             assert_eq!(missing(edit, &later, checkout), [""; 0], "{later}");
+        }
+    }
+
+    #[test]
+    fn only_the_packages_of_the_lock_count() {
+        let lock = "printf 'version = 1\\n[[set]]\\na\\n' >hive.lock; commit";
+        let images = "sed -i s/1/2/ hive.lock; printf '[[image]]\\nb\\n' >>hive.lock";
+        for (edit, expected) in [(images, 0), ("sed -i s/a/c/ hive.lock", 1)] {
+            let missing = missing(&format!("{lock}; {edit}"), "git clone -q .. ../../b", "b");
+            assert_eq!(missing.len(), expected, "{edit}");
         }
     }
 

@@ -1,5 +1,6 @@
 //! Applies a [`Plan`] by running the phases that it needs. Each phase is idempotent and the next plan lists what
-//! is left, so repeating the command finishes an interrupted run.
+//! is left, so repeating the command finishes an interrupted run. The phases plan again, and [`approval`] holds them to
+//! what was confirmed.
 
 use anyhow::{Context as _, anyhow};
 use hive_system::LockFile;
@@ -13,14 +14,16 @@ use crate::site::pending::Pending;
 use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::SiteFolder;
 use crate::storage::volumes;
+use crate::swarm::confirmation;
 use crate::workflow::phase_inputs::Inputs;
 use crate::workflow::plan::{Action, Kind, Plan};
 use crate::workflow::sequence::initialize_started;
 use crate::workflow::{phases, setup};
+use crate::workloads::deployment::approval::{self, Unexpected};
 use crate::workloads::deployment::waiting::Waiting;
 use crate::workloads::deployment::{missing_images, networks, services};
 use crate::workloads::desired::{self, Purpose};
-use crate::workloads::roles;
+use crate::workloads::{pins, roles};
 use crate::{baking, output, repository};
 
 /// One run of `hive apply`.
@@ -45,6 +48,47 @@ impl Apply<'_> {
     /// # Errors
     /// The plan has conflicts, a phase fails, or the stage has a problem that remains.
     pub fn run(&self, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.run_confirmed(confirm, Unexpected::Stop)
+    }
+
+    /// Like [`Self::run`], and asks on the terminal unless `yes`. That does not cover an update that would undo a rollback
+    /// or a release, which also needs `allow_revert`.
+    ///
+    /// # Errors
+    /// As [`Self::run`], or the changes are not confirmed.
+    pub fn ask_and_run(&self, yes: bool, allow_revert: bool) -> Result<()> {
+        let (stage, reverts) = (&self.plan.stage, &self.plan.facts.reverts);
+        let confirm = || {
+            if yes && !allow_revert && !reverts.is_empty() {
+                let lines = reverts.iter().map(|(name, text)| format!("{name}: {text}"));
+                let error = anyhow!(Vec::from_iter(lines).join("\n"))
+                    .context("the plan would revert services, which --yes does not confirm; nothing was changed");
+                return Err(
+                    CommandError::from(error).hint("if that is intended, add --allow-revert")
+                );
+            }
+            let mut question = format!("These changes will be applied to stage {stage}.");
+            if !reverts.is_empty() {
+                let names = Vec::from_iter(reverts.keys().map(String::as_str)).join(", ");
+                question += &format!(" They REVERT {names}.");
+            }
+            confirmation::ask(&question, "apply", yes)
+        };
+        self.run_confirmed(
+            confirm,
+            if yes {
+                Unexpected::Stop
+            } else {
+                Unexpected::Ask
+            },
+        )
+    }
+
+    fn run_confirmed(
+        &self,
+        confirm: impl FnOnce() -> Result<()>,
+        unexpected: Unexpected,
+    ) -> Result<()> {
         let plan = self.plan;
         if plan
             .changes
@@ -68,6 +112,8 @@ impl Apply<'_> {
                 .context("another `hive apply` is running for this stage")?;
             _lock = Some(lock);
         }
+        let _scope = approval::enforce(plan.facts.approval.clone(), unexpected);
+        pins::record::adopt(&self.folder.root, &plan.stage, &plan.facts.unrecorded);
         let again = format!(
             "after fixing this, run `hive -s {} apply` again",
             plan.stage
@@ -131,7 +177,7 @@ impl Apply<'_> {
             Kind::Service,
         ]) || (builds && !Pending::load(&self.folder.context())?.deploy.is_empty());
         if let Err(error) = self.phase(Phase::DeployServices, deploys, |context| {
-            services::deploy(context, &how)
+            services::deploy_locked(context, &how)
         }) {
             initialize_started(&error, |failed| self.initialize(failed))?;
             return Err(error);

@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod check;
+pub mod image_updates;
 pub mod phase_inputs;
 pub mod phases;
 pub mod plan;

@@ -6,6 +6,7 @@ pub mod hive_wide;
 pub mod https;
 pub mod images;
 pub mod jobs;
+pub(crate) mod pins;
 pub mod rebalance;
 pub mod release;
 pub mod roles;

@@ -156,7 +156,7 @@ async fn wait(
         output::say(&format!("  service {service} {verb} {image}"));
         if !context.stage.keep_running_tag.contains(service) {
             output::warn(&format!(
-                "the next deployment of {service} from its definition restores the tag there, unless `keep_running_tag` lists it"
+                "the next deployment of {service} from its definition restores the tag there, unless `keep_running_tag` lists it; `hive apply` asks first"
             ));
         }
         // The rollback of an earlier update is no failure of this one.
@@ -201,7 +201,9 @@ async fn wait(
 }
 
 /// Each service's image.
-async fn running_images(swarm: &mut Swarm<&Cluster>) -> Result<BTreeMap<String, String>> {
+pub(crate) async fn running_images(
+    swarm: &mut Swarm<&Cluster>,
+) -> Result<BTreeMap<String, String>> {
     let list = |docker: bollard::Docker| async move { docker.list_services(None).await };
     let services = swarm
         .ask("listing services", list)

@@ -10,7 +10,9 @@ use bollard::Docker;
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use bollard::models::ImageInspect;
-use bollard::query_parameters::{CreateImageOptions, ImportImageOptions, PushImageOptions};
+use bollard::query_parameters::{
+    CreateImageOptions, ImportImageOptions, PushImageOptions, TagImageOptions,
+};
 use futures_util::{Stream, TryStreamExt};
 use hive_deploy::logins;
 use tokio_util::io::ReaderStream;
@@ -59,6 +61,17 @@ impl Engine {
         drain(progress)
             .await
             .with_context(|| format!("pulling {reference}"))
+    }
+
+    /// Points `NAME:TAG` at an image.
+    pub(super) async fn tag(&self, image: &str, name: &str) -> Result<()> {
+        let (repository, tag) = name.rsplit_once(':').unwrap_or((name, "latest"));
+        let options = TagImageOptions {
+            repo: Some(repository.to_owned()),
+            tag: Some(tag.to_owned()),
+        };
+        let tagged = self.docker.tag_image(image, Some(options)).await;
+        (tagged.map_err(message)).with_context(|| format!("tagging {image} as {name}"))
     }
 
     pub(super) async fn push(&self, repository: &str) -> Result<()> {

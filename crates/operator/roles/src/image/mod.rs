@@ -1,5 +1,6 @@
 //! Builds container images on the repository host's engine and pushes them to the site registry.
 
+mod bases;
 mod buildkit;
 mod container;
 mod dockerfile;
@@ -21,6 +22,7 @@ use hive_context::output;
 use hive_site::Evaluation;
 use hive_site::service::model::ImageBuild;
 
+pub use bases::{BasePin, BasePins, UsedBase};
 pub use dockerfile::BuildContext;
 pub use engine::Engine;
 pub use syntax::Syntax;
@@ -35,8 +37,6 @@ pub const PARALLEL: usize = 3;
 const INPUTS: &str = "hive.build.inputs";
 /// Label: the files that the roles read, as a JSON list.
 const FILES: &str = "hive.build.files";
-/// Label: the IDs of the base images by reference, as a JSON object.
-const BASES: &str = "hive.build.bases";
 
 /// Where the base image comes from.
 pub enum Source {
@@ -85,6 +85,11 @@ pub struct Job {
 }
 
 impl Job {
+    /// The images that it is built from, as its definition names them.
+    pub fn bases(&self) -> &[String] {
+        self.source.references()
+    }
+
     fn reference(&self) -> String {
         format!("{}:latest", self.repository)
     }
@@ -124,9 +129,23 @@ impl Builder<'_> {
     /// # Errors
     /// The engine does not respond, or an input cannot be read.
     pub async fn outdated<'j>(&self, jobs: &'j [Job]) -> Result<Vec<&'j Job>> {
+        self.outdated_pinned(jobs, &BasePins::new()).await
+    }
+
+    /// [`Self::outdated`] with pinned base images.
+    ///
+    /// # Errors
+    /// As [`Self::outdated`].
+    pub async fn outdated_pinned<'j>(
+        &self,
+        jobs: &'j [Job],
+        pins: &BasePins,
+    ) -> Result<Vec<&'j Job>> {
         let mut outdated: Vec<&Job> = Vec::new();
         for job in order::levels(jobs)?.into_iter().flatten() {
-            if outdated.iter().any(|base| order::needs(job, base)) || !self.is_current(job).await? {
+            if outdated.iter().any(|base| order::needs(job, base))
+                || !self.is_current(job, pins).await?
+            {
                 outdated.push(job);
             }
         }
@@ -142,12 +161,29 @@ impl Builder<'_> {
         jobs: &[Job],
         before_push: &dyn Fn(&Job) -> Result<()>,
     ) -> Result<()> {
+        self.run_pinned(jobs, &BasePins::new(), before_push).await
+    }
+
+    /// [`Self::run_with`] with pinned base images.
+    ///
+    /// # Errors
+    /// As [`Self::run`].
+    pub async fn run_pinned(
+        &self,
+        jobs: &[Job],
+        pins: &BasePins,
+        before_push: &dyn Fn(&Job) -> Result<()>,
+    ) -> Result<()> {
         for level in order::levels(jobs)? {
+            let parallel = match bases::conflict(&level, pins) {
+                true => 1,
+                false => PARALLEL,
+            };
             let builds = stream::iter(level).map(|job| async move {
-                let error = self.update(job, before_push).await.err()?;
+                let error = self.update(job, pins, before_push).await.err()?;
                 Some(format!("{} was not pushed: {error:#}", job.name))
             });
-            let errors: Vec<Option<String>> = builds.buffer_unordered(PARALLEL).collect().await;
+            let errors: Vec<Option<String>> = builds.buffer_unordered(parallel).collect().await;
             let errors: Vec<String> = errors.into_iter().flatten().collect();
             if !errors.is_empty() {
                 bail!("{}", errors.join("\n"));
@@ -156,11 +192,16 @@ impl Builder<'_> {
         Ok(())
     }
 
-    async fn update(&self, job: &Job, before_push: &dyn Fn(&Job) -> Result<()>) -> Result<()> {
+    async fn update(
+        &self,
+        job: &Job,
+        pins: &BasePins,
+        before_push: &dyn Fn(&Job) -> Result<()>,
+    ) -> Result<()> {
         let say = |state: &str| output::say(&format!("{}: {state}", job.name));
         // The registry is authoritative: another operator or a bundle may have pushed the image.
         let pulled = !self.check && self.engine.pull(&job.reference()).await.is_ok();
-        let current = !self.force && self.is_current(job).await?;
+        let current = !self.force && self.is_current(job, pins).await?;
         if current && (pulled || self.check) {
             say("up to date");
         } else if self.check {
@@ -168,7 +209,7 @@ impl Builder<'_> {
         } else {
             if !current {
                 say("building");
-                self.build(job).await?;
+                self.build(job, pins).await?;
             }
             before_push(job)?;
             self.engine.push(&job.repository).await?;
@@ -177,43 +218,23 @@ impl Builder<'_> {
         Ok(())
     }
 
-    async fn is_current(&self, job: &Job) -> Result<bool> {
-        let image = self.engine.inspect(&job.reference()).await?;
-        let labels = image
-            .and_then(|image| image.config?.labels)
-            .unwrap_or_default();
+    async fn is_current(&self, job: &Job, pins: &BasePins) -> Result<bool> {
+        let labels = self.labels(job).await?;
         let label = |name| labels.get(name).map_or("", String::as_str);
-        let (Ok(files), Ok(bases)) = (
-            serde_json::from_str(label(FILES)),
-            serde_json::from_str::<BTreeMap<String, String>>(label(BASES)),
-        ) else {
+        let Ok(files) = serde_json::from_str(label(FILES)) else {
             return Ok(false);
         };
-        // A base that the engine lacks counts as unchanged, so an air-gapped site needs none.
-        let present = self.bases(job).await?;
-        Ok(present.iter().all(|(name, id)| bases.get(name) == Some(id))
+        Ok(self.has_current_bases(job, pins, &labels).await?
             && label(INPUTS) == Inputs::new(self.ansible, job).hash(&files, &(self.evaluate)())?)
     }
 
-    async fn bases(&self, job: &Job) -> Result<BTreeMap<String, String>> {
-        let mut ids = BTreeMap::new();
-        for reference in job.source.references() {
-            let image = self.engine.inspect(reference).await?;
-            ids.extend(image.and_then(|image| Some((reference.clone(), image.id?))));
-        }
-        Ok(ids)
+    /// The labels of the image that was built last.
+    async fn labels(&self, job: &Job) -> Result<HashMap<String, String>> {
+        let image = self.engine.inspect(&job.reference()).await?;
+        Ok((image.and_then(|image| image.config?.labels)).unwrap_or_default())
     }
 
     async fn base(&self, job: &Job) -> Result<ImageInspect> {
-        for reference in job.source.references() {
-            if self.engine.inspect(reference).await?.is_none() {
-                self.engine.pull(reference).await?;
-            } else if self.force
-                && let Err(error) = self.engine.pull(reference).await
-            {
-                output::warn(&format!("{error:#}; using the host's copy"));
-            }
-        }
         let name = match &job.source {
             Source::Reference(reference) => reference.clone(),
             Source::Dockerfile(context) => context.build(self, &job.name).await?,
@@ -229,13 +250,14 @@ impl Builder<'_> {
         image.with_context(|| format!("the engine has no image {name}"))
     }
 
-    async fn build(&self, job: &Job) -> Result<()> {
+    async fn build(&self, job: &Job, pins: &BasePins) -> Result<()> {
         if !job.build.roles.is_empty() {
             self.ansible.require_for_containers()?;
         }
+        let labels = self.prepare_bases(job, pins).await?;
         let base = self.base(job).await?;
         let container = container::create(&self.engine, job, &base, &self.hosts).await?;
-        let built = self.provision(job, &container, base).await;
+        let built = self.provision(job, &container, base, labels).await;
         let removed = container.remove().await;
         built.and(removed)
     }
@@ -245,6 +267,7 @@ impl Builder<'_> {
         job: &Job,
         container: &container::BuildContainer<'_>,
         base: ImageInspect,
+        mut labels: HashMap<String, String>,
     ) -> Result<()> {
         let inputs = Inputs::new(self.ansible, job);
         let roles_before = inputs.hash_roles()?;
@@ -266,14 +289,8 @@ impl Builder<'_> {
             true => inputs.hash(&files, &(self.evaluate)())?,
             false => "modified during the build".to_owned(),
         };
-        let labels = HashMap::from([
-            (INPUTS.to_owned(), hash),
-            (FILES.to_owned(), serde_json::to_string(&files)?),
-            (
-                BASES.to_owned(),
-                serde_json::to_string(&self.bases(job).await?)?,
-            ),
-        ]);
+        labels.insert(INPUTS.to_owned(), hash);
+        labels.insert(FILES.to_owned(), serde_json::to_string(&files)?);
         container
             .commit(base.config.unwrap_or_default(), labels)
             .await

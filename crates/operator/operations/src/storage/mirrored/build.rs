@@ -277,6 +277,18 @@ impl Mirrored {
         again
             .lines
             .retain(|line| overtaken.iter().any(|name| name == line.name.as_str()));
+        let shown = written.to_string();
+        if !again
+            .to_string()
+            .lines()
+            .all(|line| shown.lines().any(|it| it == line))
+        {
+            let error = anyhow!(again.to_string().trim_end().to_owned()).context(
+                "the records changed meanwhile, and now need changes that the plan did not show",
+            );
+            return Err(CommandError::from(error)
+                .hint("the other records were written; run this again to see the new plan"));
+        }
         let still = writing::write(swarm, &again, account).await?;
         if !still.is_empty() {
             let error = anyhow!(

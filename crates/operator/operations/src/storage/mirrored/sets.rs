@@ -19,6 +19,7 @@ use crate::error::{CommandError, Result};
 use crate::output;
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::{self, session};
+use crate::workloads::deployment::approval;
 use crate::workloads::deployment::connected::{Connected, told};
 use crate::workloads::desired::{self, Purpose, Wanted};
 
@@ -159,7 +160,12 @@ pub(crate) async fn converge(
     let admin = Admin::connect(&context.private, context.stage).await?;
     let mut progressed = Instant::now();
     loop {
-        let Convergence { plan, blocked, .. } = relocate::converge(&admin.observe().await?, sets);
+        let Convergence {
+            plan,
+            blocked,
+            steps,
+            ..
+        } = relocate::converge(&admin.observe().await?, sets);
         if plan.goals.is_empty() {
             if blocked.is_empty()
                 || when_blocked == WhenBlocked::Return
@@ -170,6 +176,7 @@ pub(crate) async fn converge(
             tokio::time::sleep(INTERVAL).await;
             continue;
         }
+        approval::require_moves(&steps).await?;
         (plan.summary.iter()).for_each(|line| output::say(&format!("  {line}")));
         admin.apply(&plan.operations).await?;
         let Some(timeout) = timeout else {

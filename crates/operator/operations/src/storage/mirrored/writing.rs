@@ -10,6 +10,7 @@ use crate::error::Result;
 use crate::output;
 use crate::site::random;
 use crate::workloads::deployment::account::Account;
+use crate::workloads::deployment::approval;
 use crate::workloads::deployment::connected::told;
 
 /// Whether a line of a plan writes something.
@@ -26,6 +27,7 @@ pub async fn write<M: Managers>(
     plan: &Plan,
     account: &Account,
 ) -> Result<Vec<String>> {
+    approval::require_volumes(plan).await?;
     let news = |line: &Line| matches!(line.action, Action::Create(_));
     if plan.lines.iter().any(news) {
         secret(swarm).await?;

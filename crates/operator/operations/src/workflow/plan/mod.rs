@@ -5,7 +5,7 @@ mod hosts;
 mod operators;
 mod swarm;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
@@ -20,7 +20,9 @@ use crate::site::phase_context::{Context, Options as PhaseOptions};
 use crate::site::site_folder::SiteFolder;
 use crate::workflow::check;
 use crate::workflow::phase_inputs::{BUNDLE, Inputs};
+use crate::workloads::deployment::approval::{Approval, Creations};
 use crate::workloads::deployment::reveal::Reveal;
+use crate::workloads::pins::record::Unrecorded;
 use crate::workloads::roles;
 use crate::{site_status, ssh_files};
 
@@ -64,6 +66,12 @@ pub(crate) struct Facts {
     pub usable_hosts: Vec<String>,
     /// The services whose images must be pulled.
     pub pull: BTreeSet<String>,
+    /// The changes to the swarm that confirming the plan allows.
+    pub approval: Approval,
+    /// The images that the stage runs or has built from, and that `hive.lock` lacks.
+    pub unrecorded: Unrecorded,
+    /// For each service whose update would undo a rollback, a release or a newer image, a description.
+    pub reverts: BTreeMap<String, String>,
 }
 
 impl Plan {
@@ -90,6 +98,14 @@ impl Plan {
             .extend(crate::access::operators::problem(&setup)?);
         plan.container_images(&context(Phase::BuildImages)?, &statuses)?;
 
+        plan.facts.approval.adds_hosts = plan.has(&[Kind::Machine, Kind::Seed]);
+        plan.facts.approval.sets_up_hosts = plan.has(&[
+            Kind::Machine,
+            Kind::Operator,
+            Kind::Seed,
+            Kind::HostSettings,
+        ]);
+
         let deploy = context(Phase::DeployServices)?;
         let has_quorum = statuses.iter().any(site_status::has_quorum);
         if has_quorum && is_readable {
@@ -101,11 +117,25 @@ impl Plan {
             && crate::known_swarm::load(&deploy.private)?.is_none()
             && (known.is_empty() || hosts::is_new(&deploy))
         {
+            plan.facts.approval.creations = Creations::Named;
             swarm::compare_with_empty(&mut plan, &deploy, options)?;
         } else {
-            let detail = "volumes, networks and services are compared and applied once the hosts and images are ready";
+            let detail = "once the hosts and images are ready, missing volumes, networks and services are created; other changes are shown first";
+            plan.facts.approval.creations = Creations::Any;
+            plan.facts.approval.unresolved = plan.rebuilt();
             plan.changes
                 .push(Change::new(Action::Update, Kind::Service, "(all)").with([detail]));
+        }
+        let services = plan
+            .facts
+            .unrecorded
+            .iter()
+            .map(|(key, _)| key.service.as_str());
+        let services = Vec::from_iter(BTreeSet::from_iter(services)).join(", ");
+        if !services.is_empty() {
+            plan.notes.push(format!(
+                "`hive apply` adds the current images of {services} to hive.lock, which restarts nothing"
+            ));
         }
         plan.changes
             .sort_by_key(|change| (change.action == Action::Initialize, change.kind));
@@ -136,7 +166,9 @@ impl Plan {
                     .is_some_and(|status| status.docker.is_some())
         });
         if has_engine && current != Inputs::default() {
-            for (name, is_outdated) in roles::build::outdated(context)? {
+            let (states, unrecorded) = roles::build::compare(context)?;
+            self.facts.unrecorded.extend(unrecorded);
+            for (name, is_outdated) in states {
                 match is_outdated {
                     true => outdated.insert(name),
                     false => outdated.remove(&name),
@@ -145,13 +177,24 @@ impl Plan {
         }
         for name in outdated {
             let detail = match name == BUNDLE {
-                true => "its images are pushed to the site registry",
+                true => {
+                    "its images are pushed to the site registry, and their services are updated if they change"
+                }
                 false => "the service is updated if the image changes",
             };
             self.changes
                 .push(Change::new(Action::Build, Kind::ContainerImage, name).with([detail]));
         }
         Ok(())
+    }
+
+    /// The names of the container images that are built.
+    fn rebuilt(&self) -> BTreeSet<String> {
+        let builds = self
+            .changes
+            .iter()
+            .filter(|it| it.kind == Kind::ContainerImage);
+        builds.map(|change| change.name.clone()).collect()
     }
 
     /// Whether there is a change of one of these kinds.

@@ -1,5 +1,7 @@
 //! Compares volumes, networks, services and backup settings.
 
+use std::collections::BTreeSet;
+
 use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
@@ -17,13 +19,15 @@ use crate::storage::mirrored::sets::{self, Inventory, Sets};
 use crate::storage::volumes::nfs;
 use crate::swarm::cluster::tasks::Running;
 use crate::swarm::cluster::{Cluster, session};
+use crate::workflow::phase_inputs::BUNDLE;
 use crate::workloads::deployment::connected::Connected;
 use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::missing::{self, Needs};
-use crate::workloads::deployment::{local_data, missing_images, pulls, waiting};
+use crate::workloads::deployment::{local_data, missing_images, waiting};
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
 use crate::workloads::jobs;
+use crate::workloads::pins::{self, Selection};
 use crate::workloads::stack::conflicts;
 use crate::{repository, site_status};
 
@@ -41,19 +45,23 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             &mut wanted.desired.services,
         )
         .await?;
-        let images = pulls::survey(&mut connected, &wanted.desired.services, &[]).await?;
+        let has_volumes = !wanted.services.volumes.is_empty() || !wanted.desired.volumes.is_empty();
+        let actual = connected.actual(has_volumes).await?;
+        let running = pins::running(&actual);
+        let selection = Selection::read(context, &mut connected, &mut wanted, running).await?;
+        let images = selection.preview(&mut wanted.desired.services);
+        plan.facts.unrecorded.extend(selection.unrecorded());
         local_data::warn(local_data::of_images(&connected.engines, &wanted.desired.services).await);
-        let actual = connected
-            .actual(!wanted.services.volumes.is_empty())
-            .await?;
-        add_steps(
-            plan,
-            &wanted,
-            &actual,
-            &images,
-            &Request::volumes(),
-            options,
-        )?;
+        let state = State {
+            actual: &actual,
+            images: &images,
+            selection: &selection,
+        };
+        add_steps(plan, &wanted, state, &Request::volumes(), options)?;
+        if has_volumes && plan.facts.approval.adds_hosts {
+            let note = "volumes are extended to the hosts that are added or started";
+            plan.notes.push(note.into());
+        }
         add_unavailable_shares(plan, &wanted, &actual);
         let inventory = Inventory::of(&wanted);
         let sets = Sets::read(&mut connected, &inventory.services).await?;
@@ -64,15 +72,33 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         if !inventory.volumes.is_empty() {
             let misplaced = sets.misplaced(|name| wanted.services.volumes.contains_key(name));
             add_moves(plan, &sets::preview(context, &misplaced).await?);
-            if !plan.has(&[Kind::Volume]) && inventory.policy(context, &sets) != sets.cluster.policy
-            {
+            if inventory.policy(context, &sets) != sets.cluster.policy {
                 let detail = "`replace_after`, `verify`, `resync_min_rate`, `diskless`, the zones or the shared volumes have changed";
-                plan.changes.push(
-                    Change::new(Action::Update, Kind::Volume, "(placement policy)").with([detail]),
-                );
+                match plan.has(&[Kind::Volume]) {
+                    true => plan
+                        .notes
+                        .push("the placement policy of mirrored volumes is updated too".into()),
+                    false => plan.changes.push(
+                        Change::new(Action::Update, Kind::Volume, "(placement policy)")
+                            .with([detail]),
+                    ),
+                }
             }
         }
-        let services = add_services(plan, context, wanted, &actual, &images, options)?;
+        let services = add_services(plan, context, &mut wanted, state, options)?;
+        let planned = (&services, &wanted.desired, &actual, &images);
+        let rebuilt = selection.sharing(&plan.rebuilt());
+        plan.facts.reverts = selection.reverts(&cluster, planned, &rebuilt).await?;
+        for change in plan
+            .changes
+            .iter_mut()
+            .filter(|it| (it.action, it.kind) == (Action::Update, Kind::Service))
+        {
+            let revert = plan.facts.reverts.get(&change.name);
+            change
+                .details
+                .extend(revert.map(|text| format!("! {text}")));
+        }
         let touched = services.touched_services();
         if action(&services, https::SERVICE) == Some(&plan::Action::Unchanged)
             && !touched.iter().any(|name| name == https::ISSUER)
@@ -96,7 +122,10 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
                     None if goal == Goal::Return => continue,
                     None => "an update is in progress".to_owned(),
                 };
-                plan.facts.pull.insert(name.clone());
+                // Pulling a tag could change the image.
+                if selection.has_digest(&name) {
+                    plan.facts.pull.insert(name.clone());
+                }
                 plan.changes
                     .push(Change::new(Action::Wait, Kind::Service, name).with([detail]));
             }
@@ -121,27 +150,44 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
 
 /// Lists what a swarm that does not exist yet will get.
 pub fn compare_with_empty(plan: &mut Plan, context: &Context<'_>, options: Options) -> Result<()> {
-    let wanted = desired::of(context, Purpose::Look)?;
-    let volumes = wanted.services.volumes.keys();
-    plan.changes
-        .extend(volumes.map(|name| Change::new(Action::Create, Kind::Volume, name)));
-    add_services(
-        plan,
-        context,
-        wanted,
-        &Actual::default(),
-        &Images::default(),
-        options,
-    )
-    .map(drop)
+    let mut wanted = desired::of(context, Purpose::Look)?;
+    for name in wanted.services.volumes.keys() {
+        plan.changes
+            .push(Change::new(Action::Create, Kind::Volume, name));
+        plan.facts.approval.new_volumes.insert(name.clone());
+    }
+    let names = wanted
+        .desired
+        .volumes
+        .iter()
+        .map(|volume| volume.name.clone());
+    plan.facts.approval.new_volumes.extend(names);
+    let selection = Selection::for_new_swarm(context, &mut wanted)?;
+    let state = State {
+        actual: &Actual::default(),
+        images: &selection.preview(&mut wanted.desired.services),
+        selection: &selection,
+    };
+    add_services(plan, context, &mut wanted, state, options).map(drop)
+}
+
+/// What the site is compared with.
+#[derive(Clone, Copy)]
+struct State<'a> {
+    actual: &'a Actual,
+    images: &'a Images,
+    selection: &'a Selection,
 }
 
 /// Adds the steps of the requested kinds, and returns them.
 fn add_steps(
     plan: &mut Plan,
     wanted: &Wanted,
-    actual: &Actual,
-    images: &Images,
+    State {
+        actual,
+        images,
+        selection,
+    }: State<'_>,
     request: &Request,
     options: Options,
 ) -> Result<plan::Plan> {
@@ -156,14 +202,10 @@ fn add_steps(
     let is_listed =
         |kind| is_about_services && matches!(kind, plan::Kind::Network | plan::Kind::Volume);
     steps.steps.retain(|step| !is_listed(step.kind));
-    plan.changes.extend(
-        options
-            .reveal
-            .plan(&steps)
-            .steps
-            .iter()
-            .filter_map(Change::of_step),
-    );
+    plan.facts.approval.add(&steps);
+    let mut shown = options.reveal.plan(&steps);
+    selection.describe(&mut shown);
+    (plan.changes).extend(shown.steps.iter().filter_map(Change::of_step));
     plan.notes
         .extend(jobs::deployment::notes(&steps, &wanted.services)?);
     for left in steps.leftovers.iter().filter(|left| !is_listed(left.kind)) {
@@ -221,6 +263,7 @@ fn add_unavailable_shares(plan: &mut Plan, wanted: &Wanted, actual: &Actual) {
 
 fn add_mirrored(plan: &mut Plan, mirrored: &hive_volumes::plan::Plan, leftovers: &[String]) {
     use hive_volumes::plan as volumes;
+    plan.facts.approval.add_volumes(mirrored);
     for line in &mirrored.lines {
         let action = match line.action {
             volumes::Action::Unchanged => continue,
@@ -243,7 +286,9 @@ fn add_mirrored(plan: &mut Plan, mirrored: &hive_volumes::plan::Plan, leftovers:
 }
 
 fn add_moves(plan: &mut Plan, moves: &Convergence) {
+    plan.facts.approval.has_blocked_moves = !moves.blocked.is_empty();
     for Step { volume, from, to } in &moves.steps {
+        plan.facts.approval.moved_volumes.insert(volume.clone());
         let detail =
             format!("mirrored: the replica on {from} moves to {to}, the pair of its placement set");
         plan.changes
@@ -255,13 +300,28 @@ fn add_moves(plan: &mut Plan, moves: &Convergence) {
     }
 }
 
+/// Names the services whose image is known only after a build or a pull, and allows them to get it.
+fn add_conditional(plan: &mut Plan, selection: &Selection, rebuilt: &BTreeSet<String>) {
+    let unresolved = &mut plan.facts.approval.unresolved;
+    unresolved.extend(selection.unresolved().chain(rebuilt).cloned());
+    for build in (plan.changes.iter_mut()).filter(|it| it.kind == Kind::ContainerImage) {
+        let services = match build.name == BUNDLE {
+            true => selection.imported(),
+            false => selection.sharing([&build.name]),
+        };
+        let others = services.iter().filter(|name| **name != build.name);
+        let others = Vec::from_iter(others.map(String::as_str)).join(", ");
+        (build.details).extend((!others.is_empty()).then(|| format!("used by: {others}")));
+        unresolved.extend(services);
+    }
+}
+
 /// Adds networks, backup settings and services, and returns the steps of the services.
 fn add_services(
     plan: &mut Plan,
     context: &Context<'_>,
-    mut wanted: Wanted,
-    actual: &Actual,
-    images: &Images,
+    wanted: &mut Wanted,
+    state: State<'_>,
     options: Options,
 ) -> Result<plan::Plan> {
     for service in &wanted.desired.services {
@@ -271,7 +331,7 @@ fn add_services(
             context.stage,
         ));
     }
-    add_steps(plan, &wanted, actual, images, &Request::networks(), options)?;
+    add_steps(plan, wanted, state, &Request::networks(), options)?;
     let backup = repository::config::differences(
         context,
         &repository::config::of(context, &wanted.services)?,
@@ -287,11 +347,13 @@ fn add_services(
         );
     }
     let needs = Needs::of(&Vec::from_iter(&wanted.desired.services));
-    let mut request = needs.narrow(&mut wanted.desired, actual, Request::services());
+    let mut request = needs.narrow(&mut wanted.desired, state.actual, Request::services());
     request.prune = options.prune;
-    let steps = add_steps(plan, &wanted, actual, images, &request, options)?;
+    let steps = add_steps(plan, wanted, state, &request, options)?;
 
     let pending = Pending::load(&context.private)?;
+    let rebuilt = state.selection.sharing(&pending.deploy);
+    add_conditional(plan, state.selection, &rebuilt);
     for step in steps
         .steps
         .iter()
@@ -308,7 +370,7 @@ fn add_services(
         if is_new || has_new_image {
             plan.facts.pull.insert(name.clone());
         }
-        if step.action == plan::Action::Unchanged && pending.deploy.contains(name) {
+        if step.action == plan::Action::Unchanged && rebuilt.contains(name) {
             plan.changes.push(
                 Change::new(Action::Update, Kind::Service, name).with(["its image was rebuilt"]),
             );

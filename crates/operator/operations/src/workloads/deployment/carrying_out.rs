@@ -6,8 +6,10 @@ use hive_deploy::managers::{Managers, Swarm};
 use hive_deploy::plan::{Action, Plan, Step};
 
 use super::account::{Account, State};
+use super::approval;
 use super::connected::told;
 use super::plan_text::step_words;
+use super::reveal::Reveal;
 use crate::error::{CommandError, Result};
 use crate::output;
 use crate::swarm::claim;
@@ -43,6 +45,7 @@ pub(crate) async fn carry_out_part<M: Managers>(
 ) -> Result<()> {
     refuse_blocked(plan)?;
     if count(plan) > 0 {
+        approval::require(plan, &Reveal::default().plan(plan)).await?;
         claim::before_change()?;
     }
     account.is(State::CarryingOut {

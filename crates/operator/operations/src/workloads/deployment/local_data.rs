@@ -158,7 +158,7 @@ fn mounts(service: &DesiredService) -> impl Iterator<Item = &Mount> {
     containers.flat_map(|container| container.mounts.iter().flatten())
 }
 
-fn is_data(path: &str) -> bool {
+pub(crate) fn is_data(path: &str) -> bool {
     !path.ends_with(".sock")
         && !NOT_DATA
             .iter()

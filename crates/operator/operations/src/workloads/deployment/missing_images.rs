@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bollard::Docker;
 use bollard::query_parameters::{ListImagesOptions, ListServicesOptions};
 use futures_util::future::join_all;
+use hive_builder::lock::images::ImageLock;
 use hive_deploy::images::PullState;
 use hive_inventory::jobs::is_runner;
 use hive_records::placement;
@@ -18,6 +19,7 @@ use crate::site::credentials;
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::{Cluster, session};
 use crate::workloads::desired::{self, Purpose};
+use crate::workloads::pins::copies;
 
 /// An image that a host would have to pull before it could run a service.
 pub(crate) struct Missing {
@@ -99,8 +101,17 @@ pub(crate) fn pull(context: &Context<'_>) -> Result<Vec<String>> {
             ));
             pulls::on_host(host, &connected.engines[host], images, credentials)
         });
-        let pulls = join_all(pulls).await.into_iter().flatten();
-        let errors = pulls.filter_map(|pull| match pull.state {
+        let pulls = Vec::from_iter(join_all(pulls).await.into_iter().flatten());
+        let (lock, engines) = (
+            ImageLock::load(&context.folder.root)?,
+            connected.service_engines(),
+        );
+        let copies = copies::rescue(context, &engines, &lock, &pulls).await?;
+        let errors = pulls.into_iter().filter_map(|pull| match pull.state {
+            PullState::Failed { .. } if copies.contains_key(&pull.image) => Some(format!(
+                "{} lacks the image {}; `hive apply` now offers to restart its services from the copy in the site registry",
+                pull.host, pull.image
+            )),
             PullState::Failed { why } => Some(format!(
                 "{} lacks the image {}, which cannot be pulled: {why}",
                 pull.host, pull.image

@@ -9,11 +9,14 @@
 //! | `networks.rs`, `services.rs` | the phases `build-networks` and `deploy-services` |
 //! | `plan_text.rs` | a plan as people read it |
 //! | `reveal.rs` | values that plans do not show |
+//! | `approval/` | limits a command to the plan that was confirmed |
+//! | `proxy_first.rs` | updates the HTTPS proxy before other services |
 //! | `carrying_out.rs` | carries a plan out, and says how far it came |
 //! | `waiting.rs` | waits until services run |
 //! | `account.rs` | what state things are in when Ctrl-C ends it |
 
 pub mod account;
+pub(crate) mod approval;
 pub mod carrying_out;
 pub mod connected;
 pub(crate) mod first_mount;
@@ -23,6 +26,7 @@ pub(crate) mod missing_images;
 pub mod networks;
 pub mod plan_text;
 pub(crate) mod platforms;
+mod proxy_first;
 pub mod pulls;
 pub mod reachability;
 pub mod reveal;

@@ -8,7 +8,7 @@ use bollard::auth::DockerCredentials;
 use futures_util::future::join_all;
 use hive_builder::progress::Progress;
 use hive_deploy::desired::DesiredService;
-use hive_deploy::images::{self, Pull, PullState, registry_of};
+use hive_deploy::images::{self, Pull, PullState, TagConflict, registry_of};
 use hive_deploy::plan::Images;
 
 use crate::error::{CommandError, Result};
@@ -38,9 +38,20 @@ pub async fn pull(
     services: &[&DesiredService],
     credentials: &BTreeMap<String, DockerCredentials>,
 ) -> Result<Vec<Pull>> {
+    let images = services.iter().map(|service| service.image().to_owned());
+    let pulls = attempt(engines, images.collect(), credentials).await;
+    judge(&pulls)?;
+    Ok(pulls)
+}
+
+/// Pulls images to all hosts, and leaves the failures to the caller.
+pub(crate) async fn attempt(
+    engines: &BTreeMap<String, Docker>,
+    images: BTreeSet<String>,
+    credentials: &BTreeMap<String, DockerCredentials>,
+) -> Vec<Pull> {
     let mut registries: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for service in services {
-        let image = service.image().to_owned();
+    for image in images {
         registries
             .entry(registry_of(&image))
             .or_default()
@@ -49,7 +60,7 @@ pub async fn pull(
     let count: usize = registries.values().map(BTreeSet::len).sum();
     let all = count * engines.len();
     if all == 0 {
-        return Ok(Vec::new());
+        return Vec::new();
     }
     let reporter = Reporter::new();
     reporter.begin(STEP, &format!("{count} on {} hosts", engines.len()));
@@ -66,12 +77,11 @@ pub async fn pull(
         .map(|images| from_registry(engines, images, credentials, &report));
     let pulls: Vec<Pull> = join_all(pulls).await.into_iter().flatten().collect();
     reporter.finish(STEP, &summary(&pulls));
-    judge(&pulls)?;
-    Ok(pulls)
+    pulls
 }
 
 /// Pulls images on one host.
-pub(super) async fn on_host(
+pub(crate) async fn on_host(
     host: &str,
     docker: &Docker,
     images: &BTreeSet<String>,
@@ -99,6 +109,12 @@ pub async fn survey(
     let images =
         images::survey_with_conflicts(&mut connected.swarm, &engines, services, pulls).await;
     let (images, conflicts) = images.map_err(told)?;
+    warn(&conflicts, &images);
+    Ok(images)
+}
+
+/// Warns of tags that differ between hosts.
+pub(crate) fn warn(conflicts: &[TagConflict], images: &Images) {
     for conflict in conflicts {
         output::warn(&format!(
             "{conflict}; pull or load the same image on every host"
@@ -109,7 +125,6 @@ pub async fn survey(
             "{service} keeps its current image: {host}, which runs it, could not pull the newer one"
         ));
     }
-    Ok(images)
 }
 
 /// The first image tells whether the registry is there; when it is not, asking for each of the others
@@ -182,7 +197,7 @@ fn summary(pulls: &[Pull]) -> String {
 
 /// An image that some hosts have is a warning: the swarm finds a place for its tasks, or says why not. So is a registry that
 /// refuses: what the hosts have may be old.
-fn judge(pulls: &[Pull]) -> Result<()> {
+pub(crate) fn judge(pulls: &[Pull]) -> Result<()> {
     let refused: BTreeMap<&str, &str> = pulls
         .iter()
         .filter(|pull| !is_gone(pull))

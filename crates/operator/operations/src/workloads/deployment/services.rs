@@ -6,8 +6,7 @@ use std::time::Instant;
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::convergence::ServiceState;
-use hive_deploy::desired::DesiredService;
-use hive_deploy::plan::{self, Images, Kind, Plan, Request};
+use hive_deploy::plan::{self, Action, Images, Kind, Plan, Request};
 use hive_site::service::https::{ISSUER, SERVICE};
 use serde::Serialize;
 
@@ -16,7 +15,7 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, first_mount, local_data, plan_text, pulls};
+use super::{approval, carrying_out, first_mount, local_data, plan_text, proxy_first};
 use crate::error::{Result, Usage};
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
@@ -25,6 +24,8 @@ use crate::swarm::confirmation;
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
+use crate::workloads::pins::{Selection, Tags};
+use crate::workloads::release;
 use crate::workloads::stack::conflicts;
 use crate::{output, repository};
 
@@ -71,8 +72,21 @@ pub struct Confirmed {
     pub prune: bool,
 }
 
-/// Plans the services, prints the plan, applies it and waits for the tasks.
+/// Plans the services, prints the plan, applies it and waits for the tasks. Unless the changes were confirmed, running
+/// services get the newest image of their tag.
 pub fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
+    match how.confirmed {
+        Some(_) => deploy_locked(context, how),
+        None => deploy_with(context, how, Tags::Newest),
+    }
+}
+
+/// Like [`deploy`], with the images that `hive.lock` pins.
+pub fn deploy_locked(context: &Context<'_>, how: &How) -> Result<()> {
+    deploy_with(context, how, Tags::Locked)
+}
+
+fn deploy_with(context: &Context<'_>, how: &How, tags: Tags) -> Result<()> {
     let options = &context.options;
     let purpose = match (options.destroy, options.check) {
         (true, _) => Purpose::WithoutContents,
@@ -91,7 +105,7 @@ pub fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
         stage: context.stage.name.to_string(),
         ..Report::default()
     };
-    let work = in_swarm(context, how, wanted, &account, &mut report);
+    let work = in_swarm(context, (how, tags), wanted, &account, &mut report);
     let outcome = session::run_part(work, || account.words());
     if how.json {
         report.steps = how.reveal.steps(report.steps);
@@ -102,8 +116,8 @@ pub fn deploy(context: &Context<'_>, how: &How) -> Result<()> {
 
 async fn in_swarm(
     context: &Context<'_>,
-    how: &How,
-    wanted: Wanted,
+    (how, tags): (&How, Tags),
+    mut wanted: Wanted,
     account: &Account,
     report: &mut Report,
 ) -> Result<()> {
@@ -113,14 +127,18 @@ async fn in_swarm(
         .transpose()?;
     let start = Instant::now();
     let cluster = Cluster::connect(&context.private, context.stage).await?;
-    let connected = match options.destroy {
+    let mut connected = match options.destroy {
         true => Connected::to_swarm(&cluster).await,
         false => Connected::to_all(&cluster, "skipping its images and volumes").await,
     };
     report.connected_ms = start.elapsed().as_millis();
 
     let start = Instant::now();
+    release::keep_tags(context, &mut connected.swarm, &mut wanted.desired.services).await?;
+    let running = release::running_images(&mut connected.swarm).await?;
+    let selection = Selection::read(context, &mut connected, &mut wanted, running).await?;
     let mut run = Run {
+        selection,
         context,
         how,
         account,
@@ -131,8 +149,7 @@ async fn in_swarm(
         rebuilt: Pending::load(&context.private)?.deploy,
         wanted,
     };
-    run.keep_tags().await?;
-    let images = run.pull().await?;
+    let images = run.pull(tags).await?;
     let planned = run.plan(images).await?;
     run.report.planned_ms = start.elapsed().as_millis();
     run.show(&planned.plan)?;
@@ -143,13 +160,21 @@ async fn in_swarm(
     if options.destroy && !planned.plan.is_empty() {
         confirm(context, how, &planned.plan).await?;
     }
+    approval::require(&planned.plan, &run.described(&planned.plan)).await?;
     run.prepare_volumes(&planned).await?;
     if let Some(config) = &repository_config {
         repository::config::deploy(context, config, &run.wanted.services)?;
     }
     run.record_new_services(&planned.actual)?;
-    run.apply(&planned).await?;
-    run.wait(&planned).await
+    let applied = run.apply(&planned).await;
+    run.record_images(&planned).await;
+    applied?;
+    let waited = run.wait(&planned).await;
+    if waited.is_err() {
+        // Swarm may have rolled an update back.
+        run.record_images(&planned).await;
+    }
+    waited
 }
 
 /// The services of `-l`. The proxy does not start without the certificates of its issuer.
@@ -173,6 +198,7 @@ struct Run<'a> {
     cluster: &'a Cluster,
     connected: Connected<'a>,
     wanted: Wanted,
+    selection: Selection,
     /// All services if it is empty.
     limit: Vec<String>,
     /// The services whose images were built since their last deployment.
@@ -193,51 +219,40 @@ impl Run<'_> {
         self.limit.is_empty() || self.limit.contains(name)
     }
 
-    async fn keep_tags(&mut self) -> Result<()> {
-        crate::workloads::release::keep_tags(
-            self.context,
-            &mut self.connected.swarm,
-            &mut self.wanted.desired.services,
-        )
-        .await
-    }
-
-    /// Pulls the selected images, warns of local data, and returns what the hosts have.
-    async fn pull(&mut self) -> Result<Images> {
+    /// Pulls the selected images, gives each service its own, and warns of local data.
+    async fn pull(&mut self, tags: Tags) -> Result<Images> {
         if self.context.options.destroy {
             return Ok(Images::default());
         }
-        let Wanted {
-            services,
-            desired,
-            credentials,
-        } = &self.wanted;
-        let mut picked: Vec<&DesiredService> = desired
-            .services
-            .iter()
-            .filter(|service| self.is_selected(&service.name))
-            .collect();
+        let rebuilt = self.selection.sharing(&self.rebuilt);
+        let names = self.wanted.desired.services.iter().map(|it| &it.name);
+        let mut picked = BTreeSet::from_iter(names.filter(|it| self.is_selected(it)).cloned());
         if let Some(Confirmed { pull, .. }) = &self.how.confirmed {
-            picked.retain(|service| {
-                pull.contains(&service.name) || self.rebuilt.contains(&service.name)
-            });
+            picked.retain(|name| pull.contains(name) || rebuilt.contains(name));
         }
         let mut pulled = Vec::new();
         if !self.context.options.check {
             self.account.is(State::Pulling);
-            let start = Instant::now();
-            pulled = pulls::pull(&self.connected.service_engines(), &picked, credentials).await?;
-            super::platforms::check(
-                &self.connected.engines,
-                &pulled,
-                self.context.stage.image.architecture(),
-            )
+            let (start, logins) = (Instant::now(), &self.wanted.credentials);
+            let (context, connected) = (self.context, &mut self.connected);
+            pulled = (self
+                .selection
+                .fetch(context, connected, logins, (&picked, &rebuilt), tags))
             .await?;
+            let architecture = context.stage.image.architecture();
+            super::platforms::check(&connected.engines, &pulled, architecture).await?;
             self.report.pulled_ms = start.elapsed().as_millis();
             self.account.is(State::Looking);
         }
-        let images = pulls::survey(&mut self.connected, &desired.services, &pulled).await?;
-        for service in &picked {
+        let Wanted {
+            services, desired, ..
+        } = &mut self.wanted;
+        let images = self.selection.pin(&mut desired.services, &pulled);
+        let picked = desired
+            .services
+            .iter()
+            .filter(|it| picked.contains(&it.name));
+        for service in picked.clone() {
             local_data::warn(local_data::of_site(service, services, self.context.stage));
         }
         local_data::warn(local_data::of_images(&self.connected.engines, picked).await);
@@ -285,12 +300,46 @@ impl Run<'_> {
         })
     }
 
+    /// The plan as the operator reads it.
+    fn described(&self, plan: &Plan) -> Plan {
+        let mut shown = self.how.reveal.plan(plan);
+        self.selection.describe(&mut shown);
+        shown
+    }
+
     fn show(&mut self, plan: &Plan) -> Result<()> {
-        let shown = self.report.plan.insert(self.how.reveal.plan(plan));
+        self.report.plan = Some(self.how.reveal.plan(plan));
         if !self.how.json && self.how.confirmed.is_none() {
-            output::data(&plan_text::text_as_is(shown))?;
+            output::data(&plan_text::text_as_is(&self.described(plan)))?;
         }
         Ok(())
+    }
+
+    /// A failure is only a warning: a service that the lock does not know keeps its image.
+    async fn record_images(&mut self, planned: &Planned) {
+        if self.context.options.destroy {
+            return;
+        }
+        let unchanged = planned
+            .plan
+            .steps
+            .iter()
+            .filter(|it| it.action == Action::Unchanged);
+        let done = self.report.steps.iter().map(|ended| &ended.step);
+        let (mut deployed, mut removed) = (BTreeSet::new(), BTreeSet::new());
+        for step in unchanged.chain(done).filter(|it| it.kind == Kind::Service) {
+            match step.action {
+                Action::Remove { .. } => removed.insert(step.name.clone()),
+                _ => deployed.insert(step.name.clone()),
+            };
+        }
+        let (site, connected) = (&self.context.folder.root, &mut self.connected);
+        if let Err(error) = (self.selection.record(site, connected, &deployed, &removed)).await {
+            let cause = error.last_cause();
+            output::warn(&format!(
+                "the images were not recorded in hive.lock: {cause}"
+            ));
+        }
     }
 
     fn show_notes(&self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
@@ -365,9 +414,32 @@ impl Run<'_> {
             credentials: &self.wanted.credentials,
             hosts: &self.connected.engines,
         };
+        let parts = proxy_first::split(&planned.plan, &planned.actual);
+        let parts = parts.filter(|_| !self.how.waiting.detach);
+        if let Some((first, _)) = &parts {
+            let (swarm, account) = (&mut self.connected.swarm, self.account);
+            let (progress, done) = (
+                (0, carrying_out::count(&planned.plan)),
+                &mut self.report.steps,
+            );
+            carrying_out::carry_out_part(swarm, first, progress, &inputs, account, done).await?;
+            let (awaited, timeout) = (
+                waiting::awaited(first, &planned.actual),
+                self.how.waiting.timeout,
+            );
+            let new = waiting::new_services(first, &planned.actual);
+            // The shared account would claim that the whole plan was applied.
+            let states = waiting::wait(swarm, &awaited, &new, timeout, &Account::default()).await?;
+            waiting::judge(&states).map_err(|error| {
+                let cause = anyhow::anyhow!(error.last_cause());
+                cause.context(format!(
+                    "the update of {SERVICE} failed, so no other service was changed"
+                ))
+            })?;
+        }
         let deployment = Deployment {
             cluster: self.cluster,
-            plan: &planned.plan,
+            plan: parts.as_ref().map_or(&planned.plan, |(_, rest)| rest),
             services: &self.wanted.services,
             actual: &planned.actual,
             inputs: &inputs,

@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 
 use anyhow::{Context as _, anyhow};
 use bollard::models::{Node, NodeState, ServiceSpec, Task, TaskState};
+use hive_builder::lock::images::ImageLock;
 use hive_site::service::ImageBase;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -124,6 +125,9 @@ fn delete(
         {
             needed.insert(base);
         }
+    }
+    for entry in ImageLock::load(&context.folder.root)?.entries() {
+        needed.insert(format!("{}@{}", entry.key().reference, entry.pin().digest));
     }
     let registry = registry::connect(context)?;
     let mut keep = Vec::from_iter(needed.iter().cloned());

@@ -80,7 +80,7 @@ pub(crate) fn imported(context: &Context<'_>) -> Result<Imported> {
 }
 
 /// The full reference of an imported image in the site registry.
-fn mirrored(reference: &str, registry: &str) -> Result<String> {
+pub(crate) fn mirrored(reference: &str, registry: &str) -> Result<String> {
     Ok(format!(
         "{registry}/{}",
         Name::parse(reference)?.mirrored(registry)

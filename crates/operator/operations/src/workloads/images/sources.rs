@@ -1,15 +1,17 @@
 //! Fetches a stage's images to this machine, for bundles and install media.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use hive_builder::lock::images::ImageLock;
 use hive_builder::oci::archive::Contents;
 use hive_builder::oci::{Image, ImageSpec};
 use hive_builder::progress::Progress;
+use hive_deploy::split_image;
 use hive_registry::{Login, Name, Pulled, Registry, archives};
 use hive_site::StageName;
-use hive_site::service::model::Services;
+use hive_site::service::model::{Service, Services};
 
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
 use crate::error::{Result, Usage};
@@ -17,6 +19,7 @@ use crate::invocation::progress::Reporter;
 use crate::site::credentials;
 use crate::site::outside;
 use crate::site::phase_context::Context;
+use crate::workloads::pins::{self, lookup, record};
 
 /// Where images come from, if not from their own registry.
 #[derive(Debug, Default, clap::Args)]
@@ -31,6 +34,8 @@ pub struct Sources {
 
 enum Source {
     Registry,
+    /// The registry, with the digest that `hive.lock` has for the tag.
+    Pinned(String),
     Imported,
     File(PathBuf),
     Lock(Box<ImageSpec>),
@@ -44,15 +49,27 @@ impl Sources {
         services: &Services,
         scratch: &Path,
     ) -> Result<BTreeMap<String, Pulled>> {
-        let mut images = BTreeMap::new();
+        let (mut images, mut proposed) = (BTreeMap::new(), Vec::new());
         for (reference, source) in self.plan(context, services)? {
             if !matches!(source, Source::Lock(_)) {
                 let image = self.fetch(context, &reference, &source, scratch).map_err(|error| {
                     error.hint(format!("supply the image with `--image {reference}=PATH`, or take built images from a running stage with `--images-from STAGE`"))
                 })?;
+                if matches!(source, Source::Registry) {
+                    let users =
+                        locked(context, services).filter(|it| it.image.reference() == reference);
+                    let pin = lookup::pin_of(image.digest.as_str(), &image.image.config.bytes()?)?;
+                    proposed.extend(users.map(|it| (pins::key(&it.name, &reference), pin.clone())));
+                }
                 images.insert(reference, image);
             }
         }
+        // The next bundle then has the same images.
+        record::edit(&context.folder.root, |lock| {
+            proposed
+                .into_iter()
+                .for_each(|(key, pin)| lock.propose(&key, pin));
+        });
         Ok(images)
     }
 
@@ -82,6 +99,34 @@ impl Sources {
         let mut plan: BTreeMap<_, _> = references
             .map(|reference| (reference, Source::Registry))
             .collect();
+        let (lock, stage) = (
+            ImageLock::load(&context.folder.root)?,
+            context.stage.name.name(),
+        );
+        let mut digests = BTreeMap::<&str, Vec<Option<String>>>::new();
+        for service in locked(context, services) {
+            let reference = service.image.reference();
+            if self.images_from.is_none() || !reference.starts_with(&format!("{address}/")) {
+                let entry = lock.inherited(&pins::key(&service.name, reference), stage);
+                let all = digests.entry(reference).or_default();
+                all.push(entry.map(|entry| entry.pin().digest));
+            }
+        }
+        // The tag stands for one image, which is the newest if a service has no entry. Others are added by digest.
+        for (reference, all) in digests {
+            let by_tag = all.iter().min().cloned().flatten();
+            for digest in all
+                .into_iter()
+                .flatten()
+                .filter(|it| Some(it) != by_tag.as_ref())
+            {
+                plan.insert(
+                    format!("{}@{digest}", split_image(reference).0),
+                    Source::Registry,
+                );
+            }
+            plan.extend(by_tag.map(|digest| (reference.to_owned(), Source::Pinned(digest))));
+        }
         for (name, service) in &services.services {
             if let Some(spec) = service
                 .build_on(context.stage.name)
@@ -118,6 +163,10 @@ impl Sources {
     ) -> Result<Pulled> {
         Ok(match source {
             Source::Registry => self.pull(context, reference, scratch)?,
+            Source::Pinned(digest) => {
+                let pulled = self.pull(context, &format!("{reference}@{digest}"), scratch);
+                pulled.map_err(|error| error.hint("hive.lock pins this digest; `hive lock --update SERVICE` takes the tag's current image"))?
+            }
             Source::Imported => imported(context)?.image(reference)?.into(),
             Source::File(path) => from_file(context, reference, path, scratch)?.into(),
             Source::Lock(spec) => from_lock(context, spec)?.into(),
@@ -139,17 +188,7 @@ impl Sources {
             let name = registry.name(name)?;
             (registry, name)
         } else {
-            let name = Name::parse(reference)?;
-            let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
-            let all = credentials::of(context, &evaluation, &own)?;
-            let login = hive_deploy::logins::for_image(&all, reference).cloned();
-            let login = login.and_then(|login| {
-                Some(Login {
-                    user: login.username?,
-                    password: login.password?,
-                })
-            });
-            (Registry::remote(name.registry(), login)?, name)
+            connect(context, reference)?
         };
         let (reporter, step) = (Reporter::new(), format!("pull {reference}"));
         reporter.begin(&step, "");
@@ -157,6 +196,37 @@ impl Sources {
         reporter.end(&step);
         Ok(pulled)
     }
+}
+
+/// The services whose tag `hive.lock` pins.
+pub(crate) fn locked<'s>(
+    context: &Context<'s>,
+    services: &'s Services,
+) -> impl Iterator<Item = &'s Service> + use<'s> {
+    let (all, stage) = (services.services.values(), context.stage);
+    let built = all.clone().filter(|it| it.build_on(stage.name).is_some());
+    let built = BTreeSet::from_iter(built.map(|service| service.image.reference()));
+    all.filter(move |service| {
+        let reference = service.image.reference();
+        !reference.contains('@')
+            && !built.contains(reference)
+            && !stage.keep_running_tag.contains(&service.name)
+    })
+}
+
+/// Connects to the registry of an image, with the stage's login.
+pub(crate) fn connect(context: &Context<'_>, reference: &str) -> Result<(Registry, Name)> {
+    let name = Name::parse(reference)?;
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let all = credentials::of(context, &evaluation, &registry::address(context)?)?;
+    let login = hive_deploy::logins::for_image(&all, reference).cloned();
+    let login = login.and_then(|login| {
+        Some(Login {
+            user: login.username?,
+            password: login.password?,
+        })
+    });
+    Ok((Registry::remote(name.registry(), login)?, name))
 }
 
 /// The only image in a file, or the one named `reference`.

@@ -1,5 +1,6 @@
 //! The `build-images` phase.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
@@ -18,6 +19,8 @@ use crate::site::phase_context::Context;
 use crate::site::{outside, secrets, service_names};
 use crate::swarm::cluster::{Link, session};
 use crate::workloads::images;
+use crate::workloads::pins::bases::Bases;
+use crate::workloads::pins::record::Unrecorded;
 use crate::{output, ssh_files};
 
 /// The phase as `hive all` runs it.
@@ -59,6 +62,11 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
 
 /// For each service whose image is built from a reference or a Dockerfile, whether the build would run. Changes nothing.
 pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
+    Ok(compare(context)?.0)
+}
+
+/// Like [`outdated`], and also returns the base images that `hive.lock` lacks.
+pub(crate) fn compare(context: &Context<'_>) -> Result<(BTreeMap<String, bool>, Unrecorded)> {
     let (services, hive) = super::selected(context)?;
     let imported = images::imported(context)?;
     let builds = services
@@ -73,7 +81,7 @@ pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
         })
         .collect();
     if builds.is_empty() {
-        return Ok(BTreeMap::new());
+        return Ok(Default::default());
     }
     let ansible = super::ansible(context.folder, &context.variables);
     let host = repository(context)?;
@@ -85,14 +93,16 @@ pub fn outdated(context: &Context<'_>) -> Result<BTreeMap<String, bool>> {
         &hive,
         false,
         async |builder, jobs| {
-            let outdated = builder.outdated(jobs).await?;
+            let names = builds.iter().map(|(service, _)| service.name.as_str());
+            let (pins, unrecorded) = Bases::new(context, builder, names, jobs).pins().await?;
+            let outdated = builder.outdated_pinned(jobs, &pins).await?;
             let state = |(Service { name, .. }, _): &(&Service, _)| {
                 (
                     name.clone(),
                     outdated.iter().any(|job| job.name == built_name(name)),
                 )
             };
-            Ok(builds.iter().map(state).collect())
+            Ok((builds.iter().map(state).collect(), unrecorded))
         },
     )
 }
@@ -127,7 +137,9 @@ fn build(
     let ansible = super::prepare(context)?;
     images::garbage::collect_if_due(context);
     let _tunnels = crate::site::proxy::forward(context)?;
+    let forced = RefCell::new(Vec::new());
     let before_push = |job: &Job| {
+        forced.borrow_mut().extend(force.then(|| job.name.clone()));
         let services = builds
             .iter()
             .filter(|(Service { name, .. }, _)| built_name(name) == job.name);
@@ -142,7 +154,18 @@ fn build(
         builds,
         hive,
         force,
-        async |builder, jobs| Ok(builder.run_with(jobs, &before_push).await?),
+        async |builder, jobs| {
+            let names = builds.iter().map(|(service, _)| service.name.as_str());
+            let bases = Bases::new(context, builder, names, jobs);
+            let (pins, _) = bases.pins().await?;
+            let built = builder.run_pinned(jobs, &pins, &before_push).await;
+            if context.options.check {
+                return Ok(built?);
+            }
+            let recorded = bases.record(&forced.take()).await;
+            built?;
+            recorded
+        },
     )
 }
 

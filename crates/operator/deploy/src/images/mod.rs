@@ -1,5 +1,7 @@
 //! Images on the hosts: pulls before an update, and what is behind a reference now.
 
+mod host_images;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use base64::Engine;
@@ -18,6 +20,8 @@ use crate::error::{Error, told};
 use crate::managers::{Managers, Swarm};
 use crate::plan::{Images, Outdated};
 use crate::shape::split_image;
+
+pub use host_images::{HostImages, Metadata};
 
 /// Labels that the swarm gives its containers.
 const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
@@ -159,6 +163,8 @@ struct Stock {
     digests: BTreeMap<String, String>,
     /// Containers of services.
     running: Vec<Running>,
+    /// Images by `REPOSITORY@DIGEST`.
+    by_digest: BTreeMap<String, Metadata>,
 }
 
 /// A container that runs.
@@ -238,17 +244,8 @@ pub async fn survey_with_conflicts<M: Managers>(
     services: &[DesiredService],
     pulls: &[Pull],
 ) -> Result<(Images, Vec<TagConflict>), Error> {
-    let current = &current(swarm).await?;
-    let stocks = hosts.iter().map(|(host, docker)| async move {
-        let stock = stock(host, docker, current).await;
-        stock.map(|stock| (host.clone(), stock))
-    });
-    let stocks = join_all(stocks).await.into_iter();
-    let stocks: BTreeMap<String, Stock> = stocks.collect::<Result<_, _>>()?;
-    Ok((
-        judge(&stocks, services, pulls),
-        conflicts(&stocks, services),
-    ))
+    let stocks = HostImages::read(swarm, hosts).await?;
+    Ok((stocks.resolve(services, pulls), stocks.conflicts(services)))
 }
 
 /// The tasks of services' present definitions that are meant to run. Docker is about to replace or to end all others; told to
@@ -279,6 +276,15 @@ async fn stock(host: &str, docker: &Docker, current: &BTreeSet<String>) -> Resul
     );
     let mut stock = Stock::default();
     for image in images.map_err(Error::doing(format!("listing images of {host}")))? {
+        let metadata = Metadata {
+            labels: image.labels.clone(),
+            created: image.created,
+        };
+        let digests = image
+            .repo_digests
+            .iter()
+            .filter_map(|it| host_images::key(it));
+        (stock.by_digest).extend(digests.map(|key| (key, metadata.clone())));
         for tag in &image.repo_tags {
             let (name, _) = split_image(tag);
             stock.ids.insert(name.clone(), image.id.clone());
@@ -426,11 +432,13 @@ mod tests {
             ids: pairs(&[("a:latest", "id1"), ("b:1", "id2")]),
             digests: pairs(&[("a:latest", "sha256:aa"), ("b:1", "sha256:b1")]),
             running: vec![running("a", "id1")],
+            ..Stock::default()
         };
         let h2 = Stock {
             ids: pairs(&[("a:latest", "id1"), ("b:1", "id3")]),
             digests: pairs(&[("b:1", "sha256:b2")]),
             running: vec![running("b", "id2")],
+            ..Stock::default()
         };
         let mut stocks = BTreeMap::from([("h1".to_owned(), h1), ("h2".to_owned(), h2)]);
         let services = [service("a", "a"), service("b", "b:1")];
@@ -502,6 +510,7 @@ mod tests {
                 image: id.into(),
                 stays: true,
             }],
+            ..Stock::default()
         }
     }
 

@@ -1,0 +1,211 @@
+//! Copies of pinned images in the site registry, for images that have vanished from their own registry.
+//!
+//! A copy has one platform and therefore another digest. Its tag is `sha256-DIGEST` of the original, which is also the
+//! name that `hive images push` and bundles give an image that is named by its digest.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, anyhow};
+use bollard::Docker;
+use bollard::query_parameters::{PushImageOptions, TagImageOptions};
+use futures_util::TryStreamExt as _;
+use hive_access::release::repository;
+use hive_builder::lock::images::{ImageLock, short};
+use hive_deploy::desired::DesiredService;
+use hive_deploy::images::{self, HostImages, Pull, PullState};
+use hive_deploy::logins::{self, Logins};
+use hive_deploy::split_image;
+use hive_registry::Name;
+
+use super::{Running, key};
+use crate::error::{CommandError, Result};
+use crate::output;
+use crate::site::phase_context::Context;
+use crate::site::{credentials, outside};
+use crate::workloads::images::{imported, mirrored, registry};
+
+/// What Docker says if a registry responds and lacks the image.
+const ABSENT: [&str; 4] = [
+    "manifest unknown",
+    "name unknown",
+    "repository does not exist",
+    ": not found",
+];
+/// A push responds only when it is complete.
+const PUSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3600);
+
+/// `NAME:TAG@DIGEST` of the original if `image` is a copy of a version of `name`, and otherwise `image`.
+pub(super) fn original(image: &str, name: &str) -> String {
+    let copy = split_image(image).0;
+    let pinned = (copy.rsplit_once(":sha256-")).map(|(_, hex)| format!("{name}@sha256:{hex}"));
+    let is_copy = |pinned: &String| {
+        copy != name
+            && Name::parse(pinned).is_ok_and(|it| copy.ends_with(&format!("/{}", it.short())))
+    };
+    pinned.filter(is_copy).unwrap_or_else(|| image.to_owned())
+}
+
+/// The copy to run instead of `image`, if there is one and a host lacks the original.
+pub(super) fn replacement(image: &str, registry: &str, hosts: &HostImages) -> Option<String> {
+    if !image.contains('@') || image.contains(":sha256-") || hosts.is_everywhere(image) {
+        return None;
+    }
+    let copy = mirrored(image, registry).ok()?;
+    Some(format!("{copy}@{}", hosts.digest(&copy)?))
+}
+
+/// Returns the names of the imported images in the site registry. A bundle has one image for each tag, and further ones by
+/// digest for the services that are pinned to another; those services are pointed at theirs.
+pub(super) fn use_imported(
+    context: &Context<'_>,
+    (lock, registry): (&ImageLock, &str),
+    running: &Running,
+    services: &mut [DesiredService],
+) -> Result<BTreeSet<String>> {
+    let (bundle, mut names) = (imported(context)?, BTreeMap::new());
+    for reference in bundle.references() {
+        let copy = mirrored(reference, registry)?;
+        if let (name, Some(digest)) = split_image(reference) {
+            let by_tag = mirrored(&name, registry)?;
+            for service in services.iter_mut().filter(|it| it.image() == by_tag) {
+                match lock.inherited(&key(&service.name, &name), context.stage.name.name()) {
+                    Some(entry) if entry.pin().digest == digest => service.set_image(copy.clone()),
+                    Some(_) => {}
+                    None => output::warn(&format!(
+                        "the bundle has several images for {name}, and hive.lock does not say which one {} runs; use the hive.lock with which the bundle was created",
+                        service.name
+                    )),
+                }
+            }
+        }
+        names.insert(copy, reference);
+    }
+    // Which of those images has the tag differs between bundles, and is no reason for a restart.
+    for service in services {
+        if let Some((reference, image)) = names.get(service.image()).zip(running.get(&service.name))
+            && let (name, Some(digest)) = split_image(image)
+            && name != service.image()
+            && repository(&name) == repository(service.image())
+            && [&name, service.image()]
+                .iter()
+                .any(|it| it.contains(":sha256-"))
+            && bundle.image(reference)?.digest() == digest
+        {
+            service.set_image(image.clone());
+        }
+    }
+    Ok(names.into_keys().collect())
+}
+
+/// Provides a copy of each pinned image that a host could not pull because its registry no longer has it. Returns the
+/// copies by original.
+///
+/// # Errors
+/// Neither a host nor the site registry has such an image.
+pub(crate) async fn rescue(
+    context: &Context<'_>,
+    engines: &BTreeMap<String, Docker>,
+    lock: &ImageLock,
+    pulled: &[Pull],
+) -> Result<BTreeMap<String, String>> {
+    let is_absent = |pull: &&Pull| matches!(&pull.state, PullState::Failed { why } if ABSENT.iter().any(|text| why.contains(text)));
+    let mut copies = BTreeMap::new();
+    for image in BTreeSet::from_iter(pulled.iter().filter(is_absent).map(|pull| &pull.image)) {
+        let (name, Some(digest)) = split_image(image) else {
+            continue;
+        };
+        let entries = lock.entries().iter();
+        let entries = entries.filter(|it| it.key().reference == name && it.pin().digest == digest);
+        let services = BTreeSet::from_iter(entries.map(|entry| entry.key().service));
+        if services.is_empty() {
+            continue;
+        }
+        let services = Vec::from_iter(services).join(" ");
+        let address = registry::address(context)?;
+        let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+        let logins = credentials::of(context, &evaluation, &address)?;
+        let copy = mirrored(image, &address)?;
+        let vanished = format!(
+            "image {name}@{} is no longer in its registry",
+            short(&digest)
+        );
+        if let Err(error) = provide(engines, image, &copy, &logins).await {
+            let error = error.context(format!("{vanished}, and hive.lock pins it for {services}"));
+            return Err(CommandError::from(error)
+                .hint(format!("take the tag's current image with `hive lock --update {services}`"))
+                .hint(format!("or, with a `docker save` archive of the image, run `hive images push FILE {copy}`")));
+        }
+        output::warn(&format!("{vanished}; the site registry has a copy"));
+        copies.insert(image.clone(), copy);
+    }
+    Ok(copies)
+}
+
+/// Pulls `copy` to the hosts. If the site registry lacks it, a host that has `image` pushes it first.
+async fn provide(
+    engines: &BTreeMap<String, Docker>,
+    image: &str,
+    copy: &str,
+    logins: &Logins,
+) -> anyhow::Result<()> {
+    let pull = async || {
+        let pulled = images::pull(engines, &[copy.to_owned()].into(), logins, &|_| ()).await;
+        pulled.iter().any(|pull| pull.state == PullState::Pulled)
+    };
+    if pull().await {
+        return Ok(());
+    }
+    for (host, docker) in engines {
+        if docker.inspect_image(image).await.is_ok() {
+            let pushed = push(docker, image, copy, logins).await;
+            let pushed = pushed.map_err(|error| anyhow!(hive_deploy::error::told(&error)));
+            pushed.with_context(|| format!("copying it from {host} to the site registry"))?;
+            anyhow::ensure!(pull().await, "no host could pull its copy {copy}");
+            return Ok(());
+        }
+    }
+    Err(anyhow!("neither a host nor the site registry has it"))
+}
+
+async fn push(
+    docker: &Docker,
+    image: &str,
+    copy: &str,
+    logins: &Logins,
+) -> Result<(), bollard::errors::Error> {
+    let (repository, tag) = copy.rsplit_once(':').unwrap_or_default();
+    let target = TagImageOptions {
+        repo: Some(repository.to_owned()),
+        tag: Some(tag.to_owned()),
+    };
+    docker.tag_image(image, Some(target)).await?;
+    let options = PushImageOptions {
+        tag: Some(tag.to_owned()),
+        ..PushImageOptions::default()
+    };
+    let docker = docker.clone().with_timeout(PUSH_TIMEOUT);
+    let login = logins::for_image(logins, copy).cloned();
+    let progress = docker.push_image(repository, Some(options), login);
+    progress.try_for_each(|_| async { Ok(()) }).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_stands_for_its_original() {
+        let digest = format!("sha256:{}", "a".repeat(64));
+        for name in ["postgres:17", "r.test:444/a/b:1", "site:5000/db:latest"] {
+            let pinned = format!("{name}@{digest}");
+            let copy = mirrored(&pinned, "site:5000").unwrap();
+            let running = format!("{copy}@sha256:{}", "b".repeat(64));
+            assert_eq!(original(&running, name), pinned);
+            assert_eq!(original(&pinned, name), pinned);
+            // A definition may name the copy itself.
+            for other in ["other:1", &copy] {
+                assert_eq!(original(&running, other), running);
+            }
+        }
+    }
+}
