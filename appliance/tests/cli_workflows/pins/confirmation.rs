@@ -8,7 +8,7 @@ use crate::team::desk::assert_has;
 
 const SERVICES: &str = "services:
   edited: {image: 'REGISTRY/web:1', environment: {ROUND: one}}
-  other: {image: 'REGISTRY/web:1', configs: [motd], networks: [back]}
+  other: {image: 'REGISTRY/web:1', replicas: 1, configs: [motd], networks: [back]}
 configs: {motd: {content: hello}}
 networks: {back: {}}";
 const PROMPT: &str = "Type `apply` to continue: ";
@@ -35,11 +35,7 @@ fn a_concurrent_change_is_shown_and_confirmed_before_it_is_undone() {
     let all = "docker service inspect edited other -f '{{json .Spec}}' 2>&1 | md5sum; docker config ls -qf name=motd; docker network ls -qf name=back";
     let remove = "docker service rm other; docker config rm $(docker config ls -qf name=motd)";
     for (meanwhile, expected, answer) in [
-        (
-            "docker service scale -d other=2",
-            "replicas: 2 → (nothing)",
-            "no",
-        ),
+        ("docker service scale -d other=2", "replicas: 2 → ", "no"),
         (
             "docker service update -d --label-add by=hand edited",
             "labels.by",

@@ -18,7 +18,7 @@ http: {addr: '10.77.0.200:5001', tls: {certificate: ../registry.pem, key: ../reg
 /// Namespaces lack IPVS.
 const DEFAULTS: &str =
     "hive_stop_grace_period: 1s\nhive_update_config: {monitor: 1s}\nhive_endpoint_mode: dnsrr
-hive_logging: {driver: json-file}\nhive_command: [sh, -c, sleep 1d]\n";
+hive_logging: {driver: json-file}\n";
 
 /// Two swarm nodes and a repository host. Without `SSL_CERT_FILE`, only they can use the registry.
 struct Site {

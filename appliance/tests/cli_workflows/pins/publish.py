@@ -39,7 +39,7 @@ for architecture in "arm64", "amd64":
     config = {
         **platform,
         "created": f"{datetime.date(2025, 12, 31) + datetime.timedelta(int(version))}T00:00:00Z",
-        "config": {"Labels": {"org.opencontainers.image.version": f"v{version}"}},
+        "config": {"Cmd": ["sh", "-c", "sleep 1d"], "Labels": {"org.opencontainers.image.version": f"v{version}"}},
         "rootfs": {"type": "layers", "diff_ids": [digest(layer.getvalue())]},
     }
     image = {"config": blob("config.v1+json", json.dumps(config).encode()), "layers": layers}

@@ -62,8 +62,8 @@ fn another_stack_and_an_outage_change_no_image(site: &Site, cli: &str) {
     );
 
     site.publish("db:latest", 19);
-    site.ok("touch ../../shared/notes; until ! hive plan >/dev/null; do sleep 1; done");
-    site.run("hive apply --yes --timeout 3");
+    site.ok("touch ../../shared/notes");
+    site.ok("for _ in $(seq 30); do hive apply --yes --timeout 3 >../log 2>&1 || true; grep 'wait for' ../log && exit; done; false");
     site.ok("rm ../../shared/notes; hive apply --yes");
     assert_eq!(site.version("notes_db"), "18");
 }
@@ -198,6 +198,15 @@ fn other_commands_take_newer_images_and_are_not_reverted_unnoticed() {
                 .contains("\"other\"\nreference = \"10.77.0.200:5001/web:2")
     );
 
+    site.publish("web:3", 6);
+    site.ok("cp hive.lock inventory/services.yml ..; sed -i s/web:2/web:3/ inventory/services.yml; hive apply --yes");
+    let refusal = site.exits(
+        1,
+        "cp ../hive.lock .; cp ../services.yml inventory; hive apply --yes",
+    );
+    assert_has(&refusal, &["REVERTS a tag"]);
+    site.ok("sed -i s/web:2/web:3/ inventory/services.yml; hive apply");
+
     site.ok("sed -i 's/web: {/&environment: {A: b}, /' inventory/services.yml; hive apply --yes; hive rollback web");
     assert_has(
         &site.exits(1, "hive apply --yes"),
@@ -235,7 +244,7 @@ fn a_vanished_image_is_taken_from_a_host_or_the_site_registry() {
     // New hosts, and the site registry of a backup.
     let lose_hosts = || {
         site.ok("hive deploy-services -D --yes");
-        [0, 1].map(empty);
+        (0..2).for_each(empty);
     };
     lose_hosts();
     assert_has(
@@ -277,9 +286,7 @@ fn each_build_keeps_its_base_image() {
     site.ok("hive plan; hive apply");
     assert_has(&site.lock(), &[&first, "base = true"]);
 
-    site.services(&format!(
-        "{services}  b: {{image: {{from: 'REGISTRY/base:1'}}}}"
-    ));
+    site.services(&format!("{services}  b: {{image: {{build: app}}}}"));
     site.ok("hive apply --yes");
     site.follow(
         &site.exits(100, "hive lock --outdated"),

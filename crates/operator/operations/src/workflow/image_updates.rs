@@ -14,8 +14,8 @@ use crate::access::guard::{Effect, Guard, Need, Options};
 use crate::error::{CommandError, Result};
 use crate::invocation::args::Global;
 use crate::site::phase_context::{self, Context};
-use crate::site::service_names;
 use crate::site::site_folder::SiteFolder;
+use crate::site::{outside, service_names};
 use crate::swarm::cluster::{Cluster, session};
 use crate::workloads::deployment::connected::Connected;
 use crate::workloads::images;
@@ -52,17 +52,18 @@ fn change(key: &Key, old: Option<&Pin>, new: &Pin) -> Change {
     }
 }
 
-/// Whether `name` is the service, or its stack.
-fn selects(context: &Context<'_>, name: &str, service: &str) -> bool {
-    let declared = |key| service_names::declared(&context.folder.site, context.stage.name, key);
-    if name == service || declared("services").iter().any(|own| own == service) {
-        return name == service;
+/// The service of this name, and those of the stack of this name.
+fn members(context: &Context<'_>, name: &str) -> Result<BTreeSet<String>> {
+    let site = &context.folder.site;
+    let evaluation = outside::evaluation(site, &context.variables)?;
+    let mut members = BTreeSet::from([name.to_owned()]);
+    let stacks = site.declarations(&evaluation)?.stacks;
+    if let Some(stack) = stacks.iter().find(|stack| stack.name == name) {
+        let desired =
+            hive_compose::project::desired(stack, evaluation.surroundings().as_ref(), &[])?;
+        members.extend(desired.services.into_iter().map(|service| service.name));
     }
-    let stacks = declared("stacks").into_iter();
-    let stacks = stacks.filter(|stack| service.starts_with(&format!("{stack}_")));
-    stacks
-        .max_by_key(String::len)
-        .is_some_and(|stack| stack == name)
+    Ok(members)
 }
 
 impl<'a> ImageUpdates<'a> {
@@ -213,7 +214,8 @@ impl<'a> ImageUpdates<'a> {
         let bases = lock.entries().iter().map(|entry| entry.key());
         let bases = bases.filter(|key| key.base && is_built(&key.service));
         let mut keys = Vec::from_iter(BTreeSet::from_iter(pulled.chain(bases)));
-        keys.retain(|key| selects(&context, name, &key.service));
+        let members = members(&context, name)?;
+        keys.retain(|key| members.contains(&key.service));
         Ok(keys)
     }
 
@@ -277,10 +279,11 @@ impl<'a> ImageUpdates<'a> {
             return Err(anyhow!("the site has no service or stack {name}").into());
         }
         self.logged_in(self.folder.stage(self.global)?, |context| {
+            let selected = names.iter().map(|name| members(context, name));
+            let selected = selected.collect::<Result<Vec<_>>>()?;
             let work = async {
                 let cluster = Cluster::connect(&context.private, context.stage).await?;
-                let is_selected =
-                    |service: &str| names.iter().any(|it| selects(context, it, service));
+                let is_selected = |service: &str| selected.iter().any(|it| it.contains(service));
                 keep(self.folder, context.stage, &cluster, is_selected).await
             };
             session::run_part(work, || "interrupted; hive.lock was not changed".into())

@@ -66,6 +66,8 @@ struct Selected {
     /// As the definition writes it.
     reference: String,
     origin: Origin,
+    /// Whether that stands in for the definition's image, as during a rebuild. The lock keeps the latter.
+    is_substitute: bool,
     choice: Choice,
     /// The digest that the service runs under that tag.
     running_digest: Option<String>,
@@ -122,13 +124,17 @@ impl Selection {
         let mut services = BTreeMap::new();
         for service in &wanted.desired.services {
             let (reference, key) = (service.image(), key(&service.name, service.image()));
+            let defined = wanted.services.services.get(&service.name);
+            let is_kept = context.stage.keep_running_tag.contains(&service.name);
+            let is_substitute =
+                !is_kept && defined.is_some_and(|it| it.image.reference() != reference);
             let origin = if reference.contains('@') {
                 Origin::Digest
             } else if imported.contains(&key.reference) {
                 Origin::Imported
             } else if built.contains(&key.reference) {
                 Origin::Built
-            } else if context.stage.keep_running_tag.contains(&service.name) {
+            } else if is_kept || is_substitute {
                 Origin::Released
             } else {
                 Origin::Registry
@@ -150,6 +156,7 @@ impl Selection {
             let selected = Selected {
                 reference: reference.to_owned(),
                 origin,
+                is_substitute,
                 choice: facts.choose(),
                 running_digest: facts.running_digest(),
                 key,

@@ -36,6 +36,8 @@ pub(crate) fn adopt(site: &Path, stage: &str, images: &Unrecorded) {
     edit(site, |lock| {
         for (key, pin) in images {
             if lock.own(key, stage).is_none() {
+                let is_earlier_tag = |old: Key| old.service == key.service && !old.base;
+                lock.forget(stage, |entry| !key.base && is_earlier_tag(entry.key()));
                 lock.set(key, stage, pin.clone());
             }
         }
@@ -83,7 +85,7 @@ impl Selection {
                 || running
                     .get(name)
                     .is_some_and(|it| split_image(it).0 == key.reference);
-            if !has_tag || service.origin == Origin::Imported {
+            if !has_tag || service.is_substitute || service.origin == Origin::Imported {
                 continue;
             }
             let is_refreshed = self.refreshed.contains(name) && deployed.contains(name);

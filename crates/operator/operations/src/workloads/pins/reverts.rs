@@ -106,6 +106,8 @@ impl Selection {
                 format!("this REVERTS a rollback; to keep it, undo the edit of {paths} in the site")
             } else if self.replaces_release(step, &releases) {
                 "this REVERTS a release of `hive deploy`; to keep it, write its tag in the inventory, or list the service in `keep_running_tag`".to_owned()
+            } else if self.returns_to_earlier_tag(step) {
+                "this REVERTS a tag that the site does not know, as on an older branch; to keep it, write it in the inventory".to_owned()
             } else if self.replaces_unknown(step) {
                 format!(
                     "this REVERTS an image that hive.lock does not know, as on an older branch; {keep}"
@@ -140,6 +142,19 @@ impl Selection {
         let is_edited = (self.own_entries(name)).any(|entry| entry.key() != service.key);
         let is_updated = self.moves_pin(name) && !self.replaces_unknown(step);
         is_release && repository(old) == repository(new) && !is_edited && !is_updated
+    }
+
+    /// Whether the lock says that the stage already has the tag in the definition, although it runs another.
+    fn returns_to_earlier_tag(&self, step: &Step) -> bool {
+        let (service, Some((old, new))) = (&self.services[&step.name], image_change(step)) else {
+            return false;
+        };
+        let own = Vec::from_iter(self.own_entries(&step.name).map(|entry| entry.key()));
+        own == [service.key.clone()]
+            && split_image(old).0 != split_image(new).0
+            && repository(old) == repository(new)
+            && !is_older(&self.details(old), &self.details(new))
+            && copies::original(old, &service.key.reference) == old
     }
 
     fn replaces_unknown(&self, step: &Step) -> bool {
