@@ -25,7 +25,7 @@ fn a_bundle_has_the_image_of_each_service() {
             .unwrap(),
     );
 
-    let deploy = "hive bundle create ../site.bundle; hive bundle import ../site.bundle; hive apply --yes; hive plan";
+    let deploy = "hive bundle forget; hive bundle create ../site.bundle; hive bundle import ../site.bundle; hive apply --yes; hive plan";
     site.publish("db:1", 1);
     site.services("services: {a: {image: 'REGISTRY/db:1'}, b: {image: 'REGISTRY/db:1'}}");
     site.ok(deploy);
