@@ -73,7 +73,11 @@ fn another_stack_and_an_outage_change_no_image(site: &Site, cli: &str) {
 fn a_stage_of_the_last_release_keeps_its_images() {
     let Some(site) = Site::start() else { return };
     let released = released_cli("7dc2adb2").display().to_string();
+    let first_lock = include_str!("../../../../builder/fixtures/ee73908/hive.lock");
+    site.write("hive.lock", first_lock);
     another_stack_and_an_outage_change_no_image(&site, &released);
+
+    assert!(site.lock().contains(first_lock.split_once("[[").unwrap().1));
 
     // Another stage was pinned first, to other images.
     let tasks = site.tasks("feeds_db");

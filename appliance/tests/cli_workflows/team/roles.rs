@@ -248,7 +248,8 @@ pub fn releases(team: &Team) {
 
     team.fails("ci", "trap 'git checkout -q inventory' EXIT; sed -i 's/tag: .web./tag: [wbe]/' inventory/hive.yml; hive check", "`wbe`, which is not a service");
     assert_has(&team.ok("alice", "hive deploy db=2"), &["keep_running_tag"]);
-    team.ok("alice", "sed -i 's/ROUND: first/ROUND: s3cret/' inventory/services.yml; share; hive apply --yes; hive plan");
+    team.fails("alice", "hive apply --yes", "db: this REVERTS a release");
+    team.ok("alice", "sed -i 's/ROUND: first/ROUND: s3cret/' inventory/services.yml; share; hive apply --yes --allow-revert; hive plan");
     assert_eq!([team.image("web"), team.image("db")], ["box:2", "box:1"]);
     let history = team.ok("vera", "hive history");
     assert_has(
