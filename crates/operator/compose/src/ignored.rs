@@ -25,7 +25,7 @@ const LIMITS: &str = "write deploy.resources.limits";
 const NETWORKS: &str = "services of the stack reach each other by name over their networks";
 
 /// Of services.
-pub(crate) const SERVICE: [Ignored; 56] = [
+pub(crate) const SERVICE: [Ignored; 59] = [
     ignored("annotations", ""),
     ignored("attach", ""),
     ignored("blkio_config", ""),
@@ -76,12 +76,14 @@ pub(crate) const SERVICE: [Ignored; 56] = [
     ignored("mem_reservation", "write deploy.resources.reservations"),
     ignored("mem_swappiness", ""),
     ignored("memswap_limit", ""),
+    ignored("models", ""),
     ignored("network_mode", "attach the service to networks"),
     ignored("oom_kill_disable", ""),
     ignored("pid", ""),
     ignored("pids_limit", "write deploy.resources.limits.pids"),
     ignored("platform", ""),
     ignored("post_start", ""),
+    ignored("pre_start", ""),
     ignored("pre_stop", ""),
     ignored(
         "privileged",
@@ -93,6 +95,7 @@ pub(crate) const SERVICE: [Ignored; 56] = [
     ),
     ignored("provider", ""),
     ignored("pull_policy", ""),
+    ignored("pull_refresh_after", ""),
     ignored("runtime", ""),
     ignored("scale", "write deploy.replicas"),
     ignored("security_opt", ""),

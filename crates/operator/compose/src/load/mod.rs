@@ -109,6 +109,10 @@ impl<'l> Loader<'l, '_> {
     fn parse(&mut self, file: usize) -> Option<Rc<Document>> {
         let mut document =
             Document::read(&self.sources, file, false, number::resolve, self.report)?;
+        // A file with only comments adds nothing to the others.
+        if file > 0 && document.root.is_null() {
+            document.root.value = Value::Map(Vec::new());
+        }
         if let Value::Map(entries) = &mut document.root.value {
             entries.retain(|entry| {
                 !entry.key.starts_with("x-") && !document.properties.is_anchor_block(entry, &KNOWN)

@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 
 use bollard::models::{MountType, ServiceSpec};
-use hive_site::stacks::{DEPENDS_ON_LABEL, ONE_SHOT_LABEL};
+use hive_site::stacks::{DEPENDS_ON_LABEL, ONE_SHOT_LABEL, STARTED_LABEL, UNSUPPORTED_LABEL};
 use serde_json::{Value, json};
 
 use super::Facts;
 
 const LOCAL_DATA_LABEL: &str = "hive.local-data";
-
-/// In nanoseconds. Unlike Compose, Swarm stops an unhealthy container, even during a migration or a crash recovery.
-const MIN_START_PERIOD: i64 = 600_000_000_000;
 
 /// Adds `facts` to the specification, and returns the attributes.
 pub(super) fn complete(spec: &mut ServiceSpec, facts: &Facts) -> Value {
@@ -21,6 +18,8 @@ pub(super) fn complete(spec: &mut ServiceSpec, facts: &Facts) -> Value {
     let local = Vec::from_iter(labels.remove(LOCAL_DATA_LABEL));
     let added = [
         (DEPENDS_ON_LABEL, facts.depends_on.join(" ")),
+        (STARTED_LABEL, facts.depends_on_start.join(" ")),
+        (UNSUPPORTED_LABEL, facts.unsupported.join(" ")),
         (
             LOCAL_DATA_LABEL,
             [&local[..], &facts.local_data].concat().join(","),
@@ -48,6 +47,7 @@ pub(super) fn complete(spec: &mut ServiceSpec, facts: &Facts) -> Value {
         aliases.dedup();
     }
     let container = task.container_spec.get_or_insert_default();
+    container.privileges.clone_from(&facts.privileges);
     let mounts = container.mounts.iter().flatten();
     let volumes = mounts.filter(|mount| mount.typ == Some(MountType::VOLUME));
     // Swarm expands placeholders in a name, which the inventory does not allow.
@@ -63,13 +63,8 @@ pub(super) fn complete(spec: &mut ServiceSpec, facts: &Facts) -> Value {
         json!({"published_port": port.published_port, "target_port": port.target_port, "protocol": port.protocol, "mode": port.publish_mode})
     });
     let mode = spec.mode.get_or_insert_default();
-    let mut check = container
-        .health_check
-        .as_mut()
-        .filter(|check| check.test.iter().flatten().ne(["NONE"]));
-    if let Some(check) = &mut check {
-        check.start_period = check.start_period.max(Some(MIN_START_PERIOD));
-    }
+    let check = container.health_check.as_ref();
+    let check = check.filter(|check| check.test.iter().flatten().ne(["NONE"]));
     json!({
         "image": facts.build.as_ref().map_or(json!(container.image), |path| json!({"build": path})),
         "command": container.args.as_ref().filter(|_| facts.is_one_shot),

@@ -30,6 +30,8 @@ pub(super) struct Files<'a> {
     /// From the variable files.
     variables: BTreeMap<String, String>,
     used: RefCell<BTreeSet<String>>,
+    /// The paths that were read, relative to the site.
+    pub read: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Files<'a> {
@@ -46,21 +48,15 @@ impl<'a> Files<'a> {
             directory: PathBuf::new(),
             variables: BTreeMap::new(),
             used: RefCell::default(),
+            read: RefCell::default(),
         };
-        for path in compose_files(stack, site) {
-            let source = SourceFile {
-                text: files.read_text(&path, report)?,
-                path,
-            };
-            report.add_source(source.clone());
-            files.sources.push(source);
-        }
-        let Some(first) = files.sources.first() else {
+        let mut paths = compose_files(stack, site);
+        let Some(first) = paths.first() else {
             report.error_anywhere("`file` is empty", "name the Compose file");
             return None;
         };
-        let directory = Path::new(&first.path).with_file_name("");
-        let default = Vec::from_iter(find(site, &directory, &[dotenv::DEFAULT]));
+        let base = Path::new(first).with_file_name("");
+        let default = Vec::from_iter(find(site, &base, &[dotenv::DEFAULT]));
         let mut variables = BTreeMap::new();
         for path in stack.env_files.as_ref().unwrap_or(&default) {
             let text = files.read_text(path, report).unwrap_or_default();
@@ -68,11 +64,28 @@ impl<'a> Files<'a> {
                 report.error_anywhere(format!("{path}, {error}"), "write NAME=VALUE");
             }
         }
-        Some(Self {
-            directory,
-            variables,
-            ..files
-        })
+        files.variables = variables;
+        // As with `docker compose -f`, a named file takes precedence.
+        if matches!(&stack.files[..], [only] if site.is_folder(only))
+            && let Some(list) = files
+                .variable("COMPOSE_FILE")
+                .filter(|list| !list.is_empty())
+        {
+            let separator = files.variable("COMPOSE_PATH_SEPARATOR");
+            let separator = separator.as_deref().filter(|text| !text.is_empty());
+            let path = |name| normalize(&base.join(name)).display().to_string();
+            paths = list.split(separator.unwrap_or(":")).map(path).collect();
+        }
+        for path in paths {
+            let source = SourceFile {
+                text: files.read_text(&path, report)?,
+                path,
+            };
+            report.add_source(source.clone());
+            files.sources.push(source);
+        }
+        files.directory = Path::new(&files.sources.first()?.path).with_file_name("");
+        Some(files)
     }
 
     fn read_text(&self, path: &str, report: &mut Report<'_>) -> Option<String> {
@@ -168,7 +181,10 @@ impl Surroundings for Files<'_> {
     }
 
     fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.site.read_file(&self.resolve(path)?)
+        let path = self.resolve(path)?;
+        let content = self.site.read_file(&path)?;
+        self.read.borrow_mut().insert(path);
+        Ok(content)
     }
 
     fn folder(&self) -> PathBuf {

@@ -1,12 +1,20 @@
 //! A stack that the site declares. Unlike `hive stack deploy`, it follows Docker Compose.
 //!
 //! ```text
-//! files ─► rewrite, ports, mounts ─► stack::convert ─► attributes ─► the site's logic ─► overlay
+//! files ─► rewrite, keys, ports, mounts ─► stack::convert ─► overlay ─► names
+//!                                                │              ▲
+//!                                           attributes ─► the site's logic
 //! ```
+//!
+//! The file's specification reaches the swarm whole: `overlay` has a rule for every field, and `keys` reports each key
+//! that is not converted.
 
 mod attributes;
 mod files;
+mod image_volumes;
+mod keys;
 mod mounts;
+mod names;
 mod overlay;
 mod ports;
 mod rewrite;
@@ -14,6 +22,7 @@ mod shipped;
 
 use std::collections::BTreeMap;
 
+use bollard::models::TaskSpecContainerSpecPrivileges;
 use hive_deploy::desired::Desired;
 use hive_site::stacks::{Expansion, Stack};
 use hive_site::yaml::report::Report;
@@ -23,6 +32,7 @@ use hive_site::{Diagnostics, Severity};
 use self::files::Files;
 use crate::load::{self, Mode, child};
 use crate::{Surroundings as _, profiles};
+pub use mounts::slug;
 pub use overlay::overlay;
 
 /// What the rewriting of a service found out, and its specification has no place for.
@@ -32,7 +42,12 @@ struct Facts {
     build: Option<String>,
     aliases: Vec<String>,
     depends_on: Vec<String>,
+    /// Those of `depends_on` with the condition `service_started`.
+    depends_on_start: Vec<String>,
     is_one_shot: bool,
+    privileges: Option<TaskSpecContainerSpecPrivileges>,
+    /// The keys that Swarm lacks, and without which the service may not work.
+    unsupported: Vec<String>,
     http_port: Option<u16>,
     /// The mount points whose data is meant to stay on one host.
     local_data: Vec<String>,
@@ -63,8 +78,23 @@ fn read(
 ) -> (Expansion, Option<Desired>) {
     let (mut expansion, mut report) = (Expansion::default(), Report::new(&[]));
     let files = Files::open(stack, site, &mut report);
-    let desired = files.and_then(|files| convert(&files, key, &mut expansion, &mut report));
+    let desired = files.and_then(|files| {
+        let desired = convert(&files, key, &mut expansion, &mut report);
+        expansion.files = files.read.take();
+        desired
+    });
     expansion.findings = report.finish_with_warnings().unwrap_or_else(|all| all.0);
+    for help in expansion
+        .findings
+        .iter_mut()
+        .flat_map(|finding| &mut finding.help)
+    {
+        // The shell's variables do not reach a stack of the site.
+        if let Some(name) = help.strip_suffix("=… hive stack deploy …") {
+            let name = name.trim_start_matches("set it: ");
+            *help = format!("set {name} in `variables` of the stack, or in its variable file");
+        }
+    }
     (expansion, desired)
 }
 
@@ -76,7 +106,9 @@ fn convert(
 ) -> Option<Desired> {
     let stack = files.stack;
     let mut whole = load::all_profiles(&files.sources, Mode::Resolve(files), report)?;
-    mounts::check_keys(&whole, stack, report);
+    keys::remove_ignored(&mut whole, stack, report);
+    let image_volumes = image_volumes::find(&whole, stack, report);
+    mounts::check_keys(&whole, stack, &image_volumes, report);
     let active = files.profiles().unwrap_or_default();
     for name in profiles::unused(&whole, &active) {
         report.error_anywhere(
@@ -94,6 +126,7 @@ fn convert(
     for service in services.iter_mut().flat_map(Node::entries_mut) {
         let facts = facts.entry(service.key.clone()).or_default();
         facts.http_port = ports::rewrite(service, stack, report);
+        keys::rewrite(service, facts, report);
         facts.local_data = mounts::rewrite(
             &mut service.node,
             &mut whole,
@@ -101,6 +134,12 @@ fn convert(
             &mut expansion.volumes,
             report,
         );
+        for volume in image_volumes
+            .iter()
+            .filter(|volume| volume.service == service.key)
+        {
+            volume.mount(&mut service.node, &mut whole, facts, &mut expansion.volumes);
+        }
     }
     whole.get_or_insert("services", services.map_or(Value::Null, |node| node.value));
     for network in child(&mut whole, "networks")
@@ -111,7 +150,9 @@ fn convert(
             load::take(&mut network.node, "driver");
         }
     }
+    let errors = report.errors();
     let mut desired = crate::stack::convert(&stack.name, &whole, files, key, report)?.desired;
+    expansion.is_usable = report.errors() == errors;
     files.warn_of_unused_variables(report);
     for service in &mut desired.services {
         let name = &service.name[stack.name.len() + 1..];

@@ -9,12 +9,27 @@ use hive_site::yaml::spelling;
 use hive_site::yaml::tree::{Entry, Node, Value};
 use serde_json::json;
 
+use super::image_volumes::ImageVolume;
 use super::{Files, append, shipped, text};
-use crate::load::{items, normalize, take};
+use crate::load::{child, items, normalize, take};
 use crate::stack::scoped;
 
 /// Options for SELinux and Docker Desktop.
 const IRRELEVANT: [&str; 5] = ["z", "Z", "cached", "delegated", "consistent"];
+/// The parts of a host that belong to its system.
+const ON_HOSTS: [&str; 11] = [
+    "/dev",
+    "/etc",
+    "/lib",
+    "/proc",
+    "/run",
+    "/sys",
+    "/tmp",
+    "/usr",
+    "/var/lib/docker",
+    "/var/log",
+    "/var/run",
+];
 
 /// A mount that has a source.
 pub(super) struct Mount<'n> {
@@ -22,25 +37,31 @@ pub(super) struct Mount<'n> {
     pub source: String,
     pub target: &'n str,
     pub is_read_only: bool,
+    /// Whether the file says that it is writable, rather than nothing.
+    pub is_marked_writable: bool,
     pub place: Place,
 }
 
 impl<'n> Mount<'n> {
-    fn parse(node: &'n Node) -> Option<Self> {
-        let (source, target, is_read_only) = match node.as_text() {
+    pub fn parse(node: &'n Node) -> Option<Self> {
+        let (source, target, read_only) = match node.as_text() {
             Some(short) => {
                 let mut parts = short.splitn(3, ':');
+                let (source, target) = (parts.next()?, parts.next()?);
+                let mut options = parts.next().unwrap_or_default().split(',');
+                let mode = options.rfind(|option| ["ro", "rw"].contains(option));
+                (source, target, mode.map(|mode| mode == "ro"))
+            }
+            None => {
+                let is_true = |word: &str| {
+                    ["true", "yes", "on", "y", "1"].contains(&word.to_lowercase().as_str())
+                };
                 (
-                    parts.next()?,
-                    parts.next()?,
-                    parts.any(|options| options.split(',').any(|option| option == "ro")),
+                    text(node, "source")?,
+                    text(node, "target")?,
+                    text(node, "read_only").map(is_true),
                 )
             }
-            None => (
-                text(node, "source")?,
-                text(node, "target")?,
-                matches!(text(node, "read_only"), Some("true" | "True" | "yes")),
-            ),
         };
         let source = match text(node, "type") == Some("bind") && !is_path(source) {
             true => canonical(&format!("./{source}")),
@@ -49,7 +70,8 @@ impl<'n> Mount<'n> {
         (!source.is_empty()).then_some(Self {
             source,
             target,
-            is_read_only,
+            is_read_only: read_only == Some(true),
+            is_marked_writable: read_only == Some(false),
             place: node.place,
         })
     }
@@ -60,13 +82,18 @@ fn is_path(source: &str) -> bool {
 }
 
 /// `./a/` and `./b/../a` are the same directory.
-fn canonical(source: &str) -> String {
+pub(super) fn canonical(source: &str) -> String {
     let prefix = if source.starts_with('.') { "./" } else { "" };
     format!("{prefix}{}", normalize(Path::new(source)).display())
 }
 
 /// Reports the keys of `volumes` that no service of any profile mounts, and directories that cannot become volumes.
-pub(super) fn check_keys(whole: &Node, stack: &Stack, report: &mut Report<'_>) {
+pub(super) fn check_keys(
+    whole: &Node,
+    stack: &Stack,
+    image_volumes: &[ImageVolume<'_>],
+    report: &mut Report<'_>,
+) {
     let services = whole
         .get("services")
         .into_iter()
@@ -79,11 +106,21 @@ pub(super) fn check_keys(whole: &Node, stack: &Stack, report: &mut Report<'_>) {
     let mut names = BTreeMap::new();
     for (key, storage) in &stack.storage {
         let own = canonical(key);
-        if !sources.contains(&own) {
+        let of_image = image_volumes.iter().find(|volume| volume.key == key);
+        // `image_volumes` reports a wrong `SERVICE:PATH`.
+        if of_image.is_none() && !sources.contains(&own) && !key.contains(":/") {
             let message = format!("no service of stack `{}` mounts `{key}`", stack.name);
-            report.error_anywhere(message, spelling::advice(key, &sources));
+            let help = match key.starts_with('/') {
+                true => format!("for a path in a container, write `SERVICE:{key}`"),
+                false => spelling::advice(key, &sources),
+            };
+            report.error_anywhere(message, help);
         }
-        let Some(name) = volume_name(&own, storage, stack, whole) else {
+        let name = match of_image {
+            Some(volume) => volume.name.clone(),
+            None => volume_name(&own, storage, stack, whole),
+        };
+        let Some(name) = name else {
             continue;
         };
         if let Some(other) = names.insert(name.clone(), key) {
@@ -92,7 +129,7 @@ pub(super) fn check_keys(whole: &Node, stack: &Stack, report: &mut Report<'_>) {
         }
         if let Some(inner) = sources
             .iter()
-            .find(|source| source.starts_with(&format!("{own}/")))
+            .find(|source| of_image.is_none() && source.starts_with(&format!("{own}/")))
         {
             report.error_anywhere(
                 format!("`{inner}` is inside `{key}`, but would not be part of its volume"),
@@ -122,7 +159,7 @@ fn volume_name(source: &str, storage: &Storage, stack: &Stack, whole: &Node) -> 
 }
 
 /// A path as part of a name.
-pub(super) fn slug(path: &str) -> String {
+pub fn slug(path: &str) -> String {
     let words = path.split(|c: char| !c.is_ascii_alphanumeric());
     Vec::from_iter(words.filter(|word| !word.is_empty())).join("_")
 }
@@ -162,6 +199,9 @@ pub(super) fn rewrite(
             Some((key, storage)) => {
                 let is_local = *storage == Storage::Local;
                 local.extend(is_local.then(|| mount.target.to_owned()));
+                if is_local {
+                    warn_of_missing_path(&mount, report);
+                }
                 let name = volume_name(&mount.source, storage, stack, whole);
                 if let Some(name) = name.filter(|_| !is_local || is_path(&mount.source)) {
                     warn_of_content(&mount, files, report);
@@ -177,6 +217,8 @@ pub(super) fn rewrite(
                     mount.source
                 ),
             ),
+            // `hive check` reports a writable one as local data.
+            None if mount.is_read_only => warn_of_missing_path(&mount, report),
             None => {}
         }
         append(service, "volumes", kept);
@@ -195,7 +237,29 @@ fn without_irrelevant_options(item: &Node) -> Node {
         *short = format!("{source}:{target}:{}", Vec::from_iter(options).join(","));
     }
     take(&mut item, "consistency");
+    if let Some(bind) = child(&mut item, "bind") {
+        take(bind, "selinux");
+        take(bind, "create_host_path");
+    }
     item
+}
+
+/// Docker Compose creates the source of a bind mount, and Swarm does not.
+fn warn_of_missing_path(mount: &Mount<'_>, report: &mut Report<'_>) {
+    let source = &mount.source;
+    let is_on_hosts = ON_HOSTS
+        .iter()
+        .any(|path| Path::new(source).starts_with(path));
+    if source.starts_with('/') && source != "/" && !is_on_hosts {
+        report.warn(
+            mount.place,
+            format!("the service starts only on hosts that have {source}, because Swarm does not create it"),
+            format!(
+                "in `volumes` of the stack, write `{source}: 10G` for a mirrored volume, or `none` to omit it; if an \
+                 addon creates it, write `none` and mount it in the service's `volumes` under `services`"
+            ),
+        );
+    }
 }
 
 /// Makes `item` a mount of the external volume `name`.
@@ -206,6 +270,11 @@ fn redirect(item: &mut Node, mount: &Mount<'_>, name: &str, whole: &mut Node) {
         let long = json!({"type": "volume", "source": key, "target": mount.target, "read_only": mount.is_read_only});
         *item = Node::from_json(&long, place);
     }
+    define_external(whole, key, name, place);
+}
+
+/// Defines `key` in the top-level `volumes` as the external volume `name`.
+pub(super) fn define_external(whole: &mut Node, key: String, name: &str, place: Place) {
     if let Some(volumes) = whole.section("volumes") {
         volumes.retain(|volume| volume.key != key);
         let node = Node::from_json(&json!({"external": true, "name": name}), place);

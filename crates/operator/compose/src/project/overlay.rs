@@ -2,15 +2,29 @@
 
 use std::collections::HashMap;
 
-use bollard::models::{ServiceSpec, TaskSpec, TaskSpecContainerSpec};
+use bollard::models::{
+    EndpointSpec, HealthConfig, Limit, Mount, ResourceObject, ServiceSpec, ServiceSpecMode,
+    ServiceSpecRollbackConfig, ServiceSpecUpdateConfig, TaskSpec, TaskSpecContainerSpec,
+    TaskSpecContainerSpecDnsConfig, TaskSpecContainerSpecPrivileges, TaskSpecPlacement,
+    TaskSpecResources, TaskSpecRestartPolicy,
+};
 use hive_deploy::desired::{Content, Desired, DesiredMaterial};
-use hive_site::stacks::Stack;
+use hive_site::stacks::{START_PERIOD, Stack};
 
+use super::names;
 use crate::stack::scoped;
 
-/// Takes from `$base` the fields that `$own` does not set.
-macro_rules! inherit {
-    ($own:ident, $base:ident: $($field:ident)+) => {{ $($own.$field = $own.$field.take().or($base.$field);)+ }};
+/// Whether the site sets an attribute of the service.
+type Sets<'a> = &'a dyn Fn(&str) -> bool;
+
+/// Merges `$file` into `$own`. The fields before the semicolon take the file's value unless the site has one, and each
+/// of the others names its rule. A field that is not listed fails to compile.
+macro_rules! merge {
+    ($own:ident, $file:ident, $type:ident { $($plain:ident),+; $($field:ident: $rule:ident($($argument:expr)?),)* }) => {{
+        let $type { $($plain,)+ $($field,)* } = $file;
+        $($own.$plain = $own.$plain.take().or($plain);)+
+        $($rule(&mut $own.$field, $field $(, $argument)?);)*
+    }};
 }
 
 /// Adds `base`, the result of [`super::desired`], to the site's objects.
@@ -51,123 +65,128 @@ pub fn overlay(site: &mut Desired, stack: &Stack, mut base: Desired) {
         }
     }
     for service in base.services {
-        let sets = |attribute: &str| stack.sets(&service.name[stack.name.len() + 1..], attribute);
+        let key = &service.name[stack.name.len() + 1..];
         if let Some(own) = site
             .services
             .iter_mut()
             .find(|own| own.name == service.name)
         {
-            spec(&mut own.spec, service.spec, &sets);
+            spec(&mut own.spec, service.spec, &|attribute| {
+                stack.sets(key, attribute)
+            });
+            names::complete(&mut own.spec, &stack.name, key);
         }
     }
 }
 
-fn spec(own: &mut ServiceSpec, base: ServiceSpec, sets: &dyn Fn(&str) -> bool) {
-    map(&mut own.labels, base.labels);
-    if let Some(job) = base
-        .mode
-        .filter(|mode| mode.replicated.is_none() && mode.global.is_none())
-    {
-        own.mode = Some(job);
-    }
-    nested(
-        &mut own.update_config,
-        base.update_config,
-        |own, base| inherit!(own, base: delay monitor max_failure_ratio),
-    );
-    nested(
-        &mut own.rollback_config,
-        base.rollback_config,
-        |own, base| inherit!(own, base: delay failure_action monitor max_failure_ratio),
-    );
-    nested(&mut own.task_template, base.task_template, |own, base| {
-        task(own, base, sets)
+fn spec(own: &mut ServiceSpec, file: ServiceSpec, sets: Sets<'_>) {
+    merge!(own, file, ServiceSpec {
+        name, networks;
+        labels: map(),
+        task_template: nested(|own, file| task(own, file, sets)),
+        mode: job_mode(),
+        update_config: nested(|own, file| merge!(own, file, ServiceSpecUpdateConfig {
+            parallelism, delay, failure_action, monitor, max_failure_ratio, order;
+        })),
+        rollback_config: nested(|own, file| merge!(own, file, ServiceSpecRollbackConfig {
+            parallelism, delay, failure_action, monitor, max_failure_ratio, order;
+        })),
+        endpoint_spec: nested(|own, file| merge!(own, file, EndpointSpec {
+            mode;
+            ports: from_attributes(),
+        })),
     });
 }
 
-fn task(own: &mut TaskSpec, base: TaskSpec, sets: &dyn Fn(&str) -> bool) {
-    if base.log_driver.is_some() && !sets("logging") {
-        own.log_driver = base.log_driver;
-    }
-    list(&mut own.networks, base.networks, |network| {
-        network.target.clone()
-    });
-    nested(
-        &mut own.restart_policy,
-        base.restart_policy,
-        |own, base| inherit!(own, base: condition delay max_attempts window),
-    );
-    nested(&mut own.placement, base.placement, |own, base| {
-        list(&mut own.constraints, base.constraints, Clone::clone);
-        inherit!(own, base: preferences max_replicas platforms);
-    });
-    nested(&mut own.resources, base.resources, |own, base| {
-        nested(
-            &mut own.limits,
-            base.limits,
-            |own, base| inherit!(own, base: nano_cpus memory_bytes pids),
-        );
-        nested(
-            &mut own.reservations,
-            base.reservations,
-            |own, base| inherit!(own, base: nano_cpus memory_bytes generic_resources),
-        );
-    });
-    nested(&mut own.container_spec, base.container_spec, |own, base| {
-        container(own, base, sets)
+fn task(own: &mut TaskSpec, file: TaskSpec, sets: Sets<'_>) {
+    merge!(own, file, TaskSpec {
+        plugin_spec, network_attachment_spec, force_update, runtime;
+        container_spec: nested(|own, file| container(own, file, sets)),
+        log_driver: over_default(sets("logging")),
+        networks: list(|network| network.target.clone()),
+        restart_policy: nested(|own, file| merge!(own, file, TaskSpecRestartPolicy {
+            condition, delay, max_attempts, window;
+        })),
+        placement: nested(|own, file| merge!(own, file, TaskSpecPlacement {
+            preferences, max_replicas, platforms;
+            constraints: list(Clone::clone),
+        })),
+        resources: nested(|own, file| merge!(own, file, TaskSpecResources {
+            swap_bytes, memory_swappiness;
+            limits: nested(|own, file| merge!(own, file, Limit { nano_cpus, memory_bytes, pids; })),
+            reservations: nested(|own, file| merge!(own, file, ResourceObject {
+                nano_cpus, memory_bytes, generic_resources;
+            })),
+        })),
     });
 }
 
-fn container(
-    own: &mut TaskSpecContainerSpec,
-    base: TaskSpecContainerSpec,
-    sets: &dyn Fn(&str) -> bool,
-) {
-    own.hostname = base.hostname;
-    if base.stop_grace_period.is_some() && !sets("stop_grace_period") {
-        own.stop_grace_period = base.stop_grace_period;
+fn container(own: &mut TaskSpecContainerSpec, file: TaskSpecContainerSpec, sets: Sets<'_>) {
+    // The inventory's default. `names` chooses another.
+    own.hostname = None;
+    merge!(own, file, TaskSpecContainerSpec {
+        image, command, args, hostname, dir, user, groups, tty, open_stdin, stop_signal, oom_score_adj, isolation, init;
+        labels: map(),
+        sysctls: map(),
+        read_only: over_default(sets("read_only")),
+        stop_grace_period: over_default(sets("stop_grace_period")),
+        mounts: merge_mounts(),
+        env: list(|line| line.split('=').next().map(str::to_owned)),
+        hosts: list(|line| line.split(' ').nth(1).map(str::to_owned)),
+        secrets: list(|grant| grant.file.as_ref()?.name.clone()),
+        configs: list(|grant| grant.file.as_ref()?.name.clone()),
+        capability_add: list(Clone::clone),
+        capability_drop: list(Clone::clone),
+        ulimits: list(|limit| limit.name.clone()),
+        health_check: nested(merge_checks),
+        dns_config: nested(|own, file| merge!(own, file, TaskSpecContainerSpecDnsConfig {
+            nameservers, search, options;
+        })),
+        privileges: nested(|own, file| merge!(own, file, TaskSpecContainerSpecPrivileges {
+            credential_spec, se_linux_context, seccomp, app_armor, no_new_privileges;
+        })),
+    });
+}
+
+fn merge_checks(own: &mut HealthConfig, file: HealthConfig) {
+    if own.start_period.and_then(|nanos| nanos.try_into().ok()) == Some(START_PERIOD.as_nanos()) {
+        let is_disabled = own.test.is_none() && file.test.iter().flatten().eq(["NONE"]);
+        own.start_period = own
+            .start_period
+            .max(file.start_period)
+            .filter(|_| !is_disabled);
     }
-    if !sets("read_only") {
-        inherit!(own, base: read_only);
-    }
-    inherit!(own, base: labels command args dir user groups privileges tty open_stdin stop_signal init oom_score_adj);
-    // The inventory has no place for the options of a mount.
-    for mount in own.mounts.iter_mut().flatten() {
-        let mut originals = base.mounts.iter().flatten();
-        if let Some(original) = originals
-            .find(|other| (&other.source, &other.target) == (&mount.source, &mount.target))
-            .cloned()
-        {
-            inherit!(mount, original: volume_options bind_options tmpfs_options);
+    merge!(own, file, HealthConfig { test, interval, timeout, retries, start_period, start_interval; });
+}
+
+/// The inventory has no place for the options of a mount.
+fn merge_mounts(own: &mut Option<Vec<Mount>>, file: Option<Vec<Mount>>) {
+    for own in own.iter_mut().flatten() {
+        let is_same = |other: &&Mount| (&other.source, &other.target) == (&own.source, &own.target);
+        if let Some(file) = file.iter().flatten().find(is_same).cloned() {
+            merge!(own, file, Mount {
+                target, source, typ, consistency, bind_options, volume_options, image_options, tmpfs_options;
+                read_only: from_attributes(),
+            });
         }
     }
-    list(&mut own.mounts, base.mounts, |mount| mount.target.clone());
-    list(&mut own.env, base.env, |line| {
-        line.split('=').next().map(str::to_owned)
-    });
-    list(&mut own.hosts, base.hosts, |line| {
-        line.split(' ').nth(1).map(str::to_owned)
-    });
-    list(&mut own.secrets, base.secrets, |grant| {
-        grant.file.as_ref()?.name.clone()
-    });
-    list(&mut own.configs, base.configs, |grant| {
-        grant.file.as_ref()?.name.clone()
-    });
-    list(&mut own.capability_add, base.capability_add, Clone::clone);
-    list(&mut own.capability_drop, base.capability_drop, Clone::clone);
-    list(&mut own.ulimits, base.ulimits, |limit| limit.name.clone());
-    map(&mut own.sysctls, base.sysctls);
-    nested(
-        &mut own.dns_config,
-        base.dns_config,
-        |own, base| inherit!(own, base: nameservers search options),
-    );
-    nested(
-        &mut own.health_check,
-        base.health_check,
-        |own, base| inherit!(own, base: test interval timeout retries start_period start_interval),
-    );
+    list(own, file, |mount| mount.target.clone());
+}
+
+/// The inventory knows no job modes.
+fn job_mode(own: &mut Option<ServiceSpecMode>, file: Option<ServiceSpecMode>) {
+    let job = file.filter(|mode| mode.replicated.is_none() && mode.global.is_none());
+    over_default(own, job, false);
+}
+
+/// The site's value was derived from the file's, and the site may have removed it.
+fn from_attributes<T>(_own: &mut Option<T>, _file: Option<T>) {}
+
+/// The site's value is only a default unless `is_set`.
+fn over_default<T>(own: &mut Option<T>, file: Option<T>, is_set: bool) {
+    if file.is_some() && !is_set {
+        *own = file;
+    }
 }
 
 fn nested<T>(own: &mut Option<T>, base: Option<T>, merge: impl FnOnce(&mut T, T)) {

@@ -21,15 +21,18 @@ const MOVED: [(&str, &str, &str); 5] = [
     ("mem_reservation", "deploy.resources.reservations", "memory"),
     ("scale", "deploy", "replicas"),
 ];
-/// Keys that do not affect a deployed container.
-const IRRELEVANT: [&str; 4] = ["attach", "develop", "expose", "pull_policy"];
-/// Whether the dependency runs once. Swarm resolves a name only while its service is healthy, so a service that has
-/// merely started is of no use.
-const CONDITIONS: [(&str, bool); 3] = [
-    ("service_started", false),
-    ("service_healthy", false),
-    ("service_completed_successfully", true),
+const CONDITIONS: [(&str, Condition); 3] = [
+    ("service_started", Condition::Started),
+    ("service_healthy", Condition::Healthy),
+    ("service_completed_successfully", Condition::Completed),
 ];
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    Started,
+    Healthy,
+    Completed,
+}
 
 type AllFacts = BTreeMap<String, Facts>;
 
@@ -54,10 +57,13 @@ pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) 
     for service in &mut *services {
         let depends_on = dependencies(&mut service.node, &mut all, report);
         let facts = all.entry(service.key.clone()).or_default();
-        facts.depends_on = depends_on
-            .iter()
-            .map(|name| scoped(&files.stack.name, name))
-            .collect();
+        for (name, condition) in depends_on {
+            let name = scoped(&files.stack.name, &name);
+            if condition == Condition::Started {
+                facts.depends_on_start.push(name.clone());
+            }
+            facts.depends_on.push(name);
+        }
         facts.is_one_shot |= files.stack.one_shot.contains(&service.key);
         let name = take(&mut service.node, "container_name");
         facts
@@ -65,6 +71,7 @@ pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) 
             .extend(name.as_ref().and_then(Node::as_text).map(str::to_owned));
         built.extend(build(service, files, report));
         simple_keys(&mut service.node);
+        empty_entrypoint(service, files, report);
     }
     for service in services {
         let facts = all.entry(service.key.clone()).or_default();
@@ -88,11 +95,10 @@ pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) 
 }
 
 fn simple_keys(service: &mut Node) {
-    for key in IRRELEVANT {
-        take(service, key);
-    }
     for (key, path, name) in MOVED {
-        let Some(value) = take(service, key) else {
+        // A negative limit means none.
+        let is_limit = |value: &Node| value.as_text() != Some("-1");
+        let Some(value) = take(service, key).filter(is_limit) else {
             continue;
         };
         let parent = path.split('.').try_fold(&mut *service, |node, key| {
@@ -111,6 +117,31 @@ fn simple_keys(service: &mut Node) {
     }
 }
 
+/// Swarm takes an empty entrypoint for none given. `[""]` clears the image's, but also its command.
+fn empty_entrypoint(service: &mut Entry, files: &Files<'_>, report: &mut Report<'_>) {
+    let is_empty = |node: &Node| match &node.value {
+        Value::List(items) => items.is_empty(),
+        _ => node.as_text().is_some_and(|text| text.trim().is_empty()),
+    };
+    let name = &service.key;
+    let command = service.node.get("command").map(|entry| &entry.node);
+    let has_command = command.is_some_and(|node| !node.is_null() && !is_empty(node));
+    let Some(entrypoint) = child(&mut service.node, "entrypoint").filter(|node| is_empty(node))
+    else {
+        return;
+    };
+    *entrypoint = Node::from_json(&json!([""]), entrypoint.place);
+    if !has_command && !files.stack.sets(name, "command") && !files.stack.sets(name, "entrypoint") {
+        report.error(
+            entrypoint.place,
+            format!(
+                "Swarm cannot clear the entrypoint of service `{name}` and keep its image's command"
+            ),
+            format!("under `services`, give `{name}` the image's `CMD` as its `command`"),
+        );
+    }
+}
+
 fn escape(node: &mut Node) {
     match &mut node.value {
         Value::Text(text) => *text = escape_templates(text),
@@ -125,7 +156,7 @@ fn dependencies(
     service: &mut Node,
     all: &mut AllFacts,
     report: &mut Report<'_>,
-) -> BTreeSet<String> {
+) -> BTreeMap<String, Condition> {
     let mut entries = Vec::new();
     for list in ["depends_on", "links"]
         .into_iter()
@@ -141,7 +172,7 @@ fn dependencies(
             _ => entries.extend(items(&list).iter().map(entry)),
         }
     }
-    let mut names = BTreeSet::new();
+    let mut names = BTreeMap::new();
     for entry in &entries {
         let mut parts = entry.key.split(':');
         let name = parts.next().unwrap_or_default();
@@ -150,9 +181,12 @@ fn dependencies(
             continue;
         };
         if let Some(other) = all.get_mut(name) {
-            other.is_one_shot |= fields.choice("condition", &CONDITIONS, report) == Some(true);
+            let condition = fields.choice("condition", &CONDITIONS, report);
+            let condition = condition.unwrap_or(Condition::Started);
+            other.is_one_shot |= condition == Condition::Completed;
             other.aliases.extend(parts.map(str::to_owned));
-            names.insert(name.to_owned());
+            let strictest = names.entry(name.to_owned()).or_insert(condition);
+            *strictest = condition.max(*strictest);
         } else if fields.flag("required", report) != Some(false) {
             let message = format!("`{name}` is not a service of the active profiles");
             report.error(entry.place, message, spelling::advice(name, all.keys()));
@@ -161,7 +195,8 @@ fn dependencies(
     names
 }
 
-/// Takes `build`, and returns the image's name and its directory. An image without a Dockerfile is pulled.
+/// Takes `build`, and returns the image's name and its directory. An image without a Dockerfile, or with a
+/// `pull_policy` that says so, is pulled.
 fn build(
     service: &mut Entry,
     files: &Files<'_>,
@@ -176,7 +211,9 @@ fn build(
         .get_or_insert("image", placeholder)?
         .as_text()?
         .to_owned();
-    if files.stack.sets(&service.key, "image") {
+    let policy = text(&service.node, "pull_policy");
+    let is_pulled = has_image && !matches!(policy, None | Some("build" | "never"));
+    if is_pulled || files.stack.sets(&service.key, "image") {
         return None;
     }
     let context = build.as_text().or(text(&build, "context")).unwrap_or(".");
@@ -194,9 +231,17 @@ fn build(
         }
         return None;
     };
+    if policy.is_none() && image.contains('/') {
+        report.warn(
+            build.place,
+            format!("service `{}` is built from source, whereas Docker Compose first tries to pull {image}", service.key),
+            format!("under `services`, give it `image: {image}` to pull that, or `image: {{build: {directory}}}`"),
+        );
+    }
     for entry in build.entries() {
         let help = match entry.key.as_str() {
             "context" | "cache_from" | "cache_to" => continue,
+            key if key.starts_with("x-") => continue,
             "dockerfile" if dockerfile.trim_start_matches("./") == "Dockerfile" => continue,
             "dockerfile" => "copy the file to `Dockerfile` in the context",
             "args" => "give each `ARG` its value in the Dockerfile",

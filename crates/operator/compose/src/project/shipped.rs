@@ -77,6 +77,13 @@ pub(super) fn add(
             "; `files` mounts read-only copies",
         );
     }
+    if mount.is_marked_writable && !is_declared {
+        report.warn(
+            place,
+            format!("`{source}` is mounted as a read-only copy, so the service cannot write to it"),
+            format!("in `volumes` of the stack, write `{source}: files` to accept that; to write, mount its directory and give that a size"),
+        );
+    }
     for suffix in suffixes {
         let file = format!("{source}{suffix}");
         let bytes = files.site.read_file(&format!("{path}{suffix}"));

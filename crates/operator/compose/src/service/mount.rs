@@ -43,6 +43,10 @@ const BIND: [Ignored; 3] = [
         instead: "",
     },
 ];
+const VOLUME: [Ignored; 1] = [Ignored {
+    key: "labels",
+    instead: "write them at the volume's definition",
+}];
 const TYPES: [(&str, MountType); 3] = [
     ("volume", MountType::VOLUME),
     ("bind", MountType::BIND),
@@ -176,9 +180,10 @@ fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
                 None => {
                     let known = ["ro", "rw", "nocopy"].into_iter();
                     let known = known.chain(PROPAGATIONS.iter().map(|(name, _)| *name));
-                    report.error(
+                    // Docker ignores it too.
+                    report.warn(
                         place,
-                        format!("unknown option `{option}` of a volume"),
+                        format!("the unknown option `{option}` of a volume is ignored"),
                         spelling::advice(option, known),
                     );
                 }
@@ -190,6 +195,17 @@ fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
 
 fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
     let what = format!("a volume of {what}");
+    if let Some(entry) = node.get("type")
+        && let Some(kind @ ("cluster" | "image" | "npipe")) = entry.node.as_text()
+    {
+        let message = format!("{what} has the type `{kind}`, which the hosts cannot mount");
+        report.error(
+            entry.node.place,
+            message,
+            "use a volume, or build the files into the service's image",
+        );
+        return None;
+    }
     let fields = Fields::of(node, &what, &KNOWN, &CONSISTENCY, report)?;
     if fields.get("type").is_none() {
         let help = "write `type:` with volume, bind or tmpfs";
@@ -226,7 +242,7 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
     }
     if let Some(node) = fields.get("volume") {
         let what = format!("`volume` of {what}");
-        let below = Fields::of(node, what, &["nocopy", "subpath"], &NOTHING, report)?;
+        let below = Fields::of(node, what, &["nocopy", "subpath"], &VOLUME, report)?;
         one.no_copy = below.flag("nocopy", report).unwrap_or_default();
         one.subpath = below.text("subpath", report);
     }

@@ -16,6 +16,7 @@ use super::{
     backup, capabilities, compose_keys, connection, image, jobs, json_text, logging, mode,
     placement, resources, standalone, ulimits, validate, values,
 };
+use crate::stacks::{ONE_SHOT_LABEL, START_PERIOD};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -258,6 +259,13 @@ pub(crate) fn read(
     let has_image = image.is_some();
     service.image = image.unwrap_or(service.image);
     let routes = routes::read(&fields, &mut service, &ports, report);
+    if fields.place.is_generated() && !service.labels.contains_key(ONE_SHOT_LABEL) {
+        // Without a test, Docker applies it to the image's check, if there is one.
+        let check = service.healthcheck.get_or_insert_default();
+        if check.test != ["NONE"] {
+            check.start_period.get_or_insert(START_PERIOD);
+        }
+    }
     if !has_image {
         return None;
     }

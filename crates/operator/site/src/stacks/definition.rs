@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Overrides, Stack, Storage};
-use crate::service::{declared_volumes, quantity, values};
+use crate::service::{declared_volumes, https, quantity, values};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Value};
@@ -12,6 +12,7 @@ const KEYS: &[&str] = &[
     "available_on",
     "env_file",
     "file",
+    "ignore",
     "one_shot",
     "profiles",
     "services",
@@ -30,6 +31,7 @@ pub(super) fn read(entry: &Entry, report: &mut Report<'_>) -> Option<Stack> {
         env_files: list("env_file"),
         profiles: list("profiles"),
         one_shot: list("one_shot").unwrap_or_default(),
+        ignore: list("ignore").unwrap_or_default(),
         variables: values::map_field(&fields, "variables", report),
         storage: BTreeMap::new(),
         overrides: BTreeMap::new(),
@@ -42,7 +44,10 @@ pub(super) fn read(entry: &Entry, report: &mut Report<'_>) -> Option<Stack> {
     }
     for service in mapping(fields.entry("services"), report) {
         let attributes = mapping(Some(service), report).iter();
-        let is_set = |entry: &&Entry| !entry.node.is_null() && entry.node.as_text() != Some("");
+        let is_set = |entry: &&Entry| match entry.key.as_str() {
+            "domain" => https::names_domain(&entry.node),
+            _ => !entry.node.is_null() && entry.node.as_text() != Some(""),
+        };
         let port = service.node.get("http_port");
         let overrides = Overrides {
             attributes: attributes

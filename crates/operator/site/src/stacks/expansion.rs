@@ -2,7 +2,7 @@
 
 use super::definition::{self, mapping};
 use super::{Expand, Expansion, Stack};
-use crate::service::values;
+use crate::service::{https, values};
 use crate::test_copy::{child, set};
 use crate::variables::layers;
 use crate::yaml::report::Report;
@@ -49,7 +49,8 @@ fn remove_templates(node: &mut Node) {
     }
 }
 
-/// The trees with the evaluated stage's stacks expanded and its top-level `volumes` evaluated, and those stacks.
+/// The trees with the evaluated stage's stacks expanded, its top-level `volumes` evaluated and the proxy only if the
+/// stage has a route, and those stacks.
 pub(crate) fn expand(
     site: &Site,
     evaluation: &Evaluation,
@@ -100,12 +101,15 @@ pub(crate) fn expand(
             for finding in expansion.findings.drain(..) {
                 report.adopt(finding, entry.place);
             }
-            if report.errors() == errors {
+            if report.errors() == errors || expansion.is_usable {
                 check_names(&settings, &expansion, report);
                 add(tree, entry, &settings, &expansion);
                 stacks.push(stack);
             }
         }
+    }
+    if let Some(stage) = site.stage(&stage).filter(|_| report.errors() == 0) {
+        https::remove_unused(&mut trees, stage, evaluation);
     }
     (trees, stacks)
 }

@@ -10,6 +10,7 @@ mod definition;
 mod expansion;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 pub(crate) use expansion::{expand, outline, refuse_unexpanded};
 
@@ -21,6 +22,14 @@ use crate::{Diagnostic, Diagnostics, Evaluation, Site, Surroundings};
 pub const DEPENDS_ON_LABEL: &str = "hive.depends-on";
 /// The label of a service that has no task, and whose command is its `pre_deploy` job.
 pub const ONE_SHOT_LABEL: &str = "hive.one-shot";
+/// The label that lists those of [`DEPENDS_ON_LABEL`] that Docker Compose would only wait to be started.
+pub const STARTED_LABEL: &str = "hive.depends-on-start";
+/// The label that lists the keys of the Compose file that the service may need, and that Swarm lacks.
+pub const UNSUPPORTED_LABEL: &str = "hive.unsupported";
+
+/// The default start period of a health check. Unlike Docker Compose, Swarm stops an unhealthy container, even during a
+/// migration or a crash recovery. It is also longer than that of any image, which it replaces.
+pub const START_PERIOD: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Reads the files of a stack.
 pub type Expand = fn(&Stack, &dyn Surroundings) -> Expansion;
@@ -40,7 +49,9 @@ pub struct Stack {
     pub variables: BTreeMap<String, String>,
     /// Services that run once.
     pub one_shot: Vec<String>,
-    /// By the name or path that the Compose file mounts.
+    /// Keys to remove from the files, as `SERVICE.KEY`.
+    pub ignore: Vec<String>,
+    /// By the name or path that the Compose file mounts, or by `SERVICE:PATH` in the container.
     pub storage: BTreeMap<String, Storage>,
     /// By the name in the Compose file.
     pub overrides: BTreeMap<String, Overrides>,
@@ -86,6 +97,10 @@ pub struct Expansion {
     pub volumes: BTreeMap<String, String>,
     /// The services of inactive profiles.
     pub inactive: BTreeSet<String>,
+    /// Whether the services are complete enough to be checked further, despite the errors.
+    pub is_usable: bool,
+    /// The site's files that were read.
+    pub files: BTreeSet<String>,
     /// Errors and warnings. Those without a place concern the stack's entry.
     pub findings: Vec<Diagnostic>,
 }

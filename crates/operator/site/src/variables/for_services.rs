@@ -24,11 +24,16 @@ pub(crate) fn read(
         kept: evaluation.kept(),
     };
     let (trees, _) = crate::stacks::expand(site, evaluation, &mut report);
+    // A new stack needs several decisions, and one run should list them all.
+    let stack_errors = report.errors();
     let (services, kept, materials) = service::read(&trees, &around, evaluation, &mut report);
     Ok(Reading {
         services,
         kept,
-        warnings: report.finish()?,
+        warnings: match stack_errors {
+            0 => report.finish()?,
+            _ => report.finish_with_warnings()?,
+        },
         materials,
     })
 }

@@ -23,8 +23,9 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use routes::names_domain;
 pub(super) use services::Proxy;
-pub(crate) use services::{definition, source};
+pub(crate) use services::{definition, remove_unused, source};
 
 /// The name of the proxy's service.
 pub const SERVICE: &str = "hive-proxy";
@@ -47,6 +48,13 @@ const ACME_ROOT: &str = "/acme-root.pem";
 /// The issuer's address. The network's name and the final dot keep other networks and search domains out of it.
 fn issuer_host() -> String {
     format!("{ISSUER}.{ISSUER_NETWORK}.")
+}
+
+/// The container's port to which a generated Caddyfile forwards a service's requests.
+pub fn upstream_port(caddyfile: &str, service: &str) -> Option<u16> {
+    let prefix = format!("{service}.{NETWORK}.:");
+    let mut words = caddyfile.split_whitespace();
+    words.find_map(|word| word.strip_prefix(&prefix)?.parse().ok())
 }
 
 /// The names for which a generated Caddyfile needs a certificate.

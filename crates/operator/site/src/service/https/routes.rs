@@ -15,6 +15,7 @@ use crate::service::ports::Wanted;
 use crate::service::values;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::{Place, Report};
+use crate::yaml::tree::{Node, Value};
 
 /// For a stopping task to finish its requests.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -41,6 +42,17 @@ pub(crate) struct Routes {
     pub(super) endpoint_mode: EndpointMode,
     /// Raw Caddy directives.
     pub(super) directives: String,
+    is_of_stack: bool,
+}
+
+/// Whether a value of `domain` is more than a way to write that there is none.
+pub(crate) fn names_domain(node: &Node) -> bool {
+    match &node.value {
+        Value::Null | Value::Bool { value: false, .. } => false,
+        Value::Text(text) => !text.is_empty(),
+        Value::List(items) => items.iter().any(names_domain),
+        _ => true,
+    }
 }
 
 /// Returns `None` if the service has no domain on this stage.
@@ -64,8 +76,19 @@ pub(crate) fn read(
     }
     let (entry, mut routes) = (fields.entry("domain")?, Vec::new());
     for item in values::items(&entry.node, "domain", report) {
-        let Some(text) = fields::text(item, "domain", report).filter(|text| !text.is_empty())
-        else {
+        if !names_domain(item) {
+            continue;
+        }
+        if let Value::Bool { .. } = item.value {
+            let message = format!("`domain` cannot be {}", item.kind());
+            report.error(
+                item.place,
+                message,
+                "write a name, such as `www.example.com`",
+            );
+            continue;
+        }
+        let Some(text) = fields::text(item, "domain", report) else {
             continue;
         };
         match Route::parse(&text) {
@@ -125,6 +148,7 @@ pub(crate) fn read(
         protocol,
         endpoint_mode: service.endpoint_mode,
         directives,
+        is_of_stack: fields.place.is_generated(),
     })
 }
 
@@ -228,11 +252,20 @@ pub(super) fn check(all: &[&Routes], settings: &Settings, report: &mut Report<'_
 
 /// Connects a service to the proxy, and fills in the update settings that it leaves unset.
 pub(super) fn apply_defaults(
-    Draft { service, ports, .. }: &mut Draft,
+    Draft {
+        service,
+        ports,
+        routes,
+        ..
+    }: &mut Draft,
     volumes: &BTreeMap<String, Volume>,
 ) {
     if !service.networks.iter().any(|name| name == NETWORK) {
         service.networks.push(NETWORK.into());
+    }
+    // A published application migrates its data when it starts, so older code must neither keep running nor return.
+    if routes.as_ref().is_some_and(|routes| routes.is_of_stack) {
+        return;
     }
     let has_own_data = service.mounts.iter().any(|mount| {
         mount.kind == MountKind::Volume

@@ -18,7 +18,7 @@ use crate::service::{Surroundings, values};
 use crate::test_copy::{child, set};
 use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node, Value};
-use crate::{Host, SourceFile, StageName};
+use crate::{Evaluation, Host, SourceFile, Stage, StageName};
 
 const PATH: &str = "(HTTPS proxy of hive)";
 const PROXY_SCRIPT: &str = concat!(
@@ -60,10 +60,12 @@ pub(crate) fn definition(
         let services = tree
             .get("services")
             .map_or(&[][..], |all| all.node.entries());
-        for service in services
-            .iter()
-            .filter(|service| service.node.get("domain").filter(is_set).is_some())
-        {
+        for service in services.iter().filter(|service| {
+            service
+                .node
+                .get("domain")
+                .is_some_and(|domain| routes::names_domain(&domain.node))
+        }) {
             stages.extend(
                 match [&service.node, tree]
                     .into_iter()
@@ -87,6 +89,42 @@ pub(crate) fn definition(
         });
     }
     Some((source(&stages), tree))
+}
+
+/// Removes the built-in definition from `trees` if, with their templates evaluated, the stage has no route.
+pub(crate) fn remove_unused(trees: &mut Vec<Node>, stage: &Stage, evaluation: &Evaluation) {
+    let sources = evaluation.sources();
+    if trees
+        .last()
+        .is_none_or(|tree| sources[tree.place.file].path != PATH)
+    {
+        return;
+    }
+    // Errors are reported when the services are read.
+    let report = &mut Report::new(sources);
+    for tree in &*trees {
+        for service in tree
+            .get("services")
+            .iter()
+            .flat_map(|all| all.node.entries())
+        {
+            if let Some(domain) = service.node.get("domain")
+                && values::is_available(&service.node, tree, stage.name, report)
+                && let Some(domain) = evaluation.node(&domain.node, &service.key, report)
+                && routes::names_domain(&domain)
+            {
+                return;
+            }
+        }
+    }
+    if Settings::read(stage, evaluation, report)
+        .sites
+        .trim()
+        .is_empty()
+        && report.errors() == 0
+    {
+        trees.pop();
+    }
 }
 
 /// The proxy of one stage.
