@@ -9,6 +9,7 @@ use hive_operations::args::Global;
 use hive_operations::cluster::{self, json, session};
 use hive_operations::deployment::account::{Account, State};
 use hive_operations::deployment::connected::{Connected, told};
+use hive_operations::deployment::failure;
 use hive_operations::deployment::waiting::{self, Waiting};
 use hive_operations::names;
 use hive_site::service::https::CADDYFILE_LABEL;
@@ -117,7 +118,7 @@ impl Rollback {
         let seconds = self.waiting.timeout;
         let swarm = &mut connected.swarm;
         let states = waiting::wait(swarm, &services, &Default::default(), seconds, account).await?;
-        waiting::judge(&states)
+        failure::judge(&cluster, &states).await
     }
 }
 

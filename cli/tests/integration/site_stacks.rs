@@ -57,11 +57,27 @@ fn compose_features_are_planned_without_a_warning() {
         volumes: ['data:/d:Z', './up/:/u'] | volumes: {data: 1G, ./up: {size: 1G, name: files}} | create volume s_data | volumes./u: volume files | volumes./d.driver: drbd
         volumes: ['./cache:/c', '/run/docker.sock:/s'] | volumes: {./cache: local, /run/docker.sock: none} | volume s_cache | !docker.sock
         ports: ['127.0.0.1:81:8000', '0.0.0.0:222:22'], healthcheck: {test: x} | services: {web: {domain: a.test}} | networks.hive_proxy_network | ports.222 | !ports.81 | "x"]
-        healthcheck: {test: x, start_period: 5s, retries: 9} | services: {web: {healthcheck: {retries: 7}}} | start_period: 600s | retries: 7
+        healthcheck: {test: x, start_period: 5s, retries: 9} | services: {web: {healthcheck: {retries: 7}}} | start_period: 86400s | retries: 7
         environment: {A: 1, B: 2}, tty: true | services: {web: {environment: {B: 3}, secrets: [password]}} | A: 1 | B: 3 | tty | secrets.password
         | services: {web: {labels: {HIVE_VIP: 192.0.2.99}, jobs: {j: {command: x, schedule: '@daily'}}}} | HIVE_VIP | hive.job.j
         build: image | | build container image of s_web | image_s_web:latest
         build: absent | | image: web
+        | services: {web: {healthcheck: {test: x, start_period: 5m}}} | start_period: 300s | start_period: 86400s
+        healthcheck: {test: x, start_period: 48h} | | start_period: 172800s
+        expose: [3000] | services: {web: {domain: a.test, healthcheck: {}}, db: {healthcheck: {test: NONE}}} | start_period: 86400s | a.test to port 3000 of service s_web
+        ports: ['25:25', '81:80', '444:443'] | services: {web: {domain: a.test, healthcheck: {}}} | a.test to port 80 of | ports.25 | !ports.81
+        ports: [3000, 9000], healthcheck: {test: 'curl http://localhost:3000/'} | services: {web: {domain: a.test}} | to port 3000
+        ports: ['81:80'] | services: {web: {domain: false}, db: {domain: []}} | ports.81 | !hive-proxy
+        | services: {web: {domain: '{{ absent is defined and absent }}'}} | !hive-proxy | hostname: web.{{.Task.Slot}}.s.internal
+        hostname: app, expose: [80] | services: {web: {domain: a.test, healthcheck: {}}} | hostname: app.{{.Task.Slot}}.s.internal | ["web","app"]
+        hostname: app, healthcheck: {test: 'pg_isready -h web -U app'} | | hostname: app | hosts.web: 127.0.0.1
+        hostname: app, healthcheck: {test: 'pg_isready -U web -d web'} | | !hosts.web
+        entrypoint: '', command: serve | | entrypoint: [""]
+        build: image, pull_policy: always | | image: web | !build container image
+        security_opt: [no-new-privileges, 'label:disable'], privileged: false | | no_new_privileges
+        devices: [/dev/dri] | ignore: web.devices | !unsupported
+        volumes: ['./key.pem:/k:rw'] | volumes: {./key.pem: files} | secrets./k
+        volumes: [/up] | volumes: {/up: 1G, 'db:/var/lib/db/': 1G, 'db:/c': local, 'db:/n': none} | create volume s_web_up | volume s_db_var_lib_db | volume s_db_c | local-data: /c,/n
         volumes: ['./absent:/d'] | available_on: production | !s_web"#,
     );
 }
@@ -89,6 +105,20 @@ fn what_cannot_work_is_reported_with_its_replacement() {
         build: {context: image, args: [A]} | | image: {build: app/image}
         | services: {wbe: {replicas: 2}} | did you mean `web`
         | variables: {UNUSED: secret-value} | UNUSED | !secret-value
+        ports: [3000, 9000] | services: {web: {domain: a.test, healthcheck: {}}} | port 3000 of service `web`, which is a guess | `http_port`
+        | services: {web: {domain: true}} | cannot be the boolean
+        entrypoint: [] | | keep its image's command
+        volumes: ['./key.pem:/k:rw'] | | cannot write
+        volumes: ['/srv/logs:/l'] | volumes: {/srv/logs: local} | Swarm does not create it
+        volumes: [/up] | | write `web:/up: 10G`
+        | volumes: {/var/lib/db: 1G} | `SERVICE:/var/lib/db`
+        | volumes: {'bd:/d': 1G} | has no service `bd`
+        volumes: ['data:/d'] | volumes: {'web:/d': 1G} | already mounts `data`
+        volumes: ['data:/d:ro'] | volumes: {data: local}, services: {db: {volumes: [{source: s_data, target: /d, type: volume}]}} | s_db, s_web share the local volume s_data
+        network_mode: host, cpu_shares: 2 | | not created until | add `web.network_mode` to `ignore` | `web.cpu_shares`
+        security_opt: ['seccomp:own.json'] | | `web.security_opt`
+        user: '${WHO:?}' | | set WHO in `variables` of the stack
+        | ignore: web.devices | do not have
         | profiles: mor | no service has the profile",
     );
 }
@@ -102,6 +132,111 @@ fn a_broken_compose_file_stops_only_what_needs_it() {
         &["exit 1\n", "app/compose.override.yml"],
     );
     assert_has(&site.hive(&["list-hosts"]), &["exit 0"]);
+}
+
+#[test]
+fn a_routed_service_is_neither_rolled_back_nor_run_in_two_versions_unless_asked() {
+    let settings = |update: &str| {
+        let entry = format!(
+            "services: {{web: {{domain: a.test, healthcheck: {{}}, http_port: 80, {update}}}}}"
+        );
+        let plan = stack("", &entry).hive(&["plan"]);
+        let (_, web) = plan.split_once("create service s_web").unwrap();
+        [
+            "update.failure_action: rollback",
+            "update.order: start-first",
+        ]
+        .map(|line| web.contains(line))
+    };
+    assert_eq!(settings(""), [false; 2]);
+    assert_eq!(
+        settings("update_config: {failure_action: rollback, order: start-first}"),
+        [true; 2]
+    );
+}
+
+#[test]
+fn check_fails_like_plan_and_shows_the_warnings_too() {
+    for image in ["web", "{from: debian, roles: [setup]}"] {
+        let entry = format!("services: {{web: {{domain: a.test}}, db: {{image: {image}}}}}");
+        let site = stack("volumes: ['./data:/d'], expose: [80]", &entry);
+        site.write("roles/setup/tasks/main.yml", "[]");
+        let error = "error: cannot mount `./data`";
+        assert_has(
+            &site.hive(&["check"]),
+            &["exit 1\n", error, "has no `healthcheck`"],
+        );
+        assert_has(&site.hive(&["plan"]), &["exit 1\n", error]);
+    }
+}
+
+#[test]
+fn check_warns_of_a_file_that_a_clone_would_lack() {
+    let site = stack("volumes: ['./conf:/c:ro']", "");
+    site.write("app/.gitignore", ".env\n*.sh\nunread\n");
+    site.write("app/unread", "");
+    let git = |arguments: &[&str]| {
+        let mut git = std::process::Command::new("git");
+        assert!(
+            git.arg("-C")
+                .arg(site.path(""))
+                .args(arguments)
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    assert_has(&site.hive(&["check", "--strict"]), &["exit 0"]);
+    git(&["init", "-q"]);
+    let expected = [
+        "Git ignores app/.env",
+        "Git ignores app/conf/run.sh",
+        "2 warnings",
+    ];
+    assert_has(&site.hive(&["check"]), &expected);
+    git(&["add", "-f", "app/.env", "app/conf/run.sh"]);
+    assert_has(&site.hive(&["check", "--strict"]), &["exit 0"]);
+}
+
+#[test]
+fn check_names_an_external_network_that_blocks_the_plan() {
+    let site = stack("networks: [outer]", "");
+    site.write(
+        "app/compose.override.yml",
+        "networks: {outer: {external: true}}",
+    );
+    assert_has(
+        &site.hive(&["check", "--strict"]),
+        &["exit 1\n", "`networks: {outer: {}}`"],
+    );
+    site.write(
+        "inventory/networks.yml",
+        "plugin: hive_services\nnetworks: {outer: {}}",
+    );
+    assert_has(&site.hive(&["check", "--strict"]), &["exit 0"]);
+    assert!(!site.hive(&["plan"]).contains("blocked"));
+}
+
+#[test]
+fn a_stage_without_a_route_has_no_proxy() {
+    for domain in [
+        "[]",
+        "''",
+        "false",
+        "'{{ name | default(omit) }}'",
+        "['{{ name | default(\"\") }}']",
+    ] {
+        let site = site();
+        let services = format!(
+            "plugin: hive_services\nservices: {{web: {{image: web, ports: ['80:80'], domain: {domain}}}}}"
+        );
+        site.write("inventory/services.yml", &services);
+        let plan = site.hive(&["plan"]);
+        assert!(
+            plan.contains("create service web") && !plan.contains("hive-proxy"),
+            "{domain}: {plan}"
+        );
+    }
 }
 
 #[test]

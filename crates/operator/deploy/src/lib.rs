@@ -26,6 +26,7 @@ pub mod plan;
 pub mod reachability;
 pub mod rollback;
 mod shape;
+mod stack_defaults;
 
 pub use error::Error;
 pub use shape::split_image;

@@ -142,15 +142,54 @@ pub async fn wait_with_new<M: Managers>(
     patience: &Patience,
     report: &mut dyn FnMut(&[ServiceState]),
 ) -> Result<Vec<ServiceState>, Error> {
-    let start = Instant::now();
-    let watches = services.iter().map(|(name, goal)| {
-        let mut watch = Watch::new(name, *goal, patience.clone());
-        watch.is_new = new.contains(name);
-        (name.clone(), watch)
-    });
-    let mut watches: BTreeMap<String, Watch> = watches.collect();
-    let mut hosts = BTreeMap::new();
+    let mut watcher = Watcher::new(patience.clone());
+    for (name, goal) in services {
+        watcher.add(name, *goal, new.contains(name));
+    }
     loop {
+        let states = watcher.poll(swarm).await?;
+        report(&states);
+        if states.iter().all(|state| state.phase.is_final()) {
+            return Ok(states);
+        }
+        tokio::time::sleep(patience.poll).await;
+    }
+}
+
+/// Watches a set of services that may grow.
+pub struct Watcher {
+    patience: Patience,
+    start: Instant,
+    watches: BTreeMap<String, Watch>,
+    /// Host names by node ID.
+    hosts: BTreeMap<String, String>,
+}
+
+impl Watcher {
+    /// Watches no service yet.
+    pub fn new(patience: Patience) -> Self {
+        Self {
+            patience,
+            start: Instant::now(),
+            watches: BTreeMap::new(),
+            hosts: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a service, whose deadline counts from now. For `is_new`, see [`wait_with_new`].
+    pub fn add(&mut self, name: &str, goal: Goal, is_new: bool) {
+        let mut patience = self.patience.clone();
+        patience.deadline = patience.deadline.saturating_add(self.start.elapsed());
+        let mut watch = Watch::new(name, goal, patience);
+        watch.is_new = is_new;
+        self.watches.insert(name.to_owned(), watch);
+    }
+
+    /// Returns the states of all its services.
+    pub async fn poll<M: Managers>(
+        &mut self,
+        swarm: &mut Swarm<M>,
+    ) -> Result<Vec<ServiceState>, Error> {
         let list = swarm.ask("listing services", |docker| async move {
             docker.list_services(None::<ListServicesOptions>).await
         });
@@ -164,20 +203,20 @@ pub async fn wait_with_new<M: Managers>(
             docker.list_tasks(Some(options)).await
         });
         let tasks = tasks.await?;
-        if unknown_host(&tasks, &hosts) {
+        if unknown_host(&tasks, &self.hosts) {
             let nodes = swarm.ask("listing hosts", |d| async move { d.list_nodes(None).await });
             let named = nodes.await?.into_iter();
             let named = named.filter_map(|node| Some((node.id?, node.description?.hostname?)));
-            hosts = named.collect();
+            self.hosts = named.collect();
         }
-        let now = start.elapsed();
-        let is_starting = |service: &&Service| match watches.get(named(service)) {
+        let now = self.start.elapsed();
+        let is_starting = |service: &&Service| match self.watches.get(named(service)) {
             Some(watch) => !watch.has_ended(),
             None => marks::has_starting_task(service, &tasks),
         };
         let starting: Vec<&Service> = listed.iter().filter(is_starting).collect();
         let mut states = Vec::new();
-        for (name, watch) in &mut watches {
+        for (name, watch) in &mut self.watches {
             let service = listed.iter().find(|service| named(service) == name);
             let id = service.and_then(|service| service.id.as_deref());
             let own: Vec<&Task> = tasks
@@ -189,13 +228,9 @@ pub async fn wait_with_new<M: Managers>(
             {
                 watch.postpone(now);
             }
-            states.push(watch.look(now, service, &own, &hosts));
+            states.push(watch.look(now, service, &own, &self.hosts));
         }
-        report(&states);
-        if states.iter().all(|state| state.phase.is_final()) {
-            return Ok(states);
-        }
-        tokio::time::sleep(patience.poll).await;
+        Ok(states)
     }
 }
 

@@ -14,6 +14,7 @@ use crate::actual::{Actual, Found};
 use crate::desired::{Desired, DesiredService};
 use crate::failover;
 use crate::shape::{self, Shape};
+use crate::stack_defaults;
 
 /// Label that services of the predecessor have, and ours.
 const PREDECESSORS_LABEL: &str = "HIVE_STANDALONE";
@@ -126,6 +127,18 @@ pub fn leftovers(
 
 /// What creates the service or makes it what is wanted.
 pub fn change(
+    service: &DesiredService,
+    found: Option<&Found<ServiceSpec>>,
+    actual: &Actual,
+    images: &Images,
+) -> Step {
+    let postponed = found.and_then(|found| stack_defaults::postponed(service, &found.spec));
+    let step = postponed.map(|service| exact_change(&service, found, actual, images));
+    step.filter(stack_defaults::keeps_tasks)
+        .unwrap_or_else(|| exact_change(service, found, actual, images))
+}
+
+fn exact_change(
     service: &DesiredService,
     found: Option<&Found<ServiceSpec>>,
     actual: &Actual,

@@ -13,7 +13,10 @@ use super::HostStatus;
 use super::capacity::Shortage;
 use crate::error::Result;
 use crate::swarm::cluster::Link;
+use crate::swarm::cluster::tasks::{Running, is_current};
+use crate::workloads::deployment::anonymous_volumes::{self, Endangered};
 use crate::workloads::deployment::missing_images;
+use crate::workloads::stack::declared::stack_of;
 
 /// The result of checking the services with mirrored volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -26,6 +29,9 @@ pub struct Report {
     /// The hosts whose tasks, with or without volumes, would not fit on the others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub capacity: Vec<Shortage>,
+    /// The data of stacks that no new task would get.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub anonymous_volumes: Vec<Endangered>,
 }
 
 impl Report {
@@ -44,9 +50,46 @@ impl Report {
             .iter()
             .map(line)
             .chain(capacity)
+            .chain(
+                self.anonymous_volumes
+                    .iter()
+                    .map(|data| format!("warning: {data}\n")),
+            )
             .chain(error)
             .collect()
     }
+}
+
+/// Reads the images' volumes from the manager, which has all images unless it runs no task, as a witness does not.
+pub(super) async fn endangered(
+    manager: &Link,
+    ssh_config: &Path,
+    sockets: &Path,
+    hosts: &[HostStatus],
+    swarm: &Running,
+) -> Vec<Endangered> {
+    let short = |host: &str| host.split('.').next().unwrap_or_default().to_owned();
+    let tasks = swarm.tasks.iter().filter(|task| is_current(task));
+    let busy = BTreeSet::from_iter(tasks.filter_map(|task| swarm.host(task)).map(short));
+    let has_stacks = swarm
+        .services
+        .iter()
+        .flat_map(|service| &service.spec)
+        .any(|spec| stack_of(spec).is_some());
+    let other = hosts
+        .iter()
+        .find(|host| host.status.is_some() && busy.contains(&short(&host.host)));
+    let link = match other.filter(|_| has_stacks && !busy.contains(&short(manager.host()))) {
+        Some(other) => Link::open(ssh_config, &other.host, sockets.join("images"))
+            .await
+            .ok(),
+        None => None,
+    };
+    let engines = [manager]
+        .into_iter()
+        .chain(&link)
+        .map(|link| (link.host().to_owned(), link.docker()));
+    anonymous_volumes::find(&engines.collect(), swarm).await
 }
 
 /// Queries the manager, and then the hosts that such services depend on. Sockets are created in `sockets`.

@@ -76,9 +76,8 @@ impl Report {
             ),
             Err(error) => {
                 let failover = failover::Report {
-                    problems: Vec::new(),
                     error: Some(error.clone()),
-                    capacity: Vec::new(),
+                    ..failover::Report::default()
                 };
                 (
                     Self {
@@ -122,12 +121,21 @@ fn read(
         let link = Link::open(&config, manager, sockets.path().join("docker")).await?;
         let failover = failover::problems(&link, &config, sockets.path(), hosts);
         let (running, failover) = tokio::join!(Running::read(&link), failover);
+        let running = running?;
         let failover = failover::Report {
+            anonymous_volumes: failover::endangered(
+                &link,
+                &config,
+                sockets.path(),
+                hosts,
+                &running,
+            )
+            .await,
             error: failover.as_ref().err().map(CommandError::last_cause),
             problems: failover.unwrap_or_default(),
             capacity: Vec::new(),
         };
-        Result::<_>::Ok((running?, failover))
+        Result::<_>::Ok((running, failover))
     };
     let responding = hosts
         .iter()

@@ -23,8 +23,9 @@ use crate::swarm::cluster::{Cluster, session};
 use crate::swarm::{checkout, claim, history};
 use crate::workloads::deployment::account::Account;
 use crate::workloads::deployment::connected::{Connected, told};
-use crate::workloads::deployment::waiting;
+use crate::workloads::deployment::{failure, waiting};
 use crate::workloads::jobs::follow;
+use crate::workloads::stack::declared;
 use crate::{output, remote, ssh_files};
 
 const CONNECT_TIMEOUT: u64 = 20;
@@ -42,6 +43,7 @@ pub fn deploy(
             cluster.manager().await,
             ssh_files::config_file(&context.private),
         );
+        declared::warn_of_unreleased_one_shots(&link.docker(), &targets).await;
         if !ssh_files::is_restricted(&config) {
             for job in release::prepare(&Engine(link.socket().to_owned()), &targets)? {
                 follow::pre_deploy(&cluster, job).await?;
@@ -178,6 +180,7 @@ async fn wait(
         &Account::default(),
     )
     .await?;
+    failure::print(cluster, &states).await;
     let mut failed = Vec::from_iter(
         states
             .iter()

@@ -1,5 +1,6 @@
 //! Checks the working tree: what Git would publish, misplaced variables, and files as Windows leaves them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -65,6 +66,54 @@ let mut names = listing.split('\0');
         let finding = Finding::warning(format!("Git does not ignore {name}, which holds private keys"));
         Some(finding.help(format!("run `echo '*' > {name}/.gitignore`")).at(&file, 1))
     })
+}
+
+/// Warns of the `files` of a stack that a clone of the site would lack. Git is run in each file's directory, which may be
+/// a clone of the application's repository.
+pub fn ignored(root: &Path, stack: &str, files: &BTreeSet<String>) -> Vec<Finding> {
+    let git = |directory: &Path| Program::new("git").arg("-C").arg(directory);
+    if git(root).args(["rev-parse", "--git-dir"]).output().is_err() {
+        return Vec::new();
+    }
+    let mut directories = BTreeMap::<&Path, Vec<&Path>>::new();
+    for path in files
+        .iter()
+        .map(Path::new)
+        .filter(|path| !path.starts_with(".hive"))
+    {
+        let names = directories
+            .entry(path.parent().unwrap_or(path))
+            .or_default();
+        names.extend(path.file_name().map(Path::new));
+    }
+    let mut findings = Vec::new();
+    for (directory, names) in directories {
+        let arguments = [
+            "--literal-pathspecs",
+            "ls-files",
+            "-z",
+            "--others",
+            "--ignored",
+            "--exclude-standard",
+            "--",
+        ];
+        let Ok(listing) = git(&root.join(directory))
+            .args(arguments)
+            .args(names)
+            .output()
+        else {
+            continue;
+        };
+        for name in listing.text().split_terminator('\0') {
+            let path = directory.join(name).display().to_string();
+            let message = format!(
+                "Git ignores {path}, so a clone of the site would deploy stack `{stack}` without it"
+            );
+            let help = "add it with `git add -f`; if it has passwords, encrypt it with ansible-vault first";
+            findings.push(Finding::warning(message).help(help).at(&path, 1));
+        }
+    }
+    findings
 }
 
 /// The files in and below `top`, level by level. Unreadable directories are left to the step that needs them.

@@ -1,6 +1,6 @@
 //! Checks services, volumes and networks for what the swarm or the hosts would reject.
 
-use hive_deploy::desired::DesiredService;
+use hive_deploy::desired::{Desired, DesiredService};
 use hive_repository::config::{Logs, Patterns};
 use hive_site::service::DEFAULT_NETWORK;
 use hive_site::service::model::{Service, Services, VolumeKind};
@@ -14,6 +14,7 @@ use crate::site::hive_variables::Variables;
 use crate::site::phase_context::Context;
 use crate::storage::volumes::nfs;
 use crate::workloads::deployment::local_data;
+use crate::workloads::stack::declared;
 
 /// The services of one stage.
 pub struct Stage<'a> {
@@ -50,6 +51,55 @@ impl Stage<'_> {
             .flat_map(|check| check(self, service))
             .chain(risks)
             .collect()
+    }
+
+    /// Finds the names within stacks that another service hides.
+    pub fn hidden_names(&self, desired: &Desired) -> Vec<Finding> {
+        let specs = desired
+            .services
+            .iter()
+            .map(|service| (&service.name, &service.spec));
+        let error = |hidden: declared::HiddenName| {
+            let (path, line) = &self.services.services[&hidden.service].defined;
+            Finding::error(hidden.to_string())
+                .help(hidden.help())
+                .at(path, *line)
+        };
+        declared::hidden_names(&specs.collect(), &Default::default())
+            .into_iter()
+            .map(error)
+            .collect()
+    }
+
+    /// Warns of the external networks of stacks that nothing in the site creates.
+    pub fn external_networks(&self, desired: &Desired) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for service in &desired.services {
+            let attachments = service
+                .spec
+                .task_template
+                .iter()
+                .flat_map(|task| task.networks.iter().flatten());
+            for name in attachments.filter_map(|attachment| attachment.target.as_deref()) {
+                let is_defined = desired
+                    .networks
+                    .iter()
+                    .any(|network| network.request.name == name);
+                if !is_defined
+                    && !["host", "bridge"].contains(&name)
+                    && declared::stack_of(&service.spec).is_some()
+                {
+                    let (path, line) = &self.services.services[&service.name].defined;
+                    let message = format!(
+                        "service {} needs the external network `{name}`, which the site does not create",
+                        service.name
+                    );
+                    let help = format!("add `networks: {{{name}: {{}}}}` to the inventory");
+                    findings.push(Finding::warning(message).help(help).at(path, *line));
+                }
+            }
+        }
+        findings
     }
 
     /// Warns of services that a deployer may release but the stage lacks. Those of stacks are `STACK_SERVICE`.

@@ -1,5 +1,6 @@
 //! Checks one stage with the code that its phases use to read the site.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use hive_builder::bake::{self, relock};
@@ -19,9 +20,9 @@ use crate::error::{CommandError, Result};
 use crate::invocation::args::Global;
 use crate::invocation::dry_run::Network;
 use crate::site::hive_variables::Variables;
+use crate::site::outside;
 use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::{self, SiteFolder};
-use crate::site::{outside, service_names};
 use crate::workloads::desired::{self, Purpose, contents};
 use crate::workloads::https;
 use crate::workloads::{roles, zabbix};
@@ -74,6 +75,8 @@ impl Checker {
             Err(error) => error,
         };
         for finding in self.describe(&error) {
+            // The errors of stacks come with the warnings.
+            let stops = stops.filter(|_| finding.is_error());
             self.findings.push(Finding { stops, ..finding });
         }
         None
@@ -116,8 +119,11 @@ impl Checker {
             self.run(Some(Phase::BuildInfra), cloud(&context(Phase::BuildInfra)?));
         }
         self.run(Some(Phase::SetupHosts), host_settings(&setup));
+        let before_roles = self.findings.len();
         let for_roles = self.run(Some(INITIALIZE), roles::selected(&context(INITIALIZE)?));
-        let generated = Generated::of(&deploy)?;
+        // A plan needs this much of the services before any phase has run.
+        let unplannable = self.findings[before_roles..].to_vec();
+        let generated = Generated::of(&deploy, for_roles.as_ref().map(|(services, _)| services));
         self.services(&deploy, &generated, scope);
         let missing = folder
             .variables
@@ -127,7 +133,17 @@ impl Checker {
         if missing.iter().any(|path| generated.includes(path)) {
             for finding in &mut self.findings[first..] {
                 if finding.stops.is_some() && may_come_from_lookup(finding, &missing) {
-                    *finding = finding.clone().deferred();
+                    let is_unplannable = unplannable
+                        .iter()
+                        .any(|other| other.diagnostic == finding.diagnostic);
+                    *finding = match is_unplannable {
+                        true => Finding {
+                            stops: None,
+                            is_deferred: true,
+                            ..finding.clone()
+                        },
+                        false => finding.clone().deferred(),
+                    };
                 }
             }
         }
@@ -218,11 +234,31 @@ impl Checker {
             context,
             services: &reading.services,
         };
-        for service in &wanted.desired.services {
-            self.findings.extend(stage.service(service));
-        }
+        // Services that share a volume have the same finding.
+        let (services, mut messages) = (wanted.desired.services.iter(), BTreeSet::new());
+        let findings = services.flat_map(|service| stage.service(service));
+        self.findings.extend(findings.filter(|finding| {
+            finding.is_error() || messages.insert(finding.diagnostic.message.clone())
+        }));
         self.findings
             .extend(stage.mirrored_volumes(&wanted.desired));
+        self.findings.extend(stage.hidden_names(&wanted.desired));
+        self.findings
+            .extend(stage.external_networks(&wanted.desired));
+        let declarations = self.run(
+            None,
+            context
+                .folder
+                .site
+                .declarations(&evaluation)
+                .map_err(Into::into),
+        );
+        for stack in declarations.iter().flat_map(|all| &all.stacks) {
+            let files =
+                hive_compose::project::expand(stack, evaluation.surroundings().as_ref()).files;
+            self.findings
+                .extend(checkout::ignored(&context.folder.root, &stack.name, &files));
+        }
         self.findings.extend(stage.networks());
         self.findings.extend(stage.deployers());
         let shares = self.run(None, stage.nfs_volumes(&variables));
@@ -417,14 +453,15 @@ struct Generated<'a> {
 }
 
 impl<'a> Generated<'a> {
-    fn of(context: &'a Context<'a>) -> Result<Self> {
-        let services = service_names::of_stage(&context.folder.site, context.stage.name)?;
+    fn of(context: &'a Context<'a>, services: Option<&Services>) -> Self {
         let has_addons =
             !addons::present(&roles::ansible(context.folder, &context.variables)).is_empty();
-        Ok(Self {
+        let services = services.iter().flat_map(|all| all.services.values());
+        let mut builds = services.filter_map(|service| service.build_on(context.stage.name));
+        Self {
             context,
-            has_roles: has_addons || services.iter().any(|service| service.built),
-        })
+            has_roles: has_addons || builds.any(|build| !build.roles.is_empty()),
+        }
     }
 
     fn includes(&self, path: impl AsRef<Path>) -> bool {

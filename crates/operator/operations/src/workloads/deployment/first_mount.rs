@@ -27,14 +27,14 @@ pub(crate) type Owners = BTreeMap<String, String>;
 /// A volume that needs preparation.
 pub(crate) struct FirstMount {
     service: String,
-    volume: String,
+    pub volume: String,
     is_mirrored: bool,
     owner: Option<String>,
     /// The local volume or path that the service has in its place.
     replaces: Option<String>,
 }
 
-fn mounts(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
+pub(super) fn mounts(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     let containers = spec
         .task_template
         .iter()
@@ -118,6 +118,24 @@ pub(crate) fn of(plan: &Plan, actual: &Actual, owners: &Owners) -> Vec<FirstMoun
 }
 
 impl FirstMount {
+    /// The volume that `spec` mounts at `path`, unless its data is meant to be local.
+    pub fn at(service: &str, spec: &ServiceSpec, path: &str) -> Option<Self> {
+        let mount = mounts(spec)
+            .find(|mount| mount.target.as_deref().map(Path::new) == Some(Path::new(path)))?;
+        let is_kept =
+            mount.typ == Some(MountType::VOLUME) && !super::local_data::is_exempt(spec, path);
+        Some(Self {
+            service: service.to_owned(),
+            volume: mount
+                .source
+                .clone()
+                .filter(|name| is_kept && !name.is_empty())?,
+            is_mirrored: is_mirrored(mount),
+            owner: None,
+            replaces: None,
+        })
+    }
+
     /// What a plan says about it.
     pub fn note(&self) -> Option<String> {
         Some(format!(
@@ -156,7 +174,11 @@ impl FirstMount {
     }
 
     /// Runs the script on the first host that can mount the volume, and returns whether it is empty.
-    async fn initialize(&self, cluster: &Cluster, connected: &mut Connected<'_>) -> Result<bool> {
+    pub async fn initialize(
+        &self,
+        cluster: &Cluster,
+        connected: &mut Connected<'_>,
+    ) -> Result<bool> {
         let nodes = connected.swarm.ask("listing nodes", |docker| async move {
             docker.list_nodes(None).await
         });
@@ -185,7 +207,9 @@ impl FirstMount {
         let (mut is_empty, mut errors) = (None, Vec::new());
         for (_, host) in hosts.iter().rev() {
             match cluster.output(host, &[&command], TIMEOUT).await {
-                Ok(output) => is_empty = Some(output.trim_end().ends_with("empty")),
+                Ok(output) => {
+                    is_empty = Some(is_empty != Some(false) && output.trim_end().ends_with("empty"))
+                }
                 Err(error) => errors.push(format!("{host}: {error}")),
             }
             if self.is_mirrored && is_empty.is_some() {

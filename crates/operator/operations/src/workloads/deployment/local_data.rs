@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use bollard::Docker;
-use bollard::models::{Mount, MountType};
+use bollard::models::{Mount, MountType, ServiceSpec};
 use futures_util::future::join_all;
 use hive_deploy::actual::Actual;
 use hive_deploy::desired::DesiredService;
@@ -13,7 +13,9 @@ use hive_inventory::seed::Member;
 use hive_site::service::model::{Services, VolumeKind};
 use hive_site::{Host, Stage};
 
+use super::first_mount::mounts;
 use crate::output;
+use crate::workloads::stack::declared::{key, label, stack_of};
 
 /// The label that marks local data as intended: `true`, or paths in the container, separated by commas.
 const LABEL: &str = "hive.local-data";
@@ -94,22 +96,71 @@ pub fn of_site(service: &DesiredService, services: &Services, stage: &Stage) -> 
             _ => Storage::Local,
         }
     });
-    let stack = hive_deploy::desired::Owner::stack("").label;
-    if service
-        .spec
-        .labels
-        .iter()
-        .any(|labels| labels.contains_key(&stack))
-    {
-        for risk in &mut risks {
-            if mounts(service)
-                .any(|mount| mount.source.is_some() && mount.target.as_ref() == Some(&risk.target))
-            {
-                risk.help = "list it in `volumes` of the stack by its name in the Compose file, with a size to mirror it, or as `local`".into();
+    let Some(stack) = stack_of(&service.spec) else {
+        return risks;
+    };
+    for risk in &mut risks {
+        let mount = mounts(&service.spec).find(|mount| mount.target.as_ref() == Some(&risk.target));
+        risk.help = match mount.map(|mount| (mount.typ, &mount.source)) {
+            Some((Some(MountType::BIND), Some(path))) => {
+                format!("in `volumes` of the stack, write `{path}: 10G` for a mirrored volume, or `none` to omit it")
             }
-        }
+            Some((_, Some(_))) => "list it in `volumes` of the stack by its name in the Compose file, with a size to mirror it, or as `local`".into(),
+            _ => decisions(&service.spec, stack, &risk.target),
+        };
+    }
+    for risk in shared(service, services, stage) {
+        risks.retain(|other| other.target != risk.target);
+        risks.push(risk);
     }
     risks
+}
+
+/// What the site can do about a volume without a name in one of its stacks.
+pub(super) fn decisions(spec: &ServiceSpec, stack: &str, path: &str) -> String {
+    let key = key(spec.name.as_deref().unwrap_or_default(), stack);
+    format!(
+        "in `volumes` of stack {stack}, write `{key}:{path}: 10G` to mirror it, `local` for a cache, or `none` to discard it"
+    )
+}
+
+/// The local volumes through which a service passes files to another, or gets them. Listing one as `local` does not
+/// bring both to one node.
+fn shared(service: &DesiredService, services: &Services, stage: &Stage) -> Vec<Risk> {
+    if !can_move(service, stage) || label(&service.spec, LABEL) == Some("true") {
+        return Vec::new();
+    }
+    let risk = |mount: &Mount| {
+        let (source, target) = (mount.source.as_ref()?, mount.target.as_ref()?);
+        let driver = mount
+            .volume_options
+            .as_ref()
+            .and_then(|options| options.driver_config.as_ref());
+        let kind = services.volumes.get(source).map(|volume| &volume.kind);
+        let is_local = mount.typ == Some(MountType::VOLUME)
+            && !matches!(kind, Some(VolumeKind::Drbd { .. } | VolumeKind::Nfs { .. }))
+            && !driver
+                .is_some_and(|driver| is_shared(driver.name.as_ref(), driver.options.as_ref()));
+        let mounts = services.services.values().flat_map(|other| {
+            let same = other
+                .mounts
+                .iter()
+                .filter(|theirs| theirs.source == *source);
+            same.map(|theirs| (other.name.as_str(), theirs.read_only))
+        });
+        let (names, modes): (BTreeSet<_>, BTreeSet<_>) = mounts.unzip();
+        (is_local && names.len() > 1 && modes.contains(&false)).then(|| Risk {
+            target: target.clone(),
+            message: format!(
+                "services {} share the local volume {source}, but each node has its own",
+                Vec::from_iter(names).join(", ")
+            ),
+            help: format!(
+                "give it a size in `volumes` of the stack to mirror it; if they need not see each other's files, add the label `{LABEL}: true` to each"
+            ),
+        })
+    };
+    mounts(&service.spec).filter_map(risk).collect()
 }
 
 /// The same for a service of a stack. `actual` must include the hosts' volumes if any is `external`.
@@ -149,15 +200,6 @@ fn is_shared(driver: Option<&String>, options: Option<&HashMap<String, String>>)
         })
 }
 
-fn mounts(service: &DesiredService) -> impl Iterator<Item = &Mount> {
-    let containers = service
-        .spec
-        .task_template
-        .iter()
-        .flat_map(|task| &task.container_spec);
-    containers.flat_map(|container| container.mounts.iter().flatten())
-}
-
 fn is_data(path: &str) -> bool {
     !path.ends_with(".sock")
         && !NOT_DATA
@@ -166,8 +208,7 @@ fn is_data(path: &str) -> bool {
 }
 
 /// Whether the service runs no task, or its label covers `target`.
-fn is_exempt(service: &DesiredService, target: &str) -> bool {
-    let spec = &service.spec;
+pub(super) fn is_exempt(spec: &ServiceSpec, target: &str) -> bool {
     let containers = spec
         .task_template
         .iter()
@@ -238,7 +279,7 @@ fn of_mounts(
         let target = mount
             .target
             .as_deref()
-            .filter(|target| !is_exempt(service, target))?;
+            .filter(|target| !is_exempt(&service.spec, target))?;
         let source = mount.source.as_deref().unwrap_or_default();
         let driver = mount
             .volume_options
@@ -282,7 +323,7 @@ fn of_mounts(
         };
         Some(Risk::new(service, target, &cause, remedy))
     };
-    mounts(service).filter_map(risk).collect()
+    mounts(&service.spec).filter_map(risk).collect()
 }
 
 /// The `VOLUME` paths of the services' images that have no mount. Images that no host has are skipped.
@@ -292,39 +333,64 @@ pub async fn of_images<'s>(
 ) -> Vec<Risk> {
     let services = Vec::from_iter(services);
     let images = BTreeSet::from_iter(services.iter().map(|service| service.image()));
-    let inspections = images.into_iter().map(|image| async move {
-        for engine in engines.values() {
-            if let Ok(found) = engine.inspect_image(image).await {
-                return (
-                    image,
-                    found
-                        .config
-                        .and_then(|config| config.volumes)
-                        .unwrap_or_default(),
-                );
-            }
-        }
-        (image, Default::default())
-    });
+    let inspections = images
+        .into_iter()
+        .map(async |image| (image, declared(engines, image).await.unwrap_or_default()));
     let declared = BTreeMap::from_iter(join_all(inspections).await);
-    services
-        .iter()
-        .flat_map(|service| uncovered(service, &declared[service.image()]))
-        .collect()
+    let mut risks = Vec::new();
+    for service in services {
+        for path in uncovered(&service.spec, &declared[service.image()]) {
+            let cause = format!(
+                "its image declares the volume {path}, which has no mount, so every new task starts without the data"
+            );
+            let mut risk = Risk::new(service, path, &cause, "mount a volume at exactly that path");
+            if let Some(stack) = stack_of(&service.spec) {
+                risk.help = decisions(&service.spec, stack, path)
+                    + "; if it runs, see `hive status` before you change it";
+            }
+            risks.push(risk);
+        }
+    }
+    risks
+}
+
+/// The `VOLUME` paths of an image, if an engine has it.
+pub(super) async fn declared(
+    engines: &BTreeMap<String, Docker>,
+    image: &str,
+) -> Option<Vec<String>> {
+    for engine in engines.values() {
+        if let Ok(found) = engine.inspect_image(image).await {
+            return Some(
+                found
+                    .config
+                    .and_then(|config| config.volumes)
+                    .unwrap_or_default(),
+            );
+        }
+    }
+    None
 }
 
 /// Only a mount at the same path keeps Docker from creating an anonymous volume; one above it does not.
-fn uncovered(service: &DesiredService, declared: &[String]) -> Vec<Risk> {
+fn uncovered<'p>(spec: &ServiceSpec, declared: &'p [String]) -> impl Iterator<Item = &'p str> {
     let is_mounted = |path: &str| {
-        mounts(service).any(|mount| mount.target.as_deref().map(Path::new) == Some(Path::new(path)))
+        mounts(spec).any(|mount| mount.target.as_deref().map(Path::new) == Some(Path::new(path)))
     };
-    let paths = declared
-        .iter()
-        .filter(|path| is_data(path) && !is_mounted(path) && !is_exempt(service, path));
-    paths
-        .map(|path| {
-            let cause = format!("its image declares the volume {path}, which has no mount, so every new task starts without the data");
-            Risk::new(service, path, &cause, "mount a volume at exactly that path")
-        })
+    let paths = declared.iter().map(|path| path.trim_end_matches('/'));
+    paths.filter(move |path| is_data(path) && !is_mounted(path) && !is_exempt(spec, path))
+}
+
+/// The sorted paths at which a service has data in a volume without a name, be it of its image or its definition.
+pub(super) fn anonymous(spec: &ServiceSpec, declared: &[String]) -> Vec<String> {
+    let unnamed = mounts(spec).filter(|mount| {
+        mount.typ == Some(MountType::VOLUME)
+            && mount.read_only != Some(true)
+            && mount.source.as_ref().is_none_or(String::is_empty)
+    });
+    let targets = unnamed.filter_map(|mount| Some(mount.target.as_ref()?.trim_end_matches('/')));
+    let targets = targets.filter(|path| is_data(path) && !is_exempt(spec, path));
+    BTreeSet::from_iter(targets.chain(uncovered(spec, declared)).map(str::to_owned))
+        .into_iter()
         .collect()
 }

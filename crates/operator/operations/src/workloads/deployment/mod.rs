@@ -11,11 +11,15 @@
 //! | `reveal.rs` | values that plans do not show |
 //! | `carrying_out.rs` | carries a plan out, and says how far it came |
 //! | `waiting.rs` | waits until services run |
+//! | `failure.rs` | why a service did not start |
+//! | `anonymous_volumes.rs` | data of stacks that a restart would lose |
 //! | `account.rs` | what state things are in when Ctrl-C ends it |
 
 pub mod account;
+pub mod anonymous_volumes;
 pub mod carrying_out;
 pub mod connected;
+pub mod failure;
 pub(crate) mod first_mount;
 pub(crate) mod local_data;
 pub mod missing;

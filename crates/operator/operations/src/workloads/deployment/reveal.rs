@@ -18,8 +18,11 @@ const PRIVATE: [&str; 8] = [
 ];
 
 /// The attributes among them that hive sets itself or interprets, in the same notation, or with `*` for any rest.
-const DERIVED: [&str; 27] = [
+const DERIVED: [&str; 30] = [
     "labels.hive.depends-on",
+    "labels.hive.depends-on-start",
+    "labels.hive.local-data",
+    "labels.hive.unsupported",
     "labels.hive.one-shot",
     "labels.hive.domain",
     "labels.hive.jobs",

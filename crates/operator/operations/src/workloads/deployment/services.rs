@@ -16,7 +16,7 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{carrying_out, first_mount, local_data, plan_text, pulls};
+use super::{anonymous_volumes, carrying_out, failure, first_mount, local_data, plan_text, pulls};
 use crate::error::{Result, Usage};
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
@@ -25,7 +25,7 @@ use crate::swarm::confirmation;
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
-use crate::workloads::stack::conflicts;
+use crate::workloads::stack::{conflicts, declared};
 use crate::{output, repository};
 
 /// How a deployment went, for programs.
@@ -148,7 +148,9 @@ async fn in_swarm(
         repository::config::deploy(context, config, &run.wanted.services)?;
     }
     run.record_new_services(&planned.actual)?;
-    run.apply(&planned).await?;
+    if let Err(error) = run.apply(&planned).await {
+        return Err(https::load_despite(&mut run.connected, &planned.plan, error).await);
+    }
     run.wait(&planned).await
 }
 
@@ -319,6 +321,7 @@ impl Run<'_> {
         needs.check_volumes(services, actual)?;
         carrying_out::refuse_blocked(plan)?;
         https::checks::refuse_shared_names(plan, actual)?;
+        declared::refuse_unsupported(plan)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;
@@ -335,6 +338,7 @@ impl Run<'_> {
     }
 
     async fn prepare_volumes(&mut self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
+        anonymous_volumes::refuse(self.cluster, &mut self.connected, plan, actual).await?;
         for first in first_mount::of(plan, actual, &desired::owners(self.context)?) {
             first
                 .prepare(self.context, self.cluster, &mut self.connected)
@@ -405,7 +409,9 @@ impl Run<'_> {
         )
         .await?;
         let loaded = https::Proxy::load(&mut self.connected, plan, true).await;
-        waiting::judge(&self.report.services).and(loaded)
+        failure::judge(self.cluster, &self.report.services)
+            .await
+            .and(loaded)
     }
 }
 

@@ -8,7 +8,7 @@ use anyhow::anyhow;
 use bollard::models::ServiceUpdateStatusStateEnum as Update;
 use hive_builder::progress::Progress;
 use hive_deploy::actual::Actual;
-use hive_deploy::convergence::{self, Goal, Patience, Phase, ServiceState};
+use hive_deploy::convergence::{self, Goal, Patience, Phase, ServiceState, Watcher};
 use hive_deploy::managers::{Managers, Swarm};
 use hive_deploy::plan::{Action, Kind, Plan, Step};
 use hive_upgrade::client::Reported;
@@ -133,6 +133,45 @@ pub async fn wait<M: Managers>(
     states
 }
 
+/// Waits for services that are added one by one, and prints what they are at.
+pub(crate) struct Waiter {
+    watcher: Watcher,
+    printed: Printed,
+}
+
+impl Waiter {
+    /// Between two polls.
+    pub const INTERVAL: Duration = Duration::from_millis(500);
+
+    /// Each service has `seconds` from when it is added.
+    pub fn new(seconds: u64) -> Self {
+        Self {
+            watcher: Watcher::new(Patience {
+                deadline: Duration::from_secs(seconds),
+                ..Patience::default()
+            }),
+            printed: Printed::default(),
+        }
+    }
+
+    pub fn add(&mut self, name: &str, goal: Goal, is_new: bool) {
+        self.watcher.add(name, goal, is_new);
+    }
+
+    pub async fn poll<M: Managers>(&mut self, swarm: &mut Swarm<M>) -> Result<Vec<ServiceState>> {
+        let states = self.watcher.poll(swarm).await.map_err(told)?;
+        for line in states.iter().filter_map(|state| self.printed.next(state)) {
+            output::say(&format!("  {line}"));
+        }
+        Ok(states)
+    }
+}
+
+/// Whether a container of the service has started, but is not healthy yet.
+pub(crate) fn awaits_health_check(state: &ServiceState) -> bool {
+    state.waiting.iter().any(|task| task.state == "starting")
+}
+
 /// What a wait has printed. A crash loop repeats both its states and its error.
 #[derive(Default)]
 struct Printed {
@@ -162,7 +201,7 @@ impl Printed {
 }
 
 /// A service and what it is at, in one line.
-fn words(state: &ServiceState) -> String {
+pub(super) fn words(state: &ServiceState) -> String {
     let count = format!("{} {}/{}", state.name, state.running, state.wanted);
     let waiting = || match state.waiting.first() {
         Some(task) => {
@@ -205,6 +244,12 @@ pub struct NotStarted {
     /// Their names.
     pub failed: Vec<String>,
     awaited: usize,
+}
+
+impl NotStarted {
+    pub(super) fn new(failed: Vec<String>, awaited: usize) -> Self {
+        Self { failed, awaited }
+    }
 }
 
 /// What did not come to run is the error of the command.

@@ -5,6 +5,7 @@ pub(crate) mod contents;
 mod stacks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 
 use bollard::auth::DockerCredentials;
 use hive_deploy::desired::Desired;
@@ -59,8 +60,16 @@ impl Wanted {
 /// The files have mistakes, or a secret's content can't be had.
 pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     let (reading, evaluation, registry) = reading(context, purpose)?;
-    for warning in &reading.warnings {
-        output::say(warning.to_string().trim_end());
+    // `hive apply` reads the site for its plan, and again for each phase.
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    for warning in reading.warnings.iter().map(ToString::to_string) {
+        if PRINTED
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(warning.clone())
+        {
+            output::say(warning.trim_end());
+        }
     }
     convert(context, reading, &evaluation, &registry, purpose)
 }

@@ -15,6 +15,7 @@ use hive_site::service::https::{DOMAIN_LABEL, NETWORK, SERVICE, certificate_name
 
 use super::caddyfile_of;
 use crate::error::{CommandError, Result};
+use crate::workloads::stack::declared;
 
 /// Checks the operator's own certificate, if the stage uses one and its secrets are known. Returns warnings.
 pub(crate) fn own_certificate(desired: &Desired) -> Result<Vec<String>> {
@@ -68,7 +69,8 @@ pub(crate) fn old_caddy(lock: &Lock, stage: &Stage) -> Option<(String, &'static 
 }
 
 /// Refuses a plan after which another service has the name of a routed one on the proxy's network, since it would get
-/// a share of that service's requests. A Compose stack's short service names are such aliases.
+/// a share of that service's requests. A Compose stack's short service names are such aliases. It also refuses a
+/// name that hides one within a stack of the site.
 pub(crate) fn refuse_shared_names(plan: &Plan, actual: &Actual) -> Result<()> {
     let mut specs = BTreeMap::from_iter(
         actual
@@ -122,5 +124,5 @@ pub(crate) fn refuse_shared_names(plan: &Plan, actual: &Actual) -> Result<()> {
             }
         }
     }
-    Ok(())
+    declared::refuse_hidden_names(&specs, actual)
 }

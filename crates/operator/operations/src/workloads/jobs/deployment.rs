@@ -1,53 +1,51 @@
 //! Applies a plan whose services have jobs or dependencies.
 //!
-//! Networks, volumes, secrets and configs come first. Each `pre_deploy` job follows the services that it needs, and
-//! all other services change only after the last job has succeeded, each after those that it depends on.
+//! Networks, volumes, secrets and configs come first, and removals last. [`super::order`] decides about the rest.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::anyhow;
+use bollard::models::ServiceSpec;
 use futures_util::future::join_all;
-use hive_access::jobs::{COMMAND_PREFIX, Execution, Job, PRE_DEPLOY, runner};
+use hive_access::jobs::{COMMAND_PREFIX, Job, PRE_DEPLOY, runner};
 use hive_deploy::actual::Actual;
-use hive_deploy::apply::{self, Ended, Inputs};
+use hive_deploy::apply::{Ended, Inputs};
+use hive_deploy::desired::Owner;
 use hive_deploy::managers::Swarm;
-use hive_deploy::plan::{Action, Kind, Plan, Step};
+use hive_deploy::plan::{Action, Kind, Plan};
 use hive_inventory::jobs::is_runner;
 use hive_inventory::seed::Member;
 use hive_site::Stage;
 use hive_site::service::model::Services;
+use hive_site::stacks::{ONE_SHOT_LABEL, STARTED_LABEL};
 
-use super::follow::{self, call};
-use super::order::{self, Graph};
+use super::follow::call;
+use super::order::{self, Event, Order};
+use super::rollout::Rollout;
 use crate::error::{CommandError, Result};
 use crate::output;
 use crate::swarm::cluster::Cluster;
-use crate::workloads::deployment::account::{Account, State};
+use crate::workloads::deployment::account::Account;
 use crate::workloads::deployment::connected::Connected;
 use crate::workloads::deployment::{carrying_out, waiting};
+use crate::workloads::https;
 
 const PROBE: &str = "hived jobs supported 2>/dev/null; echo $?";
 /// The exit status of a `hived` that does not know the arguments.
 const UNSUPPORTED: &str = "2";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A line for each job that applying the plan would run.
+/// A line for each job that applying the plan would run, and for each route that it concerns.
 pub(crate) fn notes(plan: &Plan, services: &Services) -> Result<Vec<String>> {
-    let note = |stage| match stage {
-        order::Stage::Job(name) => Some(format!(
-            "job {PRE_DEPLOY} runs before service {name} changes"
-        )),
-        order::Stage::Start(_) => None,
-    };
-    Ok(stages(plan, services)?
-        .into_iter()
-        .filter_map(note)
-        .collect())
+    let jobs = jobs(plan, services)?.into_keys();
+    let jobs = jobs.map(|name| format!("job {PRE_DEPLOY} runs before service {name} changes"));
+    Ok(jobs.chain(https::route_notes(plan, services)).collect())
 }
 
-fn stages(plan: &Plan, services: &Services) -> Result<Vec<order::Stage>> {
-    let mut jobs = Graph::new();
+/// The `needs` of the jobs to run, by service.
+fn jobs(plan: &Plan, services: &Services) -> Result<BTreeMap<String, Vec<String>>> {
+    let mut jobs = BTreeMap::new();
     for step in plan
         .steps
         .iter()
@@ -59,17 +57,15 @@ fn stages(plan: &Plan, services: &Services) -> Result<Vec<order::Stage>> {
             );
         }
     }
-    let depends_on = services.services.iter().map(|(name, service)| {
-        (
-            name.clone(),
-            service.depends_on().map(str::to_owned).collect(),
-        )
-    });
-    Ok(order::stages(
-        &plan.touched_services(),
-        &depends_on.collect(),
-        &jobs,
-    ))
+    Ok(jobs)
+}
+
+fn published_ports(spec: &ServiceSpec) -> BTreeSet<i64> {
+    let ports = spec
+        .endpoint_spec
+        .iter()
+        .flat_map(|endpoint| endpoint.ports.iter().flatten());
+    ports.filter_map(|port| port.published_port).collect()
 }
 
 /// Whether the change concerns the service's containers or its `pre_deploy` command.
@@ -146,100 +142,65 @@ pub(crate) struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Applies the plan, and adds each step to `done`, which starts empty.
+    /// Applies the plan, and adds each step to `done`.
+    ///
+    /// # Errors
+    /// With [`waiting::NotStarted`], a failure held up some services, and all others were applied and awaited.
     pub async fn apply(&self, swarm: &mut Swarm<&Cluster>, done: &mut Vec<Ended>) -> Result<()> {
+        carrying_out::refuse_blocked(self.plan)?;
         self.prepare_runners().await?;
-        let (mut rest, all) = (self.plan.clone(), carrying_out::count(self.plan));
-        let stages = stages(self.plan, self.services)?;
-        for (index, stage) in stages.iter().enumerate() {
-            let is_needed = |step: &mut Step| {
-                !matches!(step.action, Action::Remove { .. })
-                    && (step.kind != Kind::Service
-                        || matches!(stage, order::Stage::Start(names) if names.contains(&step.name)))
-            };
-            let part = Plan {
-                steps: rest.steps.extract_if(.., is_needed).collect(),
-                ..Plan::default()
-            };
-            carrying_out::carry_out_part(
-                swarm,
-                &part,
-                (done.len(), all),
-                self.inputs,
-                self.account,
-                done,
-            )
-            .await?;
-            self.wait_for(swarm, &part, stages.get(index + 1)).await?;
-            let has_job = |step: &&Step| {
-                step.kind == Kind::Service
-                    && matches!(stage, order::Stage::Job(name) if *name == step.name)
-            };
-            let Some(step) = self.plan.steps.iter().find(has_job) else {
-                continue;
-            };
-            let service = &self.services.services[&step.name];
-            let is_independent = service.depends_on().next().is_none()
-                && Job::read(&service.labels, PRE_DEPLOY)?.is_some_and(|job| job.needs.is_empty());
-            let now = Some(format!("job {PRE_DEPLOY} of {}", step.name));
-            self.account.is(State::CarryingOut {
-                done: done.len(),
-                all,
-                now,
-            });
-            let spec = serde_json::to_value(apply::service_spec(swarm, step).await?)?;
-            if let Some(execution) = Execution::pre_deploy(spec)? {
-                follow::pre_deploy(self.cluster, execution)
-                    .await
-                    .map_err(|error| match is_independent {
-                        true => error.hint(
-                            "if the job uses other services, list them in `needs` of `pre_deploy`",
-                        ),
-                        false => error,
-                    })?;
-            }
-        }
-        carrying_out::carry_out_part(
-            swarm,
-            &rest,
-            (done.len(), all),
-            self.inputs,
-            self.account,
-            done,
-        )
-        .await?;
+        let jobs = jobs(self.plan, self.services)?;
+        Rollout::run(self, &self.order(&jobs), swarm, done).await?;
         self.prune_runners().await
     }
 
-    async fn wait_for(
-        &self,
-        swarm: &mut Swarm<&Cluster>,
-        part: &Plan,
-        next: Option<&order::Stage>,
-    ) -> Result<()> {
-        let (awaited, new) = (
-            waiting::awaited(part, self.actual),
-            waiting::new_services(part, self.actual),
-        );
-        // The shared account, and the error of `judge`, would both claim that the whole plan was applied.
-        let states =
-            waiting::wait(swarm, &awaited, &new, self.timeout, &Account::default()).await?;
-        waiting::judge(&states).map_err(|error| {
-            let message = match next {
-                Some(order::Stage::Job(name))
-                    if self.services.services[name].depends_on().next().is_none() =>
-                {
-                    format!(
-                        "{name} was not changed, because a service in its `needs` did not start"
-                    )
-                }
-                _ => {
-                    "the deployment stopped, because a service that others depend on did not start"
-                        .into()
-                }
+    fn order<'s>(&'s self, jobs: &'s BTreeMap<String, Vec<String>>) -> Order<'s> {
+        let new = waiting::new_services(self.plan, self.actual);
+        let steps = || {
+            self.plan
+                .steps
+                .iter()
+                .filter(|step| step.kind == Kind::Service)
+        };
+        let changed = steps().filter(|step| step.action != Action::Unchanged);
+        let released = Vec::from_iter(changed.filter_map(|step| {
+            let old = published_ports(&self.actual.services.get(&step.name)?.spec);
+            Some((
+                step.name.as_str(),
+                &old - &step.spec().map(published_ports).unwrap_or_default(),
+            ))
+        }));
+        let mut services = BTreeMap::new();
+        for step in steps() {
+            let ports = step.spec().map(published_ports).unwrap_or_default();
+            let givers = released
+                .iter()
+                .filter(|(_, released)| !released.is_disjoint(&ports));
+            let mut service = order::Service {
+                needs: jobs
+                    .get(&step.name)
+                    .map(|needs| needs.iter().map(String::as_str).collect()),
+                takes_ports_from: givers.map(|(name, _)| *name).collect(),
+                ..order::Service::default()
             };
-            anyhow!(error.last_cause()).context(message).into()
-        })
+            if let Some(defined) = self.services.services.get(&step.name) {
+                let label = |name: &str| defined.labels.get(name).map(String::as_str);
+                // Only a new service without a job is retried until the names of its dependencies resolve.
+                let is_retried = new.contains(&step.name) && service.needs.is_none();
+                let started = label(STARTED_LABEL)
+                    .filter(|_| is_retried)
+                    .unwrap_or_default();
+                let event = |name| match started.split(' ').any(|other| other == name) {
+                    true => Event::Started(name),
+                    false => Event::Ready(name),
+                };
+                service.depends_on = defined.depends_on().map(event).collect();
+                service.stack = label(&Owner::stack("").label);
+                service.is_one_shot = label(ONE_SHOT_LABEL).is_some();
+            }
+            services.insert(step.name.as_str(), service);
+        }
+        Order::new(&services)
     }
 
     async fn prepare_runners(&self) -> Result<()> {

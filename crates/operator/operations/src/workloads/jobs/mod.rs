@@ -4,6 +4,7 @@ pub(crate) mod deployment;
 pub(crate) mod follow;
 mod listing;
 mod order;
+mod rollout;
 
 use anyhow::anyhow;
 use hive_access::jobs::runner::Login;

@@ -27,7 +27,7 @@ use crate::workloads::deployment::connected::Connected;
 use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::reveal::Reveal;
 use crate::workloads::deployment::waiting::{self, Waiting};
-use crate::workloads::deployment::{carrying_out, local_data, plan_text, pulls};
+use crate::workloads::deployment::{carrying_out, failure, local_data, plan_text, pulls};
 use crate::workloads::{desired, hive_wide};
 
 /// A deployment of a stack.
@@ -266,7 +266,7 @@ impl Deployment {
         let timeout = self.waiting.timeout;
         let new = waiting::new_services(&plan, &actual);
         report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-        waiting::judge(&report.services)
+        failure::judge(&cluster, &report.services).await
     }
 }
 
