@@ -296,6 +296,11 @@ pub const SUITES: &[Suite] = &[
     ]).minutes(12)
         .covers(&["crates/host/access/src/jobs", "crates/operator/operations/src/workloads/jobs",
             "appliance/tests/cli_workflows/jobs"]),
+    suite("stacks", "engines in namespaces: the same Compose files under docker-compose 5 (install it, e.g. from conda-forge) and hive", &[
+        all("appliance cli_workflows").only("stacks::"),
+    ])
+        .covers(&["crates/operator/compose", "crates/operator/site/src/stacks", "crates/operator/operations/src/workloads/jobs",
+            "crates/operator/operations/src/workloads/deployment", "appliance/tests/cli_workflows/stacks"]),
     suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
         all("appliance cli_workflows").only("domains::"),
     ])

@@ -13,6 +13,7 @@ mod plugins;
 mod proxy_benchmark;
 mod registry;
 mod retire;
+mod stacks;
 mod stage;
 mod team;
 mod usage;

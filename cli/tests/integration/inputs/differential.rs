@@ -60,3 +60,9 @@ fn curl_takes_the_same_route_with_the_variables_that_services_get() {
 fn includes_extends_profiles_and_env_files_resolve_as_with_docker_compose() {
     compare("with_compose.py", &["docker-compose"], &[]);
 }
+
+#[test]
+#[ignore = "suite inputs"]
+fn every_key_of_the_compose_schema_is_converted_reported_or_irrelevant() {
+    compare("with_compose_schema.py", &["docker-compose"], &[]);
+}
