@@ -200,7 +200,7 @@ fn is_shared(driver: Option<&String>, options: Option<&HashMap<String, String>>)
         })
 }
 
-fn is_data(path: &str) -> bool {
+pub(crate) fn is_data(path: &str) -> bool {
     !path.ends_with(".sock")
         && !NOT_DATA
             .iter()
