@@ -15,7 +15,10 @@ use super::connected::Connected;
 use super::missing::Needs;
 use super::reveal::Reveal;
 use super::waiting::{self, Waiting};
-use super::{approval, carrying_out, first_mount, local_data, plan_text, proxy_first};
+use super::{
+    anonymous_volumes, approval, carrying_out, failure, first_mount, local_data, plan_text,
+    proxy_first,
+};
 use crate::error::{Result, Usage};
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
@@ -26,7 +29,7 @@ use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
 use crate::workloads::pins::{Selection, Tags};
 use crate::workloads::release;
-use crate::workloads::stack::conflicts;
+use crate::workloads::stack::{conflicts, declared};
 use crate::{output, repository};
 
 /// How a deployment went, for programs.
@@ -168,7 +171,9 @@ async fn in_swarm(
     run.record_new_services(&planned.actual)?;
     let applied = run.apply(&planned).await;
     run.record_images(&planned).await;
-    applied?;
+    if let Err(error) = applied {
+        return Err(https::load_despite(&mut run.connected, &planned.plan, error).await);
+    }
     let waited = run.wait(&planned).await;
     if waited.is_err() {
         // Swarm may have rolled an update back.
@@ -368,6 +373,7 @@ impl Run<'_> {
         needs.check_volumes(services, actual)?;
         carrying_out::refuse_blocked(plan)?;
         https::checks::refuse_shared_names(plan, actual)?;
+        declared::refuse_unsupported(plan)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;
@@ -384,6 +390,7 @@ impl Run<'_> {
     }
 
     async fn prepare_volumes(&mut self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
+        anonymous_volumes::refuse(self.cluster, &mut self.connected, plan, actual).await?;
         for first in first_mount::of(plan, actual, &desired::owners(self.context)?) {
             first
                 .prepare(self.context, self.cluster, &mut self.connected)
@@ -477,7 +484,9 @@ impl Run<'_> {
         )
         .await?;
         let loaded = https::Proxy::load(&mut self.connected, plan, true).await;
-        waiting::judge(&self.report.services).and(loaded)
+        failure::judge(self.cluster, &self.report.services)
+            .await
+            .and(loaded)
     }
 }
 
