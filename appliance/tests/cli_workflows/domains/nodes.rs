@@ -6,7 +6,7 @@ use crate::team::desk::assert_has;
 const WITH_IPV6: &str = "number_of_managers: 1\n    internal_cidr: 172.31.252.0/22\n    internal_cidr_v6: 'fd00:1::/64'";
 /// `alone` moves to another network, which changes its node twice.
 const UPDATE: &str = "echo 'hive_environment: {RELEASE: next}' >inventory/host_vars/hive-proxy.yml
-    sed -i 's/networks: .first./networks: [second]/' inventory/services.yml; hive apply --yes";
+    sed -i 's/networks: .first.$/networks: [second]/' inventory/services.yml; hive apply --yes";
 const ALONE: &str = "  alone:
     image: \"{{ hive_registry }}/image_acme:latest\"
     command: [sleep, 1d]
