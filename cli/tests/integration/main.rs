@@ -8,6 +8,7 @@ mod examples;
 mod folders;
 mod fresh_clone;
 mod git;
+mod host_loss;
 mod init;
 mod input_files;
 mod inputs;

@@ -7,7 +7,7 @@ mod following;
 pub mod services;
 mod table;
 pub mod usage;
-mod verdict;
+pub(crate) mod verdict;
 mod vips;
 
 use hive_inventory::node::{NO_TIME_SERVER, NodeStatus, SwarmRole};

@@ -91,7 +91,7 @@ fn not_one(stage: &Stage, hosts: &[HostStatus]) -> Option<String> {
 }
 
 /// How many managers the stage's swarm has once all is done: an odd number, seven at the most.
-fn wanted_managers(stage: &Stage) -> u32 {
+pub(crate) fn wanted_managers(stage: &Stage) -> u32 {
     let may = |host: &&Host| host.member() == Some(Member::Manager);
     match stage.hosts().iter().filter(may).count() {
         0..=2 => 1,

@@ -67,7 +67,7 @@ impl Stage<'_> {
             "service `{}` can run several tasks at once, and all of them write to volume {volume} on one host",
             service.name
         ));
-        let help = "use one replica and `order: stop-first`; if the program can share its data, constrain it to one host or ignore this";
+        let help = "use one replica and `order: stop-first`; if the program can share its data, constrain it to one host and label it `HIVE_FAILOVER: \"false\"`, or ignore this";
         Some(finding.help(help).located(self.locate(defined, &[])))
     }
 }

@@ -3,6 +3,8 @@
 mod checkout;
 mod files;
 mod finding;
+mod firewall;
+mod host_loss;
 mod mirrored;
 mod services;
 mod settings;

@@ -242,6 +242,19 @@ impl Checker {
         }));
         self.findings
             .extend(stage.mirrored_volumes(&wanted.desired));
+        let (placements, quorum) = stage.host_loss(&wanted.desired);
+        self.findings.extend(placements);
+        let mut definitions = self
+            .sources
+            .iter()
+            .filter(|file| file.text.contains("hive_inventory"));
+        let name = context.stage.name.name();
+        let place = definitions.find_map(|file| Some((&file.path, line_of(&file.text, name)?)));
+        let of_stage = quorum.into_iter().chain(stage.firewall());
+        self.findings.extend(of_stage.map(|finding| match place {
+            Some((path, line)) => finding.at(path, line),
+            None => finding,
+        }));
         self.findings.extend(stage.hidden_names(&wanted.desired));
         self.findings
             .extend(stage.external_networks(&wanted.desired));
