@@ -1,6 +1,7 @@
 //! The decisions about a volume that `hived`, the CLI and the simulations share.
 //!
-//! [`decide`] gives a host's next action, and [`usable_on`] the host that can mount the volume.
+//! [`decide`] gives a host's next action, and [`usable_on`] the host that can mount the volume. Whether a
+//! replica is current is decided in [`freshness`](crate::freshness).
 
 use crate::health::recovery::{self, Facts};
 use crate::health::stall;

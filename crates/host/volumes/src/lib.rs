@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`record`], [`seen`] | The volume as the swarm's Raft store wants it, and as DRBD reports it |
 //! | [`decision`] | A host's next action, which combines [`health`], [`repair`] and [`upkeep`] |
+//! | [`freshness`] | Whether a replica has every acknowledged write, from the hosts' reports |
 //! | [`lease`] | How Raft keeps two DRBD 8.4 replicas from diverging |
 //! | [`replicas`], [`relocation`], [`replacement`] | Changing which hosts hold a volume |
 //! | [`sets`] | Keeping together the volumes that services use together |
@@ -17,6 +18,7 @@ pub mod decision;
 pub mod driver;
 pub mod eviction;
 pub mod file_system;
+pub mod freshness;
 pub mod growth;
 pub mod health;
 pub mod inspection;

@@ -87,6 +87,20 @@ pub enum Connection {
 }
 
 impl Connection {
+    /// Parses the name in a host's report.
+    pub(crate) fn named(word: &str) -> Option<Self> {
+        Some(match word {
+            "StandAlone" => Self::StandAlone,
+            "Trying" => Self::Trying,
+            "Agreeing" => Self::Agreeing,
+            "Connected" => Self::Connected,
+            "SyncSource" => Self::SyncSource,
+            "SyncTarget" => Self::SyncTarget,
+            "Verifying" => Self::Verifying,
+            _ => return None,
+        })
+    }
+
     /// Whether the hosts are connected.
     pub fn is_up(self) -> bool {
         !matches!(self, Self::StandAlone | Self::Trying)

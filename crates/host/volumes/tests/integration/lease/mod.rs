@@ -7,6 +7,7 @@
 mod copy;
 mod drbd;
 mod file_system;
+mod freshness;
 mod hived;
 mod raft;
 pub mod random;
