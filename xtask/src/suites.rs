@@ -318,7 +318,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
     suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")]).minutes(18)
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
-            "crates/host/repository/src/backup/freeze.rs", "tests/tests/services/volumes/one_host"]),
+            "crates/host/repository/src/backup/saving/freeze.rs", "tests/tests/services/volumes/one_host"]),
     suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")]).minutes(23)
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[

@@ -4,7 +4,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::backup::{self, RestoreOptions, Selection, apply, restore};
+use crate::backup::restoring::{apply, restore};
+use crate::backup::{self, RestoreOptions, Selection};
 use crate::error::{Context as _, Error, Result, log};
 use crate::host::Host;
 use crate::request::Request;
@@ -47,7 +48,7 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["agent"] => agent::serve(host()?),
         ["logs"] => logs::serve(&host()?),
         ["backup", "--scheduled"] => backup::run_scheduled(&host()?),
-        ["freeze", args @ ..] => backup::freeze::command(&host()?, args),
+        ["freeze", args @ ..] => backup::saving::freeze::command(&host()?, args),
         ["backup", args @ ..] => backup_script(&host()?, args),
         ["registry"] => crate::registry::serve(root),
         ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),

@@ -7,7 +7,7 @@ use hive_access::jobs::Schedule;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::Retention;
-use crate::backup::coverage::Survey;
+use crate::backup::saving::coverage::Survey;
 use crate::error::{Result, fail};
 use crate::files::{self, is_plain_name};
 use crate::host::{CONFIG, below};

@@ -105,7 +105,7 @@ impl Report {
         }
         if is_repository(&host.me) {
             report.backups = backup::health(&host.root);
-            let restores = backup::journal::unfinished(&host.root).unwrap_or_default();
+            let restores = backup::restoring::journal::unfinished(&host.root).unwrap_or_default();
             report.restores = restores.into_iter().map(|e| e.step.target).collect();
             report.log_port = host.stored_config().ok().map(|config| config.logs.port);
             report.log_errors = logs::history::recent_errors(host).unwrap_or_default();

@@ -6,8 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::RestoreOptions;
+use crate::backup::restoring::apply;
 use crate::backup::sets::Scope;
-use crate::backup::{RestoreOptions, apply, offsite};
+use crate::backup::storage::offsite;
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Result};
 use crate::host::{CONFIG, Host};
@@ -127,7 +129,9 @@ impl Request {
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
-            Self::PlanRestore(selection) => print(&backup::restore::plan(host, &selection, scope)?),
+            Self::PlanRestore(selection) => {
+                print(&backup::restoring::restore::plan(host, &selection, scope)?)
+            }
             Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
                 logs::history::print(host, &query, &mut io::BufWriter::new(io::stdout().lock()))
@@ -147,13 +151,15 @@ impl Request {
                 offsite::store_kit(host, &kit, &STANDARD.decode(content).context("decoding")?)
             }
             Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
-            Self::PlanOffsite(targets, id) => print(&backup::retrieve::plan(
+            Self::PlanOffsite(targets, id) => print(&backup::restoring::retrieve::plan(
                 host,
                 &targets,
                 id.as_deref(),
                 scope,
             )?),
-            Self::PlanUndo(targets) => print(&backup::restore::plan_undo(host, &targets, scope)?),
+            Self::PlanUndo(targets) => print(&backup::restoring::restore::plan_undo(
+                host, &targets, scope,
+            )?),
             Self::AbortRestore(targets) => apply::abort(host, &targets),
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),

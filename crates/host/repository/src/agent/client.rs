@@ -10,7 +10,7 @@ use rustls::{ClientConnection, StreamOwned};
 use serde::de::DeserializeOwned;
 
 use super::{Call, PORT, tls};
-use crate::backup::session::Reply;
+use crate::backup::saving::session::Reply;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
 use crate::report::Report;

@@ -27,7 +27,7 @@ enum Call {
     Report,
     /// The response is a line with an error message or `null`, then the archive of this volume and the end marker.
     Snapshot(String),
-    /// Starts a [`crate::backup::session`].
+    /// Starts a [`crate::backup::saving::session`].
     Snapshots(Vec<String>),
     Operation(operations::Operation),
 }

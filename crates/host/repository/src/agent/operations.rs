@@ -9,8 +9,10 @@ use hive_inventory::seed::Peer;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, client, may_control};
-use crate::backup::undo::{self, Action};
-use crate::backup::{coverage, incremental, schedule, snapshot, volume};
+use crate::backup::restoring::undo::{self, Action};
+use crate::backup::saving::{coverage, schedule, snapshot};
+use crate::backup::storage::incremental;
+use crate::backup::volume;
 use crate::config::Policy;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{Host, is_repository};

@@ -15,9 +15,9 @@ use tokio_rustls::server::TlsStream;
 
 use super::exporter::Exporter;
 use super::{Call, METRICS_PORT, PORT, PROTOCOL, may_control, tls};
-use crate::backup::incremental::gateway;
-use crate::backup::session;
-use crate::backup::snapshot::Snapshots;
+use crate::backup::saving::session;
+use crate::backup::saving::snapshot::Snapshots;
+use crate::backup::storage::incremental::gateway;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{DOCKER_SOCKET, Host};
 use crate::report::Report;

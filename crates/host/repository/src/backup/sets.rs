@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::RestoreStep;
-use super::coverage::Survey;
 use super::job::{self, Job, Source};
-use super::record::Record;
+use super::saving::coverage::Survey;
 use super::services::Services;
-use super::store::Store;
+use super::storage::record::Record;
+use super::storage::store::Store;
 use crate::config::Config;
 use crate::error::{Result, fail, log};
 use crate::host::Host;
@@ -113,8 +113,8 @@ pub fn announce(added: &str, selected: &str) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::services::{Mount, Service};
     use super::*;
+    use crate::backup::services::{Mount, Service};
 
     fn set(names: &str) -> Set {
         names.chars().map(String::from).collect()

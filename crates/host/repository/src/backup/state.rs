@@ -9,8 +9,11 @@ use hive_system::LockFile;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::coverage::{self, Survey};
-use super::{job, journal, offsite, schedule};
+use super::job;
+use super::restoring::journal;
+use super::saving::coverage::{self, Survey};
+use super::saving::schedule;
+use super::storage::offsite;
 use crate::config::{Config, Policy};
 use crate::error::{Result, fail, log};
 use crate::files;

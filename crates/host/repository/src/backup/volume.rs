@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hive_inventory::seed::Peer;
 use hive_inventory::volumes::VolumeReport;
 
-use super::stream::{END_MARKER, Sink, copy_until};
+use super::shell::stream::{END_MARKER, Sink, copy_until};
 use crate::agent;
 use crate::error::{Result, fail};
 use crate::host::Host;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use crate::backup::journal::Journal;
+use crate::backup::restoring::journal::Journal;
 use crate::backup::volume;
 use crate::error::{Result, fail};
 use crate::host::Host;

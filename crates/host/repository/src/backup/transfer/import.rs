@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Receiver, Source};
-use crate::backup::apply::Restore;
 use crate::backup::job::Job;
-use crate::backup::journal::{Entry, Journal, Progress};
+use crate::backup::restoring::apply::Restore;
+use crate::backup::restoring::journal::{Entry, Journal, Progress};
 use crate::backup::{RestoreOptions, RestoreStep, volume};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;

@@ -11,14 +11,18 @@ use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::place::{self, Place};
+use crate::backup::restoring::place::{self, Place};
 use crate::backup::shell::Shell;
-use crate::backup::{tools, volume};
+use crate::backup::shell::tools;
+use crate::backup::volume;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
 use crate::report::Stage;
 
-const SCRIPT: &str = concat!(include_str!("../prelude.sh"), include_str!("receive.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../shell/prelude.sh"),
+    include_str!("receive.sh")
+);
 /// Exists in the container while the volume is known to equal its source.
 const COMPLETE: &str = "/complete";
 

@@ -1,0 +1,547 @@
+//! Carrying out a restore: record it, verify the files, stop the services, take snapshots, write, start the services.
+//!
+//! Every step can be repeated, so a restore that was killed resumes by running again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Write as _;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use hive_access::jobs::runner;
+use hive_system::LockFile;
+
+use super::download::{self, Stored};
+use super::journal::{self, Entry, Journal, Progress};
+use super::place::{self, Place};
+use super::restore::SNAPSHOT;
+use super::undo;
+use crate::backup::job::{self, Job, Source};
+use crate::backup::services::{Scale, Swarm};
+use crate::backup::shell::Shell;
+use crate::backup::shell::stream::{END_MARKER, copy_until};
+use crate::backup::shell::tools;
+use crate::backup::state::Lock;
+use crate::backup::storage::store::Store;
+use crate::backup::transfer::receiver;
+use crate::backup::{RestoreOptions, RestoreStep, sets, volume};
+use crate::error::{Context as _, Error, Result, fail, log};
+use crate::host::Host;
+use crate::report::Stage;
+
+/// Writes standard input to `$1` and checks that `$2` bytes arrived.
+const UPLOAD: &str = r#"rm -f -- "$1"; cat >"$1" && [ $(wc -c <"$1") -eq "$2" ]"#;
+/// For services to stop, and to start.
+const TIMEOUT: Duration = Duration::from_secs(300);
+/// For the volume driver to release a volume after its last container.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) struct Restore<'a> {
+    host: &'a Host,
+    store: Store,
+    pub journal: Journal,
+    /// This run's steps. The journal may also hold unfinished restores of other targets.
+    steps: &'a [RestoreStep],
+    /// Whether this run or the one that it resumes has changed data.
+    changed: bool,
+    _running: LockFile,
+    backup_lock: Option<Lock>,
+}
+
+pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions) -> Result {
+    let mut restore = Restore::open(host, steps)?;
+    restore.record(options)?;
+    let Err(error) = restore.run() else {
+        return Ok(());
+    };
+    if !restore.changed {
+        restore.close(|_| true).unwrap_or_else(log);
+        return Err(error).context("nothing was restored");
+    }
+    for index in restore.indices() {
+        let entry = &restore.journal.entries[index];
+        log(entry.message());
+        restore.offer_undo(entry);
+    }
+    Err(error)
+}
+
+/// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
+pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
+    let mut steps = super::restore::to_resume(host, targets, sets::Scope::WholeSets)?;
+    if targets.is_empty() {
+        steps = super::restore::without_imports(host, steps)?;
+    }
+    let mut restore = Restore::open(host, &steps)?;
+    let mut volumes = BTreeSet::new();
+    for name in targets.iter().filter_map(|t| t.strip_prefix("volume:")) {
+        crate::config::validate_volume(name)?;
+        let mut entries = restore.journal.entries.iter();
+        match entries.find(|entry| entry.volumes.contains(name)) {
+            None => drop(volumes.insert(name.to_owned())),
+            Some(entry) if !steps.contains(&entry.step) => fail!("{}", entry.message()),
+            Some(_) => {}
+        }
+    }
+    if steps.is_empty() && volumes.is_empty() {
+        fail!("there is no unfinished restore of these targets; see `hive status`");
+    }
+    let stage = Stage::gather(host);
+    for index in restore.indices() {
+        let entry = &restore.journal.entries[index];
+        if let (Some(place), Progress::Writing) = (&entry.place, entry.progress) {
+            if let Ok(peer) = place.peer(&stage) {
+                tools::remove_leftover(host, peer);
+            }
+            volumes.extend(place.volumes());
+        }
+    }
+    for name in volumes.intersection(&volume::names(&stage)) {
+        let place = Place::of_volume(name);
+        let peer = place.peer(&stage)?;
+        receiver::remove_leftover(host, peer, name);
+        let shell = tools::shell(host, peer, &place.options(stage.is_current(peer)))?;
+        let held = place.mount_points();
+        shell.run(tools::RELEASE, &[&held[0]], Stdio::null())?;
+    }
+    restore.close(|_| true)?;
+    log("ended the restore; the data may be incomplete");
+    Ok(())
+}
+
+/// Polls until `pending` names nothing more.
+fn wait(timeout: Duration, mut pending: impl FnMut() -> Result<Option<String>>) -> Result {
+    let start = Instant::now();
+    loop {
+        match pending().unwrap_or_else(|error| Some(error.to_string())) {
+            None => return Ok(()),
+            Some(reason) if start.elapsed() > timeout => fail!("{reason}"),
+            Some(_) => std::thread::sleep(Duration::from_secs(1)),
+        }
+    }
+}
+
+impl<'a> Restore<'a> {
+    fn open(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
+        Ok(Self {
+            backup_lock: Some(Lock::acquire(&host.root)?),
+            ..Self::beside_backups(host, steps)?
+        })
+    }
+
+    /// For imports, which use neither the backup files nor the tools container.
+    pub fn beside_backups(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
+        Ok(Self {
+            _running: journal::mark_running(&host.root)?,
+            backup_lock: None,
+            host,
+            store: Store::open(host)?,
+            journal: Journal::load(&host.root)?,
+            steps,
+            changed: false,
+        })
+    }
+
+    pub fn save(&self) -> Result {
+        self.journal.save(&self.host.root)
+    }
+
+    /// The positions of this run's entries.
+    pub fn indices(&self) -> Vec<usize> {
+        let position = |step| self.journal.entries.iter().position(|e| e.is_of(step));
+        self.steps.iter().filter_map(position).collect()
+    }
+
+    fn job(&self, step: &RestoreStep) -> Result<Job> {
+        let RestoreStep { target, name, .. } = step;
+        let targets = std::slice::from_ref(target);
+        let jobs = job::select(&self.host.root, &self.host.config()?, targets)?;
+        match jobs.into_iter().find(|job| job.script.name == *name) {
+            Some(job) => Ok(job),
+            None => fail!("{target} has no backup named {name}"),
+        }
+    }
+
+    /// Verifying takes long, so the choice of files is recorded first: a nightly run must not replace them.
+    pub fn record(&mut self, options: RestoreOptions) -> Result {
+        for step in self.steps {
+            let entries = &mut self.journal.entries;
+            let Some(entry) = entries.iter_mut().find(|entry| entry.is_of(step)) else {
+                entries.push(Entry {
+                    step: step.clone(),
+                    options,
+                    progress: Progress::Planned,
+                    place: None,
+                    services: BTreeSet::new(),
+                    volumes: BTreeSet::new(),
+                });
+                continue;
+            };
+            if entry.step != *step {
+                (entry.step, entry.options) = (step.clone(), options);
+                entry.progress = entry.progress.min(Progress::Writing);
+            }
+            entry.options.no_undo |= options.no_undo;
+            self.changed |= entry.progress > Progress::Planned;
+        }
+        self.save()
+    }
+
+    fn run(&mut self) -> Result {
+        let mut pending = self.indices();
+        pending.retain(|&index| self.journal.entries[index].progress < Progress::Written);
+        let mut sizes = Vec::new();
+        for &index in &pending {
+            let Entry { step, options, .. } = &self.journal.entries[index];
+            let script = self.job(step)?.script;
+            sizes.push(match step.file.as_str() {
+                SNAPSHOT => 0,
+                file => download::verify(self.host, &self.store, file, options.no_undo)
+                    .and_then(|bytes| bytes.map_or_else(|| self.store.verify(&script, file), Ok))
+                    .context(format_args!("{file} is unusable"))?,
+            });
+        }
+        for index in self.prepare(pending, sizes)? {
+            self.write(index)?;
+        }
+        self.close(|entry| entry.progress == Progress::Written)?;
+        for step in self.steps {
+            if let Some(index) = self.journal.entries.iter().position(|e| e.is_of(step)) {
+                self.write(index)?;
+                self.close(|entry| entry.progress == Progress::Written)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the services and takes the snapshots. Returns the entries that are written while services are stopped.
+    pub fn prepare(&mut self, mut pending: Vec<usize>, sizes: Vec<u64>) -> Result<Vec<usize>> {
+        // The bytes to be written, by volume.
+        let mut needed = BTreeMap::<String, u64>::new();
+        let stage = Stage::gather(self.host);
+        for (&index, size) in pending.iter().zip(sizes) {
+            self.locate(&stage, index)?;
+            let entry = &self.journal.entries[index];
+            for name in entry.place.iter().flat_map(Place::volumes) {
+                *needed.entry(name).or_default() += size;
+            }
+        }
+        self.save()?;
+        pending.retain(|&index| self.journal.entries[index].place.is_some());
+        if !pending.is_empty() {
+            let snapshots = self.snapshots_to_take(&pending);
+            let bytes = |name: &String| (name.clone(), needed[name]);
+            let wanted = snapshots.iter().filter(|(_, wanted)| **wanted);
+            undo::check_space(&stage, wanted.map(|(name, _)| bytes(name)))?;
+            let stage = self.stop_services(&pending)?;
+            for (name, wanted) in snapshots {
+                let mut files = self.steps.iter().map(|step| step.file.as_str());
+                let file = files.find(|file| Job::volume_of_file(file) == Some(&name));
+                let set = file.and_then(|file| sets::key(&self.store, file));
+                undo::replace(self.host, &stage, &mut self.journal, &name, wanted, set)?;
+            }
+        }
+        Ok(pending)
+    }
+
+    /// Finds the entry's data and the services that use it.
+    fn locate(&mut self, stage: &Stage, index: usize) -> Result {
+        let (host, mut entry) = (self.host, self.journal.entries[index].clone());
+        let job = self.job(&entry.step)?;
+        if entry.place.is_none() {
+            entry.place = match (&job.source, &job.script.directory) {
+                (Source::Volume(name), _) => Some(Place::of_volume(name)),
+                (Source::Service(name), Some(path)) => {
+                    Place::of_directory(host, stage, name, path)?
+                }
+                _ => None,
+            };
+        }
+        let services = Swarm::connect(host, stage).and_then(|swarm| swarm.services());
+        if let Some(place) = &entry.place {
+            place.peer(stage)?;
+            entry.volumes = place.volumes();
+            entry.services.extend(place.users(&services?));
+            if let Source::Service(name) = job.source {
+                entry.services.insert(name);
+            }
+        } else if let Source::Service(name) = &job.source {
+            let mut others = self.journal.entries.iter();
+            if !others.any(|other| other.services.contains(name)) {
+                stage.task(name, 0)?;
+            }
+            let service = services.ok().and_then(|mut all| all.remove(name));
+            let mounts = service.into_iter().flat_map(|service| service.mounts);
+            entry.volumes = &mounts.map(|m| m.source).collect() & &volume::names(stage);
+        }
+        let is_undo = entry.step.file == SNAPSHOT;
+        if is_undo {
+            undo::check_exists(host, &self.journal, &entry.volumes)?;
+        }
+        let conflict = self.journal.entries.iter().find(|other| {
+            !self.steps.iter().any(|step| other.is_of(step))
+                && other.place.is_some()
+                && !other.volumes.is_disjoint(&entry.volumes)
+        });
+        if let Some(other) = conflict.filter(|_| !is_undo) {
+            fail!("{}", other.message());
+        }
+        self.journal.entries[index] = entry;
+        Ok(())
+    }
+
+    /// The volumes that no restore has touched yet, and whether each is to get a snapshot.
+    fn snapshots_to_take(&self, pending: &[usize]) -> BTreeMap<String, bool> {
+        let entries = &self.journal.entries;
+        let is_touched = |name: &String| {
+            let mut begun = entries.iter().filter(|e| e.progress > Progress::Planned);
+            begun.any(|entry| entry.place.is_some() && entry.volumes.contains(name))
+        };
+        let mut snapshots = BTreeMap::new();
+        for entry in pending.iter().map(|&index| &entries[index]) {
+            for name in &entry.volumes {
+                if entry.step.file != SNAPSHOT && !is_touched(name) {
+                    snapshots.insert(name.clone(), !entry.options.no_undo);
+                }
+            }
+        }
+        snapshots
+    }
+
+    /// Returns the stage once nothing uses the data.
+    fn stop_services(&mut self, pending: &[usize]) -> Result<Stage> {
+        let (host, stage) = (self.host, Stage::gather(self.host));
+        let swarm = Swarm::connect(host, &stage)?;
+        let (mut names, mut volumes) = (BTreeSet::new(), BTreeSet::new());
+        for entry in pending.iter().map(|&index| &self.journal.entries[index]) {
+            names.extend(entry.services.clone());
+            volumes.extend(entry.volumes.clone());
+        }
+        let mut services = swarm.services()?;
+        // A job may have started since the restore was planned.
+        let is_runner = |name: &str| {
+            names
+                .iter()
+                .any(|service| name.starts_with(&runner::name(service, "")))
+        };
+        services.retain(|name, _| names.contains(name) || is_runner(name));
+        for (name, service) in &services {
+            // A repeated restore must keep the scale that the first one recorded.
+            let is_new = !self.journal.stopped.contains_key(name);
+            if let Some(scale) = service
+                .scale
+                .filter(|scale| is_new || *scale != Scale::Replicas(0))
+            {
+                self.journal.stopped.insert(name.clone(), scale);
+                self.save()?;
+                log(format_args!("{name}: stopping the service"));
+                swarm.stop(name, scale)?;
+            }
+            if service.scale.is_some() {
+                swarm.mark(name)?;
+            }
+        }
+        for (peer, _) in stage.reports().filter(|(peer, _)| peer.member.is_some()) {
+            if self.backup_lock.is_some() {
+                tools::remove_leftover(host, peer);
+            }
+            for name in &volumes {
+                receiver::remove_leftover(host, peer, name);
+            }
+        }
+        wait(TIMEOUT, || {
+            let stage = Stage::gather(host);
+            for name in services.keys() {
+                let tasks = swarm.tasks(&stage, name)?;
+                if stage.task(name, 0).is_ok() || !tasks.iter().all(|task| task.has_ended()) {
+                    return Ok(Some(format!(
+                        "service {name} has not stopped; see `hive ps {name}`"
+                    )));
+                }
+            }
+            Ok(None)
+        })?;
+        wait(RELEASE_TIMEOUT, || {
+            let stage = Stage::gather(host);
+            Ok(volumes.iter().find_map(|name| {
+                let peer = &volume::user(&stage, name)?.host;
+                Some(format!(
+                    "volume {name} is in use on {peer} by a container outside the swarm's services; stop it first"
+                ))
+            }))
+        })?;
+        Ok(Stage::gather(host))
+    }
+
+    fn write(&mut self, index: usize) -> Result {
+        let entry = self.journal.entries[index].clone();
+        let (job, file) = (self.job(&entry.step)?, &entry.step.file);
+        let stage = Stage::gather(self.host);
+        let changed_before = std::mem::replace(&mut self.changed, true);
+        self.journal.entries[index].progress = Progress::Writing;
+        self.save()?;
+        let written = self.write_data(&stage, &entry, &job);
+        let is_unchanged = |error: &Error| error.to_string().contains(tools::UNCHANGED);
+        if job.script.directory.is_some()
+            && entry.progress == Progress::Planned
+            && written.as_ref().is_err_and(is_unchanged)
+        {
+            self.journal.entries[index].progress = Progress::Planned;
+            self.changed = changed_before;
+            self.save()?;
+        }
+        written.context(format_args!("restoring {file}"))?;
+        if job.source == Source::Zabbix {
+            crate::zabbix::finish_restore(self.host)?;
+        }
+        if entry.options.make_latest {
+            self.store.link_latest(&job.script, file)?;
+        }
+        for (position, other) in self.journal.entries.iter_mut().enumerate() {
+            let is_undone = file == SNAPSHOT && other.volumes == entry.volumes;
+            if position == index || is_undone {
+                other.progress = Progress::Written;
+            }
+        }
+        self.save()?;
+        log(format_args!("{}: restored {file}", job.target()));
+        self.offer_undo(&entry);
+        Ok(())
+    }
+
+    fn offer_undo(&self, entry: &Entry) {
+        let volumes = entry.place.iter().flat_map(Place::volumes);
+        for name in volumes.filter(|name| self.journal.undo.contains_key(name)) {
+            if entry.step.file != SNAPSHOT {
+                log(format_args!(
+                    "`hive backup restore --undo -l volume:{name}` returns the volume to its state before the restore"
+                ));
+            }
+        }
+    }
+
+    fn write_data(&self, stage: &Stage, entry: &Entry, job: &Job) -> Result {
+        let (host, script) = (self.host, &job.script);
+        let backup = || File::open(self.store.path(&entry.step.file)?).map_err(Error::from);
+        let attempt = match entry.progress {
+            Progress::Planned => "first",
+            _ => "repeated",
+        };
+        if let Some(place) = &entry.place {
+            let peer = place.peer(stage)?;
+            // The driver of an older image cannot hold a volume, and its agent takes no snapshot.
+            let hold = stage.is_current(peer);
+            let method = match hold && place.is_mirrored() {
+                true => "in-place",
+                false => "staged",
+            };
+            let held = place.mount_points();
+            let mut args = vec![place::ROOT, &place.directory, method, attempt];
+            args.extend(held.iter().map(String::as_str));
+            let snapshot = Stored::find(host, &self.store, &entry.step.file)?;
+            if let Some(snapshot) = &snapshot
+                && snapshot.is_readable_by(stage, peer)?
+            {
+                return snapshot.restore(peer, place, attempt);
+            }
+            let shell = tools::shell(host, peer, &place.options(hold))?;
+            if let Some(snapshot) = snapshot {
+                return snapshot.with_archive(|input| shell.run(tools::UNPACK, &args, input));
+            }
+            return match &job.source {
+                Source::Volume(name) if entry.step.file == SNAPSHOT => {
+                    let mut archive = undo::archive(host, &self.journal, name)?;
+                    let (reader, mut writer) = std::io::pipe()?;
+                    // tar fails on a truncated archive, so the copy needs no check of its own.
+                    std::thread::spawn(move || {
+                        copy_until(&mut archive, END_MARKER, &mut |b| Ok(writer.write_all(b)?))
+                    });
+                    shell.run(tools::UNPACK, &args, reader.into())
+                }
+                _ => shell.run(tools::UNPACK, &args, backup()?.into()),
+            };
+        }
+        if let Some(directory) = &script.directory {
+            if let Source::Service(name) = &job.source {
+                log(format_args!(
+                    "warning: {name}: {directory} is on no volume, so it is restored in the running task; files that the task has open keep their old content, and all data ends with the task"
+                ));
+            }
+            let (shell, root) = Shell::for_files(host, stage, &job.source)?;
+            let args = [root, directory, "staged", attempt];
+            return shell.run(tools::UNPACK, &args, backup()?.into());
+        }
+        let Some(command) = &script.restore_command else {
+            fail!("the backup has no restore_command");
+        };
+        let (shell, backup) = (Shell::open(host, stage, &job.source)?, backup()?);
+        let Some(file) = &script.restore_file else {
+            return shell.run(command, &[], backup.into());
+        };
+        let size = backup.metadata()?.len().to_string();
+        shell
+            .as_root()
+            .run(UPLOAD, &[file, &size], backup.into())
+            .context("writing restore_file")?;
+        shell.run(command, &[], Stdio::null())
+    }
+
+    /// Ends this run's entries that are `done`, and starts the services that no other entry needs stopped.
+    pub fn close(&mut self, done: impl Fn(&Entry) -> bool) -> Result {
+        let is_closed = |entry: &Entry| {
+            entry.progress == Progress::Written
+                || self.steps.iter().any(|step| entry.is_of(step)) && done(entry)
+        };
+        let (closed, open): (Vec<Entry>, Vec<Entry>) =
+            self.journal.entries.iter().cloned().partition(is_closed);
+        let mut started = self.journal.stopped.clone();
+        started.retain(|name, _| !open.iter().any(|entry| entry.services.contains(name)));
+        if started.is_empty() {
+            self.journal.entries = open;
+            return self.save();
+        }
+        let host = self.host;
+        let swarm = Swarm::connect(host, &Stage::gather(host))?;
+        let services = swarm.services()?;
+        let mut stopped = self.journal.stopped.clone();
+        stopped.retain(|name, _| !started.contains_key(name));
+        started.retain(|name, _| services.contains_key(name));
+        for (name, scale) in &started {
+            log(format_args!("{name}: starting the service"));
+            swarm.start(name, *scale)?;
+        }
+        (self.journal.entries, self.journal.stopped) = (open, stopped);
+        self.save()?;
+        started.retain(|_, scale| *scale != Scale::Replicas(0));
+        let is_written = |entry: &&Entry| entry.progress == Progress::Written;
+        for entry in closed.iter().filter(is_written) {
+            for name in entry.services.iter().filter(|n| started.contains_key(*n)) {
+                wait_for_start(host, &swarm, name, entry)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn wait_for_start(host: &Host, swarm: &Swarm, service: &str, entry: &Entry) -> Result {
+    // Data that is not mirrored is of use only to a task on the same host.
+    let place = entry
+        .place
+        .as_ref()
+        .filter(|_| entry.step.target == service);
+    let required = place.and_then(|place| place.host.as_ref());
+    wait(TIMEOUT, || {
+        let stage = Stage::gather(host);
+        let mut tasks = swarm.tasks(&stage, service)?;
+        tasks.retain(|task| task.is_running());
+        Ok(match required {
+            _ if tasks.is_empty() => Some(format!(
+                "the data is restored, but service {service} has not started; see `hive ps {service}`"
+            )),
+            Some(name) if tasks.iter().all(|task| task.peer.host != *name) => Some(format!(
+                "the data is restored on {name}, but service {service} runs elsewhere; constrain it to that host with `placement`"
+            )),
+            _ => None,
+        })
+    })
+}

@@ -1,0 +1,254 @@
+//! Reads a volume's snapshot back: into the volume, or as an archive.
+
+use std::fs::{self, DirBuilder};
+use std::io::Write as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::process::Stdio;
+
+use hive_inventory::seed::Peer;
+use hive_system::{LockFile, Program};
+
+use super::place::{self, Place};
+use crate::agent::operations;
+use crate::backup::shell::Shell;
+use crate::backup::shell::stream::Sink;
+use crate::backup::shell::tools;
+use crate::backup::storage::incremental;
+use crate::backup::storage::incremental::Listed;
+use crate::backup::storage::incremental::access::Access;
+use crate::backup::storage::incremental::gateway::Permission;
+use crate::backup::storage::incremental::local::Repository;
+use crate::backup::storage::offsite;
+use crate::backup::storage::record::Snapshot;
+use crate::backup::storage::store::Store;
+use crate::config::Restic;
+use crate::error::{Context as _, Result, fail, log};
+use crate::files;
+use crate::host::Host;
+use crate::report::Stage;
+
+const SCRIPT: &str = concat!(
+    include_str!("../shell/prelude.sh"),
+    include_str!("../shell/restic.sh"),
+    include_str!("download.sh")
+);
+/// What restic may need to reach a repository: certificates, and the settings of ssh and rclone.
+const HOST_FILES: [&str; 5] = ["/etc/hive", "/etc/passwd", "/etc/ssh", "/etc/ssl", "/root"];
+/// Where a snapshot is extracted to become an archive.
+const SCRATCH: &str = "/var/lib/hive/repository/extracted";
+const SCRATCH_LOCK: &str = "/run/hive/extracted.lock";
+
+/// A snapshot and the repository that has it.
+pub struct Stored<'a> {
+    host: &'a Host,
+    store: &'a Store,
+    local: Repository<'a>,
+    snapshot: Snapshot,
+    /// `None` if it is read from the local repository.
+    offsite: Option<Restic>,
+    /// Its ID in that repository.
+    id: String,
+}
+
+/// Checks a backup before a restore, and returns the size of its files; `None` if it is an archive. What is damaged or
+/// missing here is downloaded if it fits. Otherwise all of it is read only if the restore has no undo.
+pub fn verify(host: &Host, store: &Store, file: &str, no_undo: bool) -> Result<Option<u64>> {
+    let Some(mut stored) = Stored::find(host, store, file)? else {
+        return Ok(None);
+    };
+    let bytes = Some(stored.snapshot.bytes);
+    if stored.offsite.is_none() {
+        let Err(error) = stored.local.verify(&stored.id) else {
+            return Ok(bytes);
+        };
+        let damaged = stored.id.clone();
+        stored.use_offsite().context(error)?;
+        log(format_args!("{file} is damaged; using its off-site copy"));
+        stored.local.forget(&damaged)?;
+    }
+    let space = incremental::stored_bytes(stored.restic(), &stored.id)?.cast_signed();
+    let mut is_read = false;
+    if stored.snapshot.local_id.is_some() && store.room()?.unreserved > space {
+        is_read = stored.copy_here(file).map_err(log).is_ok();
+    }
+    if no_undo && !is_read {
+        stored.pipe(">/dev/null", &mut |_| Ok(()))?;
+    }
+    Ok(bytes)
+}
+
+/// Removes what a killed download left, unless one is running.
+pub fn remove_scratch(host: &Host) -> Result {
+    let lock = LockFile::create(host.path(SCRATCH_LOCK))?;
+    match lock.try_lock() {
+        Ok(()) => files::remove_directory(&host.path(SCRATCH)),
+        Err(_) => Ok(()),
+    }
+}
+
+impl<'a> Stored<'a> {
+    /// `None` if the backup is not a snapshot.
+    pub fn find(host: &'a Host, store: &'a Store, file: &str) -> Result<Option<Self>> {
+        let Some(snapshot) = store.snapshot(file)? else {
+            return Ok(None);
+        };
+        if !incremental::has_restic() {
+            fail!(
+                "{file} needs restic 0.17 or later in the host image, which Debian 13 has; run `hive lock --update` and `hive apply --upgrade`"
+            );
+        }
+        let local = Repository::of_file(store, file);
+        let mut stored = Self {
+            id: local.id_of(&snapshot).unwrap_or_default().into(),
+            host,
+            store,
+            local,
+            snapshot,
+            offsite: None,
+        };
+        if stored.id.is_empty() {
+            let found = stored.use_offsite();
+            found.context("its data is not on the repository host")?;
+        }
+        Ok(Some(stored))
+    }
+
+    fn use_offsite(&mut self) -> Result {
+        self.offsite = self.host.stored_config()?.restic;
+        let found = match self.offsite {
+            Some(_) => Listed::find(self.restic(), &self.snapshot.id)?,
+            None => None,
+        };
+        let Some(id) = found else {
+            fail!("it has no off-site copy; choose another backup with --file or --snapshot");
+        };
+        self.id = id;
+        Ok(())
+    }
+
+    fn restic(&self) -> Program {
+        match &self.offsite {
+            Some(settings) => offsite::with_environment(self.host, settings, "restic"),
+            None => self.local.restic(),
+        }
+    }
+
+    fn copy_here(&self, file: &str) -> Result {
+        let settings = offsite::settings(self.host)?;
+        let variables = settings.environment.iter();
+        let copy = variables
+            .fold(self.local.restic(), |copy, (name, value)| {
+                copy.env(name, value)
+            })
+            .env("RESTIC_FROM_REPOSITORY", &settings.repository)
+            .env("RESTIC_FROM_PASSWORD", &settings.password)
+            .args(["--no-lock", "copy", &self.id]);
+        log(format_args!("downloading {file}"));
+        self.local.write(|| Ok(copy.output()?))?;
+        let local_id = Listed::find(self.local.restic(), &self.snapshot.id)?;
+        let (Some(_), Some(mut record)) = (&local_id, self.store.record(file)?) else {
+            fail!("restic did not copy {file}");
+        };
+        record.snapshot = Some(Snapshot {
+            local_id,
+            ..self.snapshot.clone()
+        });
+        self.store.save_record(file, &record)
+    }
+
+    /// Whether `peer` has restic. Otherwise it needs an archive, which has to be exact.
+    pub fn is_readable_by(&self, stage: &Stage, peer: &Peer) -> Result<bool> {
+        let has_restic = stage.has_sessions(peer) && operations::has_restic(self.host, peer)?;
+        if !has_restic && !self.can_extract()? {
+            fail!(
+                "{}; {} needs the repository host's image for a volume of this size; run `hive upgrade`",
+                tools::UNCHANGED,
+                peer.host
+            );
+        }
+        Ok(has_restic)
+    }
+
+    /// Runs `read` with the archive as its input.
+    pub fn with_archive(&self, read: impl FnOnce(Stdio) -> Result) -> Result {
+        let (reader, mut writer) = std::io::pipe()?;
+        let mut written = Ok(());
+        let outcome = std::thread::scope(|scope| {
+            scope.spawn(|| written = self.archive(&mut move |bytes| Ok(writer.write_all(bytes)?)));
+            read(reader.into())
+        });
+        outcome.and(written.inspect_err(|error| log(error)))
+    }
+
+    /// Replaces the volume's files, with restic on `peer`.
+    pub fn restore(&self, peer: &Peer, place: &Place, attempt: &str) -> Result {
+        let host = self.host;
+        let mut options = place.options(true);
+        options.extend(HOST_FILES.map(|path| format!("--volume={path}:{path}:ro")));
+        options.push("--tmpfs=/tmp".into());
+        // A restore that is stopped starts from the beginning, so a large one could never end.
+        let shell = tools::shell_on(host, peer, "host", &options)?.without_time_limit();
+        let access = match &self.offsite {
+            Some(settings) => Access::offsite(host, peer, settings, Permission::Read)?,
+            None => Access::directory(host, peer, &self.local.path, Permission::Read)?,
+        };
+        let variables = access.environment.iter();
+        let input = String::from_iter(variables.map(|(name, value)| format!("{name}={value}\0")));
+        let (reader, mut writer) = std::io::pipe()?;
+        std::thread::spawn(move || writer.write_all(input.as_bytes()));
+        let args = [SCRIPT, "bash", place::ROOT, &self.id, attempt];
+        shell.run(r#"exec bash -c "$@""#, &args, reader.into())
+    }
+
+    /// Passes on what `restic dump` and the rest of its pipeline print.
+    fn pipe(&self, rest: &str, sink: Sink<'_>) -> Result {
+        let restic = self.restic().command();
+        let mut env = Program::new("env");
+        for (name, value) in restic.get_envs() {
+            env = env.env(name, value.unwrap_or_default());
+        }
+        let script = format!(r#"restic "$@" --no-lock dump "$0:/volume" / {rest}"#);
+        let mut args = vec![script.as_str(), &self.id];
+        args.extend(restic.get_args().filter_map(|arg| arg.to_str()));
+        let shell = Shell::new(env).without_time_limit();
+        shell.stream(
+            r#"exec bash -o pipefail -c "$@""#,
+            &args,
+            Stdio::null(),
+            sink,
+        )
+    }
+
+    /// Whether this host has the space that an exact archive needs.
+    fn can_extract(&self) -> Result<bool> {
+        let space = files::space(&self.host.path("/var"))?;
+        // Small files take more space than their size.
+        Ok(space.free > space.total / 10 + self.snapshot.bytes + self.snapshot.stored)
+    }
+
+    /// Passes on the files as tar.gz. restic's own archives are not exact, so they are only the fallback.
+    pub fn archive(&self, sink: Sink<'_>) -> Result {
+        let (scratch, lock) = (self.host.path(SCRATCH), self.host.path(SCRATCH_LOCK));
+        let lock = LockFile::create(lock)?;
+        lock.lock()?;
+        files::remove_directory(&scratch)?;
+        if !self.can_extract()? {
+            log(format_args!(
+                "warning: the repository host has no space to extract volume {}, so the archive has hard links as copies, holes as zeros and no special files, and its ACLs need `tar --acls`",
+                self.local.volume
+            ));
+            return self.pipe("| gzip", sink);
+        }
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&scratch)?;
+        let restore = ["--no-lock", "restore", "--sparse", &self.id, "--target"];
+        let restored = self.restic().args(restore).arg(&scratch).output();
+        let args = [&scratch.display().to_string(), "/volume"];
+        let outcome = restored.map_err(Into::into).and_then(|_| {
+            Shell::new(Program::new("env")).stream(tools::PACK, &args, Stdio::null(), sink)
+        });
+        outcome.and(fs::remove_dir_all(scratch).context(SCRATCH))
+    }
+}

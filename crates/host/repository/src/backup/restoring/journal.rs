@@ -1,0 +1,118 @@
+//! The record of unfinished restores. Each change to services or data is recorded before it is made.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use hive_system::LockFile;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::place::Place;
+use crate::backup::job::{Job, Source};
+use crate::backup::services::Scale;
+use crate::backup::{RestoreOptions, RestoreStep};
+use crate::error::{Result, log};
+use crate::files;
+use crate::host::below;
+
+const JOURNAL: &str = "/var/lib/hive/repository/restores-v1.json";
+/// Locked while a restore runs.
+const RUNNING: &str = "/run/hive/restore.lock";
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Progress {
+    /// The data is untouched.
+    #[default]
+    Planned,
+    Writing,
+    /// Only starting the services remains.
+    Written,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Entry {
+    pub step: RestoreStep,
+    pub options: RestoreOptions,
+    pub progress: Progress,
+    /// `None` if it is restored in a running task or on this host.
+    pub place: Option<Place>,
+    /// The services that must not run meanwhile.
+    pub services: BTreeSet<String>,
+    /// The mirrored volumes that it may change.
+    pub volumes: BTreeSet<String>,
+}
+
+impl Entry {
+    pub fn is_of(&self, step: &RestoreStep) -> bool {
+        self.step.target == step.target && self.step.name == step.name
+    }
+
+    /// Whether a backup of `job` could capture half of this restore.
+    pub fn blocks(&self, job: &Job) -> bool {
+        self.step.target == job.target()
+            || match &job.source {
+                Source::Service(name) => self.services.contains(name),
+                Source::Volume(name) => self.volumes.contains(name),
+                Source::Registry | Source::Zabbix => false,
+            }
+    }
+
+    pub fn message(&self) -> String {
+        if let Some(message) = crate::backup::transfer::import::message(self) {
+            return message;
+        }
+        let RestoreStep { target, file, .. } = &self.step;
+        format!(
+            "the restore of {target} from {file} is unfinished; resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
+        )
+    }
+}
+
+/// A thin snapshot of a volume from before its last restore.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Undo {
+    pub host: String,
+    pub time: Timestamp,
+    /// Equal for the volumes that were restored from one backup of their set.
+    pub set: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Journal {
+    pub entries: Vec<Entry>,
+    /// The services to start again.
+    pub stopped: BTreeMap<String, Scale>,
+    /// By volume.
+    pub undo: BTreeMap<String, Undo>,
+}
+
+impl Journal {
+    pub fn load(root: &Path) -> Result<Self> {
+        Ok(files::read_json(&below(root, JOURNAL))?.unwrap_or_default())
+    }
+
+    pub fn save(&self, root: &Path) -> Result {
+        files::write(&below(root, JOURNAL), 0o600, &serde_json::to_vec(self)?)
+    }
+}
+
+/// Marks a restore as running until the result is dropped. Only the holder may change the journal.
+pub fn mark_running(root: &Path) -> Result<LockFile> {
+    let file = LockFile::create(below(root, RUNNING))?;
+    if file.try_lock().is_err() {
+        log("waiting for another restore or import");
+        file.lock()?;
+    }
+    Ok(file)
+}
+
+/// The restores that failed or were interrupted.
+pub fn unfinished(root: &Path) -> Result<Vec<Entry>> {
+    let running = LockFile::open(below(root, RUNNING));
+    match running.as_ref().is_ok_and(|f| f.try_lock_shared().is_err()) {
+        true => Ok(Vec::new()),
+        false => Ok(Journal::load(root)?.entries),
+    }
+}

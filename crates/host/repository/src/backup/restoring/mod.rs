@@ -1,0 +1,9 @@
+//! Restoring backups: choosing them, writing them, and undoing that.
+
+pub(crate) mod apply;
+pub(crate) mod download;
+pub(crate) mod journal;
+pub(crate) mod place;
+pub(crate) mod restore;
+pub(crate) mod retrieve;
+pub(crate) mod undo;

@@ -1,0 +1,203 @@
+//! Choosing what to restore.
+
+use serde::{Deserialize, Serialize};
+
+use super::journal::Journal;
+use crate::backup::job::{self, Job, Source};
+use crate::backup::sets::{self, Scope};
+use crate::backup::storage::offsite;
+use crate::backup::storage::store::Store;
+use crate::backup::transfer::import::is_import;
+use crate::error::{Result, fail, log};
+use crate::host::Host;
+
+/// The `file` of a step that returns a volume to its snapshot.
+pub(crate) const SNAPSHOT: &str = "the snapshot taken before its last restore";
+
+/// What to restore.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Selection {
+    /// The targets; all services if empty.
+    pub targets: Vec<String>,
+    /// One file to restore instead of the latest ones.
+    pub file: Option<String>,
+}
+
+/// One file to restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreStep {
+    /// The service or other target whose data is replaced.
+    pub target: String,
+    /// The backup's name.
+    pub name: String,
+    /// The file in the backup directory.
+    pub file: String,
+}
+
+impl RestoreStep {
+    pub(crate) fn new(job: &Job, file: String) -> Self {
+        Self {
+            target: job.target(),
+            name: job.script.name.clone(),
+            file,
+        }
+    }
+}
+
+/// How to restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Overwrite mirrored volumes without a snapshot.
+    pub no_undo: bool,
+    /// Make each restored file the latest backup.
+    pub make_latest: bool,
+}
+
+/// The unfinished restores of these targets, or of all.
+pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreStep>> {
+    let entries = Journal::load(&host.root)?.entries;
+    let steps = entries.into_iter().map(|entry| entry.step);
+    Ok(steps
+        .filter(|step| targets.is_empty() || targets.contains(&step.target))
+        .collect())
+}
+
+/// The same, with those of the other volumes in their sets.
+pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
+    let (store, journal) = (Store::open(host)?, Journal::load(&host.root)?);
+    let key = |step: &RestoreStep| match step.file.as_str() {
+        _ if scope == Scope::Only => None,
+        SNAPSHOT => journal
+            .undo
+            .get(step.target.strip_prefix("volume:")?)?
+            .set
+            .clone(),
+        file => sets::key(&store, file),
+    };
+    let (named, mut steps) = (unfinished(host, targets)?, unfinished(host, &[])?);
+    let keys = Vec::from_iter(named.iter().filter_map(key));
+    steps.retain(|step| named.contains(step) || key(step).is_some_and(|key| keys.contains(&key)));
+    Ok(steps)
+}
+
+/// Omits imports, which need their source to resume. Fails with the ways to end one if nothing else is unfinished.
+pub(crate) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Vec<RestoreStep>> {
+    let (imports, restores): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_import);
+    let entries = Journal::load(&host.root)?.entries;
+    match entries.iter().find(|entry| imports.contains(&entry.step)) {
+        Some(entry) if restores.is_empty() => fail!("{}", entry.message()),
+        _ => Ok(restores),
+    }
+}
+
+pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<Vec<RestoreStep>> {
+    let (store, mut config) = (Store::open(host)?, host.config()?);
+    if let Some(file) = &selection.file {
+        config
+            .volumes
+            .extend(Job::volume_of_file(file).map(str::to_owned));
+    } else {
+        let steps = without_imports(host, to_resume(host, &selection.targets, scope)?)?;
+        if !steps.is_empty() {
+            log("resuming an unfinished restore with the same files");
+            return Ok(steps);
+        }
+        if offsite::holds_earlier_installation(host)? {
+            fail!(
+                "the off-site repository has the backups of an earlier installation, and those on this host may be empty; restore the former with `hive backup restore --offsite`, or name a local file with --file"
+            );
+        }
+    }
+    let mut steps = Vec::new();
+    for job in job::select(&host.root, &config, &selection.targets)? {
+        let (target, script) = (job.target(), &job.script);
+        let skip = |reason| log(format_args!("{target}: skipped {}, {reason}", script.name));
+        let file = match &selection.file {
+            Some(file) if store.files(script)?.contains(file) => Some(file.clone()),
+            Some(_) => continue,
+            None if selection.targets.is_empty() && !matches!(job.source, Source::Service(_)) => {
+                skip("which is restored only when named with -l");
+                continue;
+            }
+            None => store.latest(script),
+        };
+        match file {
+            _ if !job.is_restorable() => skip("which has no restore_command"),
+            None => skip("which has no latest backup"),
+            Some(file) => {
+                let newer = store.newest(script).filter(|newest| *newest > file);
+                if let Some(newer) = newer.filter(|_| selection.file.is_none()) {
+                    log(format_args!(
+                        "{target}: {newer} is newer but has not been accepted; select it with --file"
+                    ));
+                }
+                steps.push(RestoreStep::new(&job, file));
+            }
+        }
+    }
+    if steps.is_empty() {
+        fail!(
+            "no matching backup in {}; see `hive backup list`",
+            store.directory.display()
+        );
+    }
+    if scope == Scope::WholeSets {
+        sets::complete(&config, &mut steps, |file| match store.has(file) {
+            true => store.record(file),
+            false => Ok(None),
+        })?;
+    }
+    Ok(steps)
+}
+
+/// The steps that return volumes to the snapshots from before their last restore.
+pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
+    let journal = Journal::load(&host.root)?;
+    let known = Vec::from_iter(journal.undo.keys().map(|name| format!("volume:{name}")));
+    let step = |job: &Job| {
+        let undo = match &job.source {
+            Source::Volume(name) => journal.undo.get(name),
+            _ => None,
+        };
+        let Some(undo) = undo else {
+            fail!(
+                "{} has no snapshot from before a restore (snapshots: [{}]); restore another file with --file",
+                job.target(),
+                known.join(", ")
+            );
+        };
+        let volume = job.target().replacen("volume:", "", 1);
+        super::undo::check_exists(host, &journal, &[volume].into())?;
+        log(format_args!(
+            "{}: the snapshot on {} is from {:.0}",
+            job.target(),
+            undo.host,
+            undo.time
+        ));
+        Ok(RestoreStep::new(job, SNAPSHOT.into()))
+    };
+    let set = |target: &String| {
+        journal
+            .undo
+            .get(target.strip_prefix("volume:")?)?
+            .set
+            .as_ref()
+    };
+    let mut all = targets.to_vec();
+    for other in known
+        .iter()
+        .filter(|other| scope == Scope::WholeSets && !targets.contains(other))
+    {
+        if let Some(named) = targets
+            .iter()
+            .find(|named| set(named).is_some() && set(named) == set(other))
+        {
+            sets::announce(other, named);
+            all.push(other.clone());
+        }
+    }
+    let jobs = job::select(&host.root, &host.config()?, &all)?;
+    jobs.iter().map(step).collect()
+}

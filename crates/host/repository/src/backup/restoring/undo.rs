@@ -1,0 +1,179 @@
+//! Thin snapshots that make the restore of a mirrored volume reversible.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{Read, Write};
+use std::time::Duration;
+
+use hive_system::lvm;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::journal::{Journal, Undo};
+use crate::agent::operations;
+use crate::backup::saving::snapshot::{self, MAX_POOL_USAGE, Replica};
+use crate::backup::volume;
+use crate::config::validate_volume;
+use crate::error::{Result, fail, log};
+use crate::files;
+use crate::host::Host;
+use crate::report::Stage;
+
+/// Has a file for each snapshot on this host, named after its volume and holding the volume group.
+const MARKERS: &str = "/var/lib/hive/undo";
+const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// What the repository host requests from the host of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    Create,
+    Check,
+    Archive,
+    Remove,
+}
+
+/// Refuses unless each pool can take the given bytes of its volumes while snapshots keep the old ones.
+pub(crate) fn check_space(stage: &Stage, needed: impl Iterator<Item = (String, u64)>) -> Result {
+    let mut totals = BTreeMap::<&str, u64>::new();
+    let needed = Vec::from_iter(needed);
+    for (name, bytes) in &needed {
+        let peer = volume::current_replica(stage, name)?;
+        let reports = stage.reports().filter(|(other, _)| *other == peer);
+        let mut volumes = reports.filter_map(|(_, r)| r.status.as_ref()?.volumes.as_ref());
+        let Some(report) = volumes.next().filter(|_| stage.is_current(peer)) else {
+            continue;
+        };
+        let total = totals.entry(&peer.host).or_default();
+        *total += report.volumes.get(name).map_or(0, |v| v.size.min(*bytes));
+        let Some(pool) = &report.pool else { continue };
+        let free = pool.bytes / 10_000 * u64::from(MAX_POOL_USAGE.saturating_sub(pool.used));
+        if *total > free {
+            fail!(
+                "the thin pool on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it, or pass --no-undo",
+                peer.host,
+                free >> 20,
+                total.div_ceil(1 << 20)
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Discards the volume's earlier snapshot, and takes a new one if `wanted`.
+pub(crate) fn replace(
+    host: &Host,
+    stage: &Stage,
+    journal: &mut Journal,
+    name: &str,
+    wanted: bool,
+    set: Option<String>,
+) -> Result {
+    if let Some(old) = journal.undo.remove(name) {
+        journal.save(&host.root)?;
+        // A host that is down removes it when it expires.
+        drop(request(host, &old, name, Action::Remove));
+    }
+    let peer = volume::current_replica(stage, name)?;
+    if wanted && !stage.is_current(peer) {
+        log(format_args!(
+            "warning: {} runs an older image, so this restore cannot be undone and needs space for a second copy",
+            peer.host
+        ));
+    } else if wanted {
+        let undo = Undo {
+            host: peer.host.clone(),
+            time: Timestamp::now(),
+            set,
+        };
+        request(host, &undo, name, Action::Create)?;
+        journal.undo.insert(name.to_owned(), undo);
+        journal.save(&host.root)?;
+    }
+    Ok(())
+}
+
+fn request(host: &Host, undo: &Undo, name: &str, action: Action) -> Result<impl Read + use<>> {
+    match host.peers.iter().find(|peer| peer.host == undo.host) {
+        Some(peer) => operations::undo(host, peer, name, action),
+        None => fail!("the snapshot was on {}, which has left", undo.host),
+    }
+}
+
+fn recorded<'a>(journal: &'a Journal, name: &str) -> Result<&'a Undo> {
+    match journal.undo.get(name) {
+        Some(undo) => Ok(undo),
+        None => fail!("volume {name} has no snapshot from before a restore"),
+    }
+}
+
+pub(crate) fn check_exists(host: &Host, journal: &Journal, volumes: &BTreeSet<String>) -> Result {
+    for name in volumes {
+        request(host, recorded(journal, name)?, name, Action::Check)?;
+    }
+    Ok(())
+}
+
+/// The snapshot's files as tar.gz, followed by the end marker.
+pub(crate) fn archive(host: &Host, journal: &Journal, name: &str) -> Result<impl Read + use<>> {
+    request(host, recorded(journal, name)?, name, Action::Archive)
+}
+
+/// No mirrored volume can have a `+` in its name.
+fn snapshot_name(volume: &str) -> String {
+    format!("{volume}+undo")
+}
+
+fn remove(host: &Host, volume: &str) -> Result {
+    let marker = host.path(MARKERS).join(volume);
+    if let Some(group) = files::read(&marker)? {
+        snapshot::remove(&group, &snapshot_name(volume))?;
+    }
+    files::remove(&marker)
+}
+
+/// The agent's side: a line with an error message or `null`, then the archive if one was requested.
+pub fn serve(host: &Host, volume: &str, action: Action, out: &mut dyn Write) -> Result {
+    let (marker, name) = (host.path(MARKERS).join(volume), snapshot_name(volume));
+    let prepare = || {
+        validate_volume(volume)?;
+        if matches!(action, Action::Create | Action::Remove) {
+            remove(host, volume)?;
+        }
+        if action == Action::Remove {
+            return Ok(None);
+        }
+        let replica = Replica::find(host, volume)?;
+        if action == Action::Create {
+            files::write(&marker, 0o644, replica.group.as_bytes())?;
+            replica.snapshot(&name)?;
+        } else if marker.exists() {
+            lvm::activate(&replica.group, &name).output()?;
+        } else {
+            fail!("it has expired, or was removed because the thin pool was nearly full");
+        }
+        Ok(Some(replica).filter(|_| action == Action::Archive))
+    };
+    let prepared: Result<Option<Replica>> = prepare();
+    let error = prepared.as_ref().err().map(ToString::to_string);
+    writeln!(out, "{}", serde_json::to_string(&error)?)?;
+    match prepared? {
+        Some(replica) => replica.archive(host, &name, out),
+        None => Ok(()),
+    }
+}
+
+/// Removes this host's snapshots when they are old or endanger the pool.
+pub fn expire(host: &Host) -> Result {
+    for volume in files::names(&host.path(MARKERS))? {
+        let created = fs::metadata(host.path(MARKERS).join(&volume))?.modified()?;
+        let is_old = created.elapsed().is_ok_and(|age| age > LIFETIME);
+        if !volume.starts_with('.') && (is_old || snapshot::pool_is_critical(host)) {
+            remove(host, &volume)?;
+            log(format_args!(
+                "removed the snapshot of volume {volume} from before its restore"
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,195 @@
+//! Listing and downloading backup files.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::incremental::local::Repository;
+use super::offsite;
+use super::store::Store;
+use crate::backup::job::{self, Job};
+use crate::backup::restoring::download::Stored;
+use crate::backup::shell::stream;
+use crate::backup::shell::stream::END_MARKER;
+use crate::backup::{Health, health};
+use crate::error::{Context as _, Result, fail};
+use crate::files::{self, Partial};
+use crate::host::Host;
+
+/// A backup and its files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The name by which `-l` selects it.
+    pub target: String,
+    /// Its name and state.
+    #[serde(flatten)]
+    pub health: Health,
+    /// Its files, oldest first.
+    pub files: Vec<BackupFile>,
+}
+
+/// A file in the backup directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BackupFile {
+    /// The file name.
+    pub name: String,
+    /// The size; for a snapshot, that of its files.
+    pub bytes: u64,
+    /// The recorded checksum; snapshots and files from hive-builder have none.
+    pub sha256: Option<String>,
+    /// Whether a restore uses this file by default.
+    pub latest: bool,
+    /// Set if the backup is a restic snapshot, which becomes a file only when it is downloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<Location>,
+}
+
+/// Where the data of a restic snapshot is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Location {
+    /// On the repository host, and possibly off site too.
+    Local,
+    /// Not on the repository host.
+    Offsite,
+}
+
+pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
+    let (store, mut config, states) = (Store::open(host)?, host.config()?, health(&host.root));
+    // Include volumes that were backed up on demand.
+    let names = store.names()?;
+    config.volumes.extend(
+        names
+            .iter()
+            .filter_map(|name| Job::volume_of_file(name))
+            .map(str::to_owned),
+    );
+    let state = |name: &str| {
+        let known = states.iter().find(|state| state.name == name).cloned();
+        known.unwrap_or_else(|| Health {
+            name: name.to_owned(),
+            ..Health::default()
+        })
+    };
+    let mut listings = Vec::new();
+    for job in job::select(&host.root, &config, targets)? {
+        let latest = store.latest(&job.script);
+        let describe = |name: String| {
+            let snapshot = store.snapshot(&name)?;
+            Ok(BackupFile {
+                bytes: match &snapshot {
+                    Some(snapshot) => snapshot.bytes,
+                    None => fs::metadata(store.path(&name)?).context(&name)?.len(),
+                },
+                snapshot: snapshot.map(|snapshot| {
+                    let id = Repository::of_file(&store, &name).id_of(&snapshot);
+                    id.map_or(Location::Offsite, |_| Location::Local)
+                }),
+                sha256: store.checksum(&name)?,
+                latest: Some(&name) == latest.as_ref(),
+                name,
+            })
+        };
+        let files = store
+            .files(&job.script)?
+            .into_iter()
+            .map(describe)
+            .collect::<Result<_>>()?;
+        listings.push(Listing {
+            target: job.target(),
+            health: state(&job.script.name),
+            files,
+        });
+    }
+    if config.restic.is_some() && targets.is_empty() {
+        listings.push(Listing {
+            target: "restic".into(),
+            health: state(offsite::NAME),
+            files: Vec::new(),
+        });
+    }
+    Ok(listings)
+}
+
+pub(crate) fn send(host: &Host, file: &str, out: &mut impl Write) -> Result {
+    let store = Store::open(host)?;
+    if let Some(snapshot) = Stored::find(host, &store, file)? {
+        // restic verifies the data, and the size of the archive is not known in advance.
+        snapshot.archive(&mut |bytes| Ok(out.write_all(bytes)?))?;
+        out.write_all(END_MARKER.as_bytes())?;
+    } else {
+        io::copy(&mut File::open(store.path(file)?).context(file)?, out)?;
+    }
+    Ok(out.flush()?)
+}
+
+/// Saves a download in `directory`, with its checksum file.
+///
+/// # Errors
+/// The data is incomplete or corrupt, or cannot be written. No file is replaced in that case.
+pub fn receive(file: &BackupFile, input: &mut dyn Read, directory: &Path) -> Result {
+    let name = &file.name;
+    if !files::is_plain_name(name) || !name.starts_with("backup-") {
+        fail!("{name:?} is not the name of a backup file");
+    }
+    let mut partial = Partial::create(&directory.join(name), 0o600)?;
+    let marker = file.snapshot.map_or("", |_| END_MARKER);
+    let download = |sink: stream::Sink<'_>| match stream::copy_until(input, marker, sink)? {
+        true => Ok(()),
+        false => fail!("the download of {name} is incomplete; try again"),
+    };
+    let checksum = stream::hashed(download, &mut |bytes| {
+        partial.file.write_all(bytes).context(name)
+    })?;
+    let received = partial.file.metadata()?.len();
+    if received != file.bytes && file.snapshot.is_none() {
+        fail!(
+            "received {received} of the {} bytes of {name}; try again",
+            file.bytes
+        );
+    }
+    if file
+        .sha256
+        .as_ref()
+        .is_some_and(|expected| *expected != checksum)
+    {
+        fail!("{name} does not match its recorded SHA-256; fetch an earlier backup with --file");
+    }
+    partial.commit().context(name)?;
+    files::write(
+        &directory.join(format!("{name}.sha256")),
+        0o600,
+        format!("{checksum}  {name}\n").as_bytes(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_intact_download_is_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let sha256 =
+            Some("ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad".into());
+        let file = BackupFile {
+            name: "backup-a".into(),
+            bytes: 3,
+            sha256,
+            latest: true,
+            snapshot: None,
+        };
+        for (data, kept) in [("ab", 0), ("abd", 0), ("abc", 2)] {
+            assert_eq!(
+                receive(&file, &mut data.as_bytes(), directory.path()).is_ok(),
+                kept > 0
+            );
+            assert_eq!(files::names(directory.path()).unwrap().len(), kept);
+        }
+    }
+}
