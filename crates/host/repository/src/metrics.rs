@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hive_access::jobs::PRE_DEPLOY;
+use hive_volumes::freshness::Replicas;
 use hive_inventory::follow::AddressState;
 use hive_inventory::usage::HostUsage;
 use hive_inventory::volumes::{PoolReport, VolumesReport};
@@ -196,14 +197,9 @@ impl Samples {
                     .iter()
                     .flat_map(|resource| resource.peers.values())
             };
-            let usable = volume.resource.as_ref().is_some_and(|resource| {
-                !resource.suspended && (resource.disk == "UpToDate" || volume.part == "diskless")
-            });
-            let connected =
-                peers().all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"));
-            let differ = peers().any(|peer| {
-                peer.connection == "Connected" && peer.disk == "UpToDate" && peer.out_of_sync > 0
-            });
+            let replicas = Replicas::from_iter([(host, volume)]);
+            let usable = replicas.is_current(host) || volume.part == "diskless";
+            let (connected, differ) = (replicas.is_fully_connected(host), replicas.differs(host));
             *self.at(REPLICAS_DIFFER, &[name, host]) = (usable && differ).into();
             *self.at(DRBD_HEALTHY, &[name, host]) =
                 (usable && connected && !differ && volume.trouble.is_none()).into();

@@ -91,12 +91,16 @@ impl<'a> Replicas<'a> {
         best.into_iter().map(|(host, _)| host).collect()
     }
 
+    /// Whether `host`, with or without a replica, is connected to an up-to-date one on `peer`, without a resync.
+    pub fn reaches(&self, host: &str, peer: &str) -> bool {
+        self.freshness(peer).is_up_to_date() && self.both_see(host, peer, is_established)
+    }
+
     /// Whether two replicas are up to date, and connected without a resync.
     pub fn are_in_sync(&self, a: &str, b: &str) -> bool {
-        [a, b].iter().all(|h| self.freshness(h).is_up_to_date())
-            && self.both_see(a, b, |view| {
-                is_established(view) && is_up_to_date(&view.disk)
-            })
+        self.freshness(a).is_up_to_date()
+            && self.reaches(a, b)
+            && self.both_see(a, b, |view| is_up_to_date(&view.disk))
     }
 
     /// Whether the replica on `host` is current and in sync with another one.

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_inventory::volumes::{ResourceReport, VolumePeerReport, VolumeReport};
+use hive_inventory::volumes::{ResourceReport, VolumeReport};
+use hive_volumes::freshness::Replicas;
 
 use super::Observation;
 use crate::swarm::Swarm;
-
-const UP_TO_DATE: &str = "UpToDate";
 
 /// A volume's members, with the report of each that is staying up.
 type Members<'a> = BTreeMap<&'a str, Option<&'a VolumeReport>>;
@@ -59,18 +58,20 @@ fn is_sole_replica(members: &Members<'_>, host: &str) -> bool {
     resource(members, host).is_some() && replicas(members) == BTreeSet::from([host])
 }
 
-fn is_current(peer: &VolumePeerReport) -> bool {
-    peer.disk == UP_TO_DATE && matches!(peer.connection.as_str(), "Connected" | "Verifying")
+fn judge<'a>(members: &Members<'a>) -> Replicas<'a> {
+    (members.iter())
+        .filter_map(|(host, report)| Some((*host, (*report)?)))
+        .collect()
 }
 
 fn can_spare(members: &Members<'_>, host: &str) -> bool {
-    let own = resource(members, host).filter(|own| own.disk == UP_TO_DATE);
-    let replicas = replicas(members);
-    // A disconnected replica can call itself up to date, so a current host must agree.
+    let (judged, replicas) = (judge(members), replicas(members));
+    let is_up_to_date =
+        |host: &str| resource(members, host).is_some() && judged.freshness(host).is_up_to_date();
     let remains = |other: &str| {
         other != host
-            && resource(members, other).is_some_and(|resource| resource.disk == UP_TO_DATE)
-            && own.is_none_or(|own| own.peers.get(other).is_some_and(is_current))
+            && is_up_to_date(other)
+            && (!is_up_to_date(host) || judged.are_in_sync(host, other))
     };
     let remaining = replicas.iter().filter(|other| remains(other)).count();
     // Half suffices with the tiebreakers: diskless members, or Raft for DRBD 8.4.
@@ -175,10 +176,15 @@ pub(super) fn recovering(seen: &Observation, swarm: &Swarm, host: &str) -> Optio
             let mut others = replicas
                 .iter()
                 .filter(|other| **other != host && resource(&members, other).is_some());
-            let is_back = resource(&members, host).is_some_and(|own| {
-                (own.disk == UP_TO_DATE || !replicas.contains(host))
-                    && others.all(|other| own.peers.get(*other).is_some_and(is_current))
-            });
+            let judged = judge(&members);
+            let is_back = resource(&members, host).is_some()
+                && match replicas.contains(host) {
+                    true => {
+                        judged.freshness(host).is_up_to_date()
+                            && others.all(|other| judged.are_in_sync(host, other))
+                    }
+                    false => others.all(|other| judged.reaches(host, other)),
+                };
             (!is_back).then(|| format!("volume {volume} is reconnecting or resyncing on {host}"))
         })
 }

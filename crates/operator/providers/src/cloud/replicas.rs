@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::anyhow;
 use hive_inventory::volumes::{VOLUMES_VERSION, VolumesReport};
 use hive_seeds::known_swarm;
+use hive_volumes::freshness::Replicas;
 
 use super::Cloud;
 use super::execute::explain;
@@ -12,7 +13,6 @@ use super::resource::{Kind, Property};
 use crate::Selection;
 use crate::error::{CommandError, Result};
 
-const CURRENT: &str = "UpToDate";
 /// The `part` of a host that stores a replica.
 const REPLICA: &str = "copy";
 
@@ -64,26 +64,16 @@ impl Cloud<'_> {
 fn endangered(doomed: &[&str], reports: &BTreeMap<String, VolumesReport>) -> Vec<String> {
     let is_safe = |name: &String| {
         let volume = |host: &str| reports.get(host)?.volumes.get(name);
-        let resource = |host: &str| volume(host)?.resource.as_ref();
         let has_none = |host: &&str| {
             reports.contains_key(*host) && volume(host).is_none_or(|volume| volume.part != REPLICA)
         };
-        // A disconnected replica calls itself up to date while its peer may be ahead.
-        let is_ahead = |host: &str, of: &str| {
-            resource(host).is_some_and(|own| {
-                own.disk == CURRENT
-                    && own.peers.get(of).is_none_or(|peer| peer.disk != CURRENT)
-                    && (own.primary || !resource(of).is_some_and(|other| other.primary))
-            })
-        };
+        let replicas: Replicas<'_> = (reports.keys())
+            .filter_map(|host| Some((host.as_str(), volume(host)?)))
+            .collect();
         let mut others = reports
             .keys()
             .filter(|host| !doomed.contains(&host.as_str()));
-        doomed.iter().all(has_none)
-            || others.any(|other| {
-                resource(other).is_some_and(|resource| resource.disk == CURRENT)
-                    && !doomed.iter().any(|host| is_ahead(host, other))
-            })
+        doomed.iter().all(has_none) || others.any(|other| replicas.is_current(other))
     };
     let names = BTreeSet::from_iter(reports.values().flat_map(|report| report.volumes.keys()));
     names
@@ -103,12 +93,13 @@ mod tests {
     fn is_endangered(doomed: &str, other: &str) -> bool {
         let report = |text: &str, peer: &str| {
             let (own, peers) = text.trim_start_matches('*').split_once(' ')?;
+            let connection = if peers == "DUnknown" { "Trying" } else { "Connected" };
             let volume = json!({
                 "turn": 1, "birthmark": "", "size": 1, "minor": 1, "file_system": "xfs", "settled": true,
                 "part": if own == "Diskless" { "none" } else { REPLICA },
                 "resource": {
                     "primary": text.starts_with('*'), "disk": own, "suspended": false, "quorum": true,
-                    "peers": {peer: {"connection": "", "primary": false, "disk": peers, "out_of_sync": 0}},
+                    "peers": {peer: {"connection": connection, "primary": false, "disk": peers, "out_of_sync": 0}},
                 },
             });
             Some(serde_json::from_value(json!({"version": 1, "volumes": {"db": volume}})).unwrap())
@@ -130,6 +121,8 @@ mod tests {
             ("*UpToDate DUnknown", "UpToDate DUnknown", true),
             ("*UpToDate DUnknown", "*UpToDate DUnknown", true),
             ("UpToDate DUnknown", "", true),
+            ("", "UpToDate DUnknown", true),
+            ("", "UpToDate Outdated", false),
             ("", "Diskless DUnknown", true),
             ("", "Outdated DUnknown", true),
         ] {

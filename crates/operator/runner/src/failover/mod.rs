@@ -23,6 +23,7 @@ use hive_site::Stage;
 use hive_ssh::cluster::Cluster;
 use hive_ssh::{remote, ssh_files};
 use hive_volumes::Module;
+use hive_volumes::freshness::Replicas;
 use tokio::time::{sleep, timeout};
 
 use crate::fault;
@@ -102,13 +103,10 @@ pub(crate) async fn stable(
 
 /// Whether a replica is up to date and connected to all its peers.
 pub(crate) fn is_synced(volume: &VolumeReport) -> bool {
-    volume.resource.as_ref().is_some_and(|resource| {
-        resource.disk == "UpToDate"
-            && resource
-                .peers
-                .values()
-                .all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"))
-    })
+    // The name matters only among several reports.
+    let host = "";
+    let replicas = Replicas::from_iter([(host, volume)]);
+    replicas.is_current(host) && replicas.is_fully_connected(host)
 }
 
 async fn check_stability(

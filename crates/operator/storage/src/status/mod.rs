@@ -4,8 +4,9 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_inventory::volumes::{Cause, FileSystemReport, PoolReport, VolumeReport};
+use hive_inventory::volumes::{FileSystemReport, PoolReport, VolumeReport};
 use hive_records::Records;
+use hive_volumes::freshness::Replicas;
 use serde::Serialize;
 
 use crate::Reports;
@@ -135,17 +136,10 @@ fn volume(name: String, reports: &Reports, records: Option<&Records>) -> Option<
     for (host, report) in &told {
         join(&mut volume, host, report);
     }
-    let disk = |host: &String| seen_disk(host, &told);
-    let is_sick = |host: &String| {
-        let cause = volume.trouble.get(host).and_then(|text| Cause::of(text));
-        matches!(cause, Some(Cause::DiskHung | Cause::DiskFailed))
-    };
-    // With DRBD 8.4 a replica is not mounted unless the record calls it current, whatever DRBD reports.
-    let current = record.map(|record| &record.state.lease.current);
-    let is_stale = |host: &String| current.is_some_and(|c| !c.is_empty() && !c.contains(host));
+    let judged = Replicas::from_iter(told).with_lease(record.map(|record| &record.state.lease));
     volume.up_to_date = copies
         .iter()
-        .filter(|host| disk(host) == Some("UpToDate") && !is_sick(host) && !is_stale(host))
+        .filter(|host| judged.freshness(host).is_up_to_date())
         .count();
     Some(volume)
 }

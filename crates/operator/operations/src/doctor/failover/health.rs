@@ -5,6 +5,7 @@ use bollard::models::{Task, TaskState};
 use futures_util::future::join_all;
 use hive_inventory::seed::WITNESS;
 use hive_storage::doctor::diagnose;
+use hive_volumes::freshness::Replicas;
 use hive_volumes::sets::Availability;
 
 use crate::error::Result;
@@ -51,11 +52,12 @@ pub async fn check(context: &Context<'_>) -> Result<Vec<String>> {
                 .map(|error| format!("{host}: {error}")),
         );
         for (name, volume) in report.iter().flat_map(|report| &report.volumes) {
-            let is_redundant = volume.resource.as_ref().is_some_and(|resource| {
-                resource.disk == "UpToDate"
-                    && resource.peers.values().any(|peer| peer.disk == "UpToDate")
-            });
-            if volume.part == "copy" && !is_redundant {
+            let replicas: Replicas<'_> = (observation.reports.iter())
+                .filter_map(|(host, report)| {
+                    Some((host.as_str(), report.as_ref().ok()?.volumes.get(name)?))
+                })
+                .collect();
+            if volume.part == "copy" && !replicas.is_redundant(host) {
                 problems.push(format!(
                     "volume {name} on {host} does not have two up-to-date replicas"
                 ));
