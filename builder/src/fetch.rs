@@ -73,12 +73,17 @@ pub fn fetch(
         let workers: Vec<_> = (0..PARALLEL)
             .map(|_| {
                 scope.spawn(|| -> Result<()> {
+                    let mut outcome = Ok(());
                     while let Some(package) = next() {
-                        one(cache, site, &client, &needs_apt, &archives, package)?;
+                        match one(cache, site, &client, &needs_apt, &archives, package) {
+                            // The other packages are worth keeping while the archive has them.
+                            Err(error) if is_absent(&error) => outcome = outcome.and(Err(error)),
+                            fetched => fetched?,
+                        }
                         let done = done.fetch_add(package.size, Ordering::Relaxed) + package.size;
                         progress.advance(STEP, done, total);
                     }
-                    Ok(())
+                    outcome
                 })
             })
             .collect();
@@ -234,6 +239,13 @@ fn one(
 /// Whether an archive answers that it has no such file.
 fn is_gone(status: StatusCode) -> bool {
     matches!(status, StatusCode::NOT_FOUND | StatusCode::GONE)
+}
+
+/// Whether an archive, which may be a directory, lacks a package.
+fn is_absent(error: &anyhow::Error) -> bool {
+    let status = (error.downcast_ref()).and_then(reqwest::Error::status);
+    let kind = error.downcast_ref().map(io::Error::kind);
+    status.is_some_and(is_gone) || kind == Some(io::ErrorKind::NotFound)
 }
 
 /// What to say of a package whose archive nothing here gives an address of.

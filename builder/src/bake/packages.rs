@@ -75,6 +75,13 @@ pub fn of<'a>(lock: &'a Lock, request: &BakeRequest) -> Vec<&'a LockedPackage> {
         .collect()
 }
 
+/// The part of a lock that a stage uses: its host image, its container images and the tools.
+pub fn of_stage(mut lock: Lock, stage: &str) -> Lock {
+    let (architecture, prefix) = (architecture(&lock, stage), set(stage, ""));
+    lock.retain_sets(|name| is_shared(name, architecture) || name.starts_with(&prefix));
+    lock
+}
+
 /// The packages whose content is in the image. Of a module build, that is only the module's source.
 pub fn shipped<'a>(lock: &'a Lock, stage: &str) -> Vec<&'a LockedPackage> {
     let of = |part| lock.set(&set(stage, part));

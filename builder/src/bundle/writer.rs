@@ -26,11 +26,8 @@ impl Writer {
     ///
     /// # Errors
     /// The lock contains a malformed digest.
-    pub fn new(site: &str, stage: &str, mut lock: Lock, cache: &Cache) -> Result<Self> {
-        let architecture = packages::architecture(&lock, stage);
-        lock.retain_sets(|set| {
-            packages::is_shared(set, architecture) || set.starts_with(&packages::set(stage, ""))
-        });
+    pub fn new(site: &str, stage: &str, lock: Lock, cache: &Cache) -> Result<Self> {
+        let mut lock = packages::of_stage(lock, stage);
         lock.archives.sort();
         lock.sets.sort();
         lock.packages.sort();

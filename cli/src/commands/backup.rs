@@ -190,7 +190,8 @@ impl Backup {
             snapshot,
         } = &self.action
         {
-            kit::recover(dir, repository, &read_secret()?, snapshot.as_deref())?;
+            let (cache, id) = (global.cache.as_deref(), snapshot.as_deref());
+            kit::recover_with(cache, dir, repository, &read_secret()?, id)?;
             return Ok(ExitCode::SUCCESS);
         }
         let folder = SiteFolder::open(global)?;
@@ -226,6 +227,9 @@ impl Backup {
             Action::Restore(restore) => restore.run(&remote, context.stage.name.name()),
             Action::Accept { limit, offsite } => {
                 remote.capabilities()?;
+                if offsite {
+                    kit::forget_recovered_tags(&context.private)?;
+                }
                 remote.run(&match offsite {
                     true => Request::AcceptOffsite,
                     false => Request::Accept(limit.targets),

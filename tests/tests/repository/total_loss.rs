@@ -1,4 +1,4 @@
-//! A site is lost with its directory, and rebuilt by the commands in the guide.
+//! A site is lost with its directory and its cache, the mirror has dropped its packages, and the guide rebuilds it.
 
 use std::fs;
 use std::net::TcpListener;
@@ -6,6 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use hive_tests::image::{Image, Images};
 use hive_tests::{Site, has, hive_program, said, skipped};
 
 use crate::eventually;
@@ -20,6 +21,16 @@ services:
     secrets: [password]
     volumes: [{source: db_data, target: /data, type: volume, drbd: {fstype: ext4, size: 300M}}]
     backup_scripts: [{name: db, directory: /data}]
+stacks:
+  shop:
+    file: shop
+    variables: {REGISTRY: '{{ hive_registry }}'}
+    services:
+      web:
+        backup_scripts: [{name: orders, ext: txt, backup_command: cat /orders, restore_command: 'cat >/orders'}]
+";
+const COMPOSE: &str = "services:
+  web: {image: '${REGISTRY}/web:1', command: [sleep, 1d], stop_grace_period: 1s}
 ";
 /// Writes a small image of this machine's PostgreSQL, since a test can pull none.
 const IMAGE: &str = r#"mkdir -p postgres/root/bin postgres/root/etc; cd postgres
@@ -67,7 +78,7 @@ pub fn serve_restic(directory: &Path) -> (Server, u16) {
     (Server(rclone.unwrap()), port)
 }
 
-/// Runs a script on a terminal, and confirms one prompt.
+/// Runs a command line on a terminal, and confirms one prompt.
 fn type_in(directory: &Path, script: &str, environment: &[(&str, &str)]) {
     println!("{script}");
     let programs = hive_program().with_file_name("");
@@ -113,10 +124,36 @@ fn the_guide_rebuilds_a_lost_site() {
         .output()
         .unwrap();
     assert!(image.status.success(), "{}", said(&image));
-    type_in(&site.path(""), "hive bake; hive all", &[]);
+    fs::create_dir(site.path("shop")).unwrap();
+    fs::write(site.path("shop/compose.yml"), COMPOSE).unwrap();
+    let images = ["1", "2"].map(|version| Image {
+        tag: if version == "1" { "web:1" } else { "web:2" },
+        version,
+    });
+    let images = Images::with_program(&images, Path::new("/usr/bin/true"));
+    let mirror_volume = || {
+        let script = include_str!("single_replica.sh").replace('\'', r"'\''");
+        host.sh(&format!("name=db_data file_system=ext4\n{script}"));
+    };
+    let root = site.path("");
+    type_in(
+        &root,
+        "hive check; hive bake; hive build-infra; hive setup-hosts",
+        &[],
+    );
+    mirror_volume();
+    site.ok(&["images", "push", images.archive().to_str().unwrap()]);
+    type_in(
+        &root,
+        "hive all -S build-images; hive deploy shop_web=2",
+        &[],
+    );
+    host.sh(r#"dexec shop_web sh -c "echo 17 >/orders""#);
     let password = host.sh("dexec db cat /run/secrets/password");
     let psql = |query: &str| {
-        format!("docker exec -e PGPASSWORD={password} $(docker ps -q) psql -Atc \"{query}\"")
+        format!(
+            "docker exec -e PGPASSWORD={password} $(docker ps -qf name=^db) psql -Atc \"{query}\""
+        )
     };
     eventually(
         &host,
@@ -124,7 +161,8 @@ fn the_guide_rebuilds_a_lost_site() {
     );
     let query = psql("SELECT count(*), md5(array_agg(t ORDER BY n)::text) FROM t");
     let rows = host.sh(&query);
-    type_in(&site.path(""), "hive backup run", &[]);
+    // As at night: only the deployment has sent the site directory and the packages.
+    host.sh("hive-backup.sh");
     let secret = site.ok(&["backup", "secret"]);
 
     host.power_cut();
@@ -132,7 +170,7 @@ fn the_guide_rebuilds_a_lost_site() {
     fs::remove_dir_all(site.path("")).unwrap();
     let (_, steps) = GUIDE.split_once("## Rebuild a lost site").unwrap();
     let steps = steps.split("```").nth(1).unwrap().trim_start_matches("sh");
-    let (rebuild, restore) = steps.split_at(steps.find("hive backup restore").unwrap());
+    let (recover, steps) = steps.split_once("cd mysite\n").unwrap();
     let new = elsewhere.path().join("mysite");
     // So that the new VM is stopped if this fails.
     fs::create_dir_all(site.path(".hive/private")).unwrap();
@@ -142,22 +180,43 @@ fn the_guide_rebuilds_a_lost_site() {
     )
     .unwrap();
     let repository = format!("rest:http://127.0.0.1:{port}/");
+    let cache = elsewhere.path().join("cache");
     let environment = [
         ("REPOSITORY", repository.as_str()),
         ("HIVE_RECOVERY_SECRET", &secret),
+        ("XDG_CACHE_HOME", cache.to_str().unwrap()),
     ];
-    type_in(elsewhere.path(), rebuild, &environment);
+    type_in(elsewhere.path(), recover, &environment);
     fs::remove_dir_all(site.path("")).unwrap();
     symlink(&new, site.path("").components().as_path()).unwrap();
+    let mirror = elsewhere.path().join("mirror");
+    fs::create_dir(&mirror).unwrap();
+    site.image(&format!("mirror: file:{}", mirror.display()));
+    let mut steps = steps.lines();
+    let mut follow_guide_to = |last: &str| {
+        for step in steps.by_ref() {
+            type_in(&new, step, &environment);
+            if step == last {
+                return;
+            }
+        }
+        panic!("the guide lacks `{last}`");
+    };
+    follow_guide_to("hive setup-hosts");
+    mirror_volume();
+    follow_guide_to("hive all");
 
+    host.sh("mountpoint /var/lib/hive/volumes/db_data");
     eventually(&host, &psql("SELECT 1"));
     // Skip the unit's wait for services after a boot.
     host.sh(r#"printf "[Service]\nExecStartPre=\n" | systemctl edit --stdin hive-backup; ! systemctl start hive-backup"#);
     eventually(&host, r#"hived status | grep "earlier installation""#);
     assert!(host.try_sh(&query).unwrap_err().contains("does not exist"));
-    type_in(&new, restore, &[]);
+    follow_guide_to("hive backup run");
+    assert_eq!(steps.next(), None);
     eventually(&host, &psql("SELECT 1"));
     assert_eq!(host.sh(&query), rows);
+    assert_eq!(host.sh("dexec shop_web cat /www/version /orders"), "2\n17");
     println!("the rows are back: {rows}");
     host.power_cut();
     site.ok(&["run", "--stop"]);

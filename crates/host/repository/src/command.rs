@@ -21,6 +21,7 @@ const USAGE: &str = "hived repository COMMAND
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
   receive          write the data of `hive volumes import` from standard input
+  packages         store locked packages for the off-site copy from standard input
   request          serve a request of the CLI from standard input";
 const BACKUP_USAGE: &str = "hive-backup.sh [-r] [-l TARGET,...]
   -r  restore the latest backups, without confirmation
@@ -57,6 +58,9 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["dsh", args @ ..] => task_tools::dsh(&host()?, args),
         ["dcp", args @ ..] => task_tools::dcp(&host()?, args),
         ["receive", id, args @ ..] => backup::transfer::receiver::exec(&host()?, id, args),
+        ["packages"] => {
+            backup::storage::rebuild::receive_packages(&host()?, &mut io::stdin().lock())
+        }
         ["request"] => {
             let request = serde_json::from_str::<Request>(&io::read_to_string(io::stdin())?);
             request.context("reading the request")?.serve(&host()?)

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hive_access::jobs::PRE_DEPLOY;
-use hive_volumes::freshness::Replicas;
 use hive_inventory::follow::AddressState;
 use hive_inventory::usage::HostUsage;
 use hive_inventory::volumes::{PoolReport, VolumesReport};
+use hive_volumes::freshness::Replicas;
 
 use crate::host::{Host, short_name};
 use crate::https::Certificate;

@@ -17,6 +17,8 @@ use crate::{alerts, backup, files, logs, zabbix};
 
 /// The command that serves a request on a host.
 pub const COMMAND: [&str; 5] = ["sudo", "-n", "hived", "repository", "request"];
+/// The command that reads the packages which [`Request::ExpectPackages`] named: a line with the SHA-256, then the file.
+pub const STORE_PACKAGES: [&str; 5] = ["sudo", "-n", "hived", "repository", "packages"];
 /// The exit status of a `hived` that predates [`COMMAND`].
 pub const UNSUPPORTED_STATUS: i32 = 2;
 /// Part of the message of a `hived` that predates a request.
@@ -79,6 +81,8 @@ pub enum Request {
     Transfer(backup::transfer::Transfer),
     /// Plan a restore without the other volumes of a set. It needs [`Capabilities::sets`].
     Only(Box<Request>),
+    /// Record the locked packages for the off-site copy, and print those that the host lacks.
+    ExpectPackages(backup::Packages),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -149,6 +153,9 @@ impl Request {
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {
                 offsite::store_kit(host, &kit, &STANDARD.decode(content).context("decoding")?)
+            }
+            Self::ExpectPackages(locked) => {
+                print(&backup::storage::rebuild::expect_packages(host, locked)?)
             }
             Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
             Self::PlanOffsite(targets, id) => print(&backup::restoring::retrieve::plan(

@@ -20,6 +20,7 @@ pub use state::{Health, notices};
 pub use storage::listing::{BackupFile, Listing, Location, receive};
 pub(crate) use storage::listing::{list, send};
 pub use storage::offsite::{KIT_FILE, Kit, OffsiteSnapshot, offsite_snapshots};
+pub use storage::rebuild::{IMAGES_FILE, PACKAGES_DIRECTORY, Packages};
 pub use storage::retention::Retention;
 
 /// A restore mounts a mirrored volume under its name with this prefix, which no volume's own name can have.

@@ -169,6 +169,21 @@ impl Swarm {
         specs.lines().map(service).collect()
     }
 
+    /// The image of each service.
+    pub fn images(&self) -> Result<BTreeMap<String, String>> {
+        let ids = self.run(&["ls", "--quiet"])?;
+        if ids.trim().is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let format =
+            "--format={{.Spec.Name}} {{with .Spec.TaskTemplate.ContainerSpec}}{{.Image}}{{end}}";
+        let text = (self.0.clone().args(["inspect", format]).args(ids.lines())).text()?;
+        let pairs = text.lines().filter_map(|line| line.trim().split_once(' '));
+        Ok(pairs
+            .map(|(name, image)| (name.into(), image.into()))
+            .collect())
+    }
+
     /// The service's tasks by slot, the newest first.
     pub fn tasks<'a>(&self, stage: &'a Stage, service: &str) -> Result<Vec<Task<'a>>> {
         let text = self.run(&["ps", "--format={{.Node}} {{.CurrentState}}", service])?;

@@ -14,6 +14,7 @@ mod metrics;
 mod mock_lvm;
 mod mock_volumes;
 mod offsite;
+mod rebuild;
 mod restic;
 mod restores;
 mod site;

@@ -24,7 +24,7 @@ use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
 
 use crate::context_folder::ContextFolder;
-use crate::error::{CommandError, Result};
+use crate::error::{CommandError, Interrupted, Result};
 use crate::invocation::args::Global;
 use crate::site::phase_context::Context;
 use crate::site::site_folder::SiteFolder;
@@ -212,6 +212,14 @@ pub(crate) fn is_selected(context: &Context<'_>, host: &Host) -> bool {
             .any(|named| named.name == host.name)
 }
 
+/// [`update_kit`] after work that may have changed the stage or `hive.lock`, even if it failed halfway.
+pub(crate) fn update_kit_after(context: &Context<'_>, outcome: &Result<()>) {
+    let is_interrupted = |error: &CommandError| error.downcast_ref::<Interrupted>().is_some();
+    if !outcome.as_ref().is_err_and(is_interrupted) {
+        update_kit(context);
+    }
+}
+
 /// Brings the off-site copy's site directory up to date, if the stage has one.
 /// Warns of a failure, and returns false unless the cause is an older image.
 pub fn update_kit(context: &Context<'_>) -> bool {
@@ -227,9 +235,6 @@ pub fn update_kit(context: &Context<'_>) -> bool {
     let is_too_old = error
         .downcast_ref()
         .is_some_and(RequestError::is_unsupported);
-    let text = error
-        .about("adding the site directory to the off-site copy")
-        .text();
-    output::warn(text.trim_end().trim_start_matches("error: "));
+    kit::warn(error.about("adding the site directory to the off-site copy"));
     is_too_old
 }

@@ -154,6 +154,7 @@ impl Apply<'_> {
             Phase::DeployServices,
             Options::default(),
         )?;
+        repository::update_kit(&context);
         if needs(&[Kind::Volume]) {
             crate::storage::mirrored::sets::finish(&context)?;
         }

@@ -63,7 +63,11 @@ pub fn run_in(
     // Addon roles may be edited while they run. The inputs of other phases include files that they generate.
     let current = || Inputs::current(global, folder, name);
     let before = (name == Phase::SetupHosts).then(current);
-    if let Err(error) = work(&context) {
+    let outcome = work(&context);
+    if matches!(name, Phase::BuildVolumes | Phase::DeployServices) && !context.options.check {
+        crate::repository::update_kit_after(&context, &outcome);
+    }
+    if let Err(error) = outcome {
         output::say(&format!(
             "=== PHASE {name} FAILED at {} ===",
             calendar::now()

@@ -221,10 +221,12 @@ pub(crate) async fn keep_tags(
     services: &mut [DesiredService],
 ) -> Result<()> {
     let kept = &context.stage.keep_running_tag;
-    if kept.is_empty() {
+    let recovered = crate::repository::kit::releases::Recovered::load(&context.private)?;
+    if kept.is_empty() && recovered.is_empty() {
         return Ok(());
     }
     let running = running_images(swarm).await?;
+    recovered.apply(&running, services);
     let name = |image: &str| repository(&split_image(image).0).to_owned();
     for service in services
         .iter_mut()

@@ -93,7 +93,11 @@ mod tests {
     fn is_endangered(doomed: &str, other: &str) -> bool {
         let report = |text: &str, peer: &str| {
             let (own, peers) = text.trim_start_matches('*').split_once(' ')?;
-            let connection = if peers == "DUnknown" { "Trying" } else { "Connected" };
+            let connection = if peers == "DUnknown" {
+                "Trying"
+            } else {
+                "Connected"
+            };
             let volume = json!({
                 "turn": 1, "birthmark": "", "size": 1, "minor": 1, "file_system": "xfs", "settled": true,
                 "part": if own == "Diskless" { "none" } else { REPLICA },

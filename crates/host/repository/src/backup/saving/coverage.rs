@@ -130,7 +130,8 @@ pub fn notices(root: &Path, config: &Config) -> Vec<String> {
         Some(_) if !offsite::has_kit(root) => notices.push(
             "the off-site copy lacks the site directory and its keys; run `hive backup run`".into(),
         ),
-        _ => {}
+        Some(_) => notices.extend(crate::backup::storage::rebuild::notice(root)),
+        None => {}
     }
     if has_data && !crate::alerts::is_configured(root) {
         notices.push("failed backups and other problems send no alert; set hive_alerts".into());

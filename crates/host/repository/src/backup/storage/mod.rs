@@ -5,6 +5,7 @@ pub(crate) mod budget;
 pub(crate) mod incremental;
 pub(crate) mod listing;
 pub(crate) mod offsite;
+pub(crate) mod rebuild;
 pub(crate) mod record;
 pub(crate) mod restic_locks;
 pub(crate) mod retention;

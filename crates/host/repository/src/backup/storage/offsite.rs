@@ -231,6 +231,7 @@ pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
             names.remove(&name);
         }
     }
+    names.extend(super::rebuild::prepare(host, &store));
     let tags = volumes.tags.iter().flat_map(|tag| ["--tag", tag]);
     let backup = restic(&["backup", "--cleanup-cache"])
         .args(scope)

@@ -1,15 +1,19 @@
 //! The encrypted copy of the site directory that goes off site, and recreating the directory from it.
 
 mod archive;
+mod packages;
+pub(crate) mod releases;
 pub mod secret;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hive_builder::cache::Cache;
 use hive_repository::backup::{KIT_FILE, Kit, OffsiteSnapshot, offsite_snapshots};
 use hive_repository::request::Request;
 use hive_system::Program;
@@ -24,13 +28,15 @@ use crate::site::outside;
 use crate::site::phase_context::Context;
 use crate::{output, ssh_files};
 use archive::Archive;
+pub use releases::forget_recovered_tags;
 use secret::Secret;
 
 /// In the context directory; exists once the secret has been printed.
 const SHOWN: &str = "recovery_secret_shown";
 /// What the context directory holds besides keys and settings: it is large and can be built again, or it describes
 /// the lost machines. New hosts would wait forever for the swarm in `swarm.json`.
-const NOT_NEEDED: [&str; 10] = [
+const NOT_NEEDED: [&str; 11] = [
+    releases::FILE,
     "ansible",
     "clock.json",
     "reboot.json",
@@ -115,7 +121,7 @@ fn pack(context: &Context<'_>) -> Result<Vec<u8>> {
     Ok(archive.pack()?)
 }
 
-/// Sends the site directory to the repository host, unless it has the current one.
+/// Sends the site directory and the locked packages to the repository host, unless it has the current ones.
 pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
     let stored = remote.capabilities()?.kit;
     let path = context.private.path(secret::FILE);
@@ -128,7 +134,7 @@ pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
     }
     let secret = Secret::of(&context.private)?;
     if !context.private.path(SHOWN).exists() {
-        output::warn(
+        warn_once(
             "rebuilding this stage from its off-site copy needs the recovery secret; print it with `hive backup secret` and store it away from this machine",
         );
     }
@@ -143,7 +149,24 @@ pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
             STANDARD.encode(secret.seal(archive)?),
         ))?;
     }
+    // The data is worth more than the packages, so their absence fails nothing. `hive status` reports it.
+    if let Err(error) = packages::deliver(context, remote) {
+        warn(error.about("adding the locked packages to the off-site copy"));
+    }
     Ok(())
+}
+
+pub(super) fn warn(error: CommandError) {
+    warn_once(error.text().trim_end().trim_start_matches("error: "));
+}
+
+/// Several phases of one command update the copy.
+fn warn_once(text: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    if printed.insert(text.to_owned()) {
+        output::warn(text);
+    }
 }
 
 /// Prints the stage's recovery secret.
@@ -204,8 +227,20 @@ fn download(
     Err(CommandError::from(error).hint("choose an earlier snapshot with --snapshot"))
 }
 
-/// Recreates a site directory, which appears only when it is complete. The storage's credentials are in the environment.
+/// [`recover_with`] the default cache.
 pub fn recover(
+    directory: &Path,
+    repository: &str,
+    secret: &Secret,
+    id: Option<&str>,
+) -> Result<()> {
+    recover_with(None, directory, repository, secret, id)
+}
+
+/// Recreates a site directory, which appears only when it is complete, and puts its locked packages into the cache.
+/// The storage's credentials are in the environment.
+pub fn recover_with(
+    cache: Option<&Path>,
     directory: &Path,
     repository: &str,
     secret: &Secret,
@@ -234,6 +269,7 @@ pub fn recover(
         .package("restic")
         .arg("version")
         .output()?;
+    let cache = Cache::open(cache)?;
     let (snapshot, archive) = download(&restic, secret, id)?;
     let directory = std::path::absolute(directory)?;
     let parent = directory.parent().context("the directory has no parent")?;
@@ -264,11 +300,17 @@ pub fn recover(
         }
         store.set("stage", "global", &stage.as_str().into())
     })?;
-    context_folder::write(&root.join(".hive").join(&stage).join(SHOWN), 0o600, b"")?;
+    let private = root.join(".hive").join(&stage);
+    context_folder::write(&private.join(SHOWN), 0o600, b"")?;
+    releases::recover(&restic, &snapshot.short_id, &private)?;
+    if let Err(error) = packages::recover(&restic, &snapshot.short_id, (&root, &stage), &cache) {
+        warn(error);
+    }
     fs::rename(&root, &directory).with_context(|| format!("creating {}", directory.display()))?;
     let chosen = id.map(|id| format!(" --snapshot {id}")).unwrap_or_default();
     output::say(&format!(
-        "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive all\n  \
+        "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive build-infra\n  \
+         hive setup-hosts\n  hive backup restore --offsite{chosen} -l hive-registry\n  hive all\n  \
          hive backup restore --offsite{chosen}\n  hive backup accept --offsite",
         directory.display(),
         snapshot.short_id,
