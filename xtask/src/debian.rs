@@ -176,6 +176,7 @@ pub const TO_TEST: &[Need] = &[
     program_of("mkfs.erofs", "erofs-utils", "makes file systems to look at"),
     program_of("tinyproxy", "tinyproxy-bin", "the proxy in tests of roles"),
     program_of("zstd", "zstd", "unpacks image layers"),
+    program_of("xz", "xz-utils", "compresses archives to import"),
     program_of("cpio", "cpio", "reads initrds"),
     program_of("dpkg-deb", "dpkg", "makes packages"),
     program_of("gpg", "gnupg", "signs archives of the tests"),

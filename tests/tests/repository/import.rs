@@ -107,7 +107,27 @@ fn a_docker_volume_is_imported_exported_and_undone() {
         "volumes export data --to old:shop_data --ssh-config old",
         "is not empty",
     );
+    for (file, cause) in [
+        ("-", "standard output"),
+        ("new/", "name a file"),
+        ("data.zip", "writes only"),
+    ] {
+        let output = site.hive(&["volumes", "export", "data", "--to", file]);
+        assert!(said(&output).contains(cause), "{}", said(&output));
+    }
+    ok("volumes export data --to {}.tar");
+    assert_eq!(
+        &fs::read(site.path("data.tar")).unwrap()[257..262],
+        b"ustar"
+    );
     confirm(undo);
+    assert_eq!(files(), "previous");
+    let pack = format!("tar -czf {} .", site.path("empty.tar.gz").display());
+    in_volume(&old, "mistyped", &pack);
+    refused(
+        "volumes import data --from empty.tar.gz --yes",
+        "it is empty",
+    );
     assert_eq!(files(), "previous");
     confirm("volumes import data --from data.tar.gz");
 

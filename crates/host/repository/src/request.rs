@@ -96,6 +96,8 @@ pub struct Capabilities {
     pub sets: bool,
     /// Whether it follows [`Policy::schedule`] and [`Policy::retention`].
     pub schedule: bool,
+    /// Whether it runs [`backup::transfer::Receiver::stripping_command`].
+    pub strip_components: bool,
 }
 
 impl Request {
@@ -149,6 +151,7 @@ impl Request {
                 kit: offsite::kit_digest(host)?,
                 sets: true,
                 schedule: true,
+                strip_components: true,
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {

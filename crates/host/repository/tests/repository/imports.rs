@@ -109,7 +109,7 @@ impl Fixture {
 #[test]
 #[ignore = "suite repository"]
 fn services_start_only_on_verified_data() {
-    if !available(&["sshd", "rsync", "python3", "setfacl", "getfattr"]) {
+    if !available(&["sshd", "rsync", "python3", "setfacl", "getfattr", "zstd"]) {
         return;
     }
     let site = Site::new();
@@ -133,17 +133,23 @@ fn services_start_only_on_verified_data() {
     the_final_pass_finds_every_change(&fixture);
     interrupted_imports_resume_or_abort(&fixture);
     archives_must_be_complete(&fixture);
+    empty_and_nested_archives_are_noticed(&fixture);
 }
 
 fn refusals_change_nothing(f: &Fixture) {
     let (old, worker) = (&f.stage.manager, &f.stage.worker);
-    old.sh(r#"mkdir "/var/it's"; fallocate -l 70M "/var/it's/large""#);
+    old.sh(r#"mkdir -p /var/hollow/sub "/var/it's"; fallocate -l 70M "/var/it's/large""#);
     let tasks = worker.sh("docker ps -q");
     for (args, message) in [
         ("typo --from p-hive0:shop_data", "no mirrored volume"),
         ("data --from p-hive0:typo", "p-hive0: Error"),
         ("data --from p-hive0:/typo", "no such directory"),
         ("data --from p-hive0:shop_log", "it is empty"),
+        ("data --from p-hive0:/var/hollow", "it is empty"),
+        (
+            "data --from p-hive0:/var --strip-components 1",
+            "is for archives",
+        ),
         ("data --from p-hive0:/var/it's", "has 60 MiB, but"),
         (
             "data --from p-hive0:shop_data --final",
@@ -242,7 +248,8 @@ fn interrupted_imports_resume_or_abort(f: &Fixture) {
 fn archives_must_be_complete(f: &Fixture) {
     f.in_source(&format!(
         "site={}; tar --xattrs --sparse -cf $site/a.tar .; tar -c new | head -c 1024 >$site/cut.tar
-        cd $site; gzip -k a.tar; head -c -4 a.tar.gz >cut.tar.gz; touch empty",
+        cd $site; gzip -k a.tar; zstd -q a.tar; cp a.tar.gz padded.tgz; truncate -s %10240 padded.tgz
+        head -c -4 a.tar.gz >cut.tar.gz; touch empty",
         f.site.path("").display()
     ));
     for file in ["cut.tar", "cut.tar.gz", "empty", "inventory/hive.yml"] {
@@ -251,8 +258,40 @@ fn archives_must_be_complete(f: &Fixture) {
             "not a complete tar",
         );
     }
-    for file in ["a.tar", "a.tar.gz"] {
+    for file in ["a.tar", "a.tar.gz", "padded.tgz", "a.tar.zst"] {
         stdout(f.import(&format!("data --from {file}")));
         f.assert_imported();
     }
+}
+
+fn empty_and_nested_archives_are_noticed(f: &Fixture) {
+    f.in_source(&format!(
+        "site={}; tar -C /var/hollow/sub -czf $site/empty.tgz .; echo nested >new
+        tar -C .. --xattrs --sparse -czf $site/nested.tgz _data",
+        f.site.path("").display()
+    ));
+    let tasks = f.stage.worker.sh("docker ps -q");
+    assert_fails(f.import("data --from empty.tgz"), "only erase the volume");
+    let warning = |file: &str| {
+        let plan = f.import(&format!("data --from {file} --plan"));
+        let warning = String::from_utf8_lossy(&plan.stderr).into_owned();
+        (warning, stdout(plan))
+    };
+    assert_eq!(warning("a.tar").0, "");
+    let (advice, plan) = warning("nested.tgz");
+    assert!(plan.ends_with("will contain: _data/"), "{plan}");
+    let import = format!(
+        "data --from nested.tgz {}",
+        advice.split('`').nth(3).unwrap()
+    );
+
+    let worker = &f.stage.worker;
+    let outdated = "#!/bin/sh\nhived-repository / request | sed s/strip_components/unknown/\n";
+    write(&worker.path("/run/old"), outdated);
+    worker.sh("mount --bind /run/old /usr/bin/hived");
+    assert_fails(f.import(&import), "predates this feature");
+    worker.sh("umount /usr/bin/hived");
+    assert_eq!(worker.sh("docker ps -q"), tasks);
+    stdout(f.import(&import));
+    f.assert_imported();
 }

@@ -1,6 +1,7 @@
 # Runs one pass of an import in the receiver. The other end is the CLI's `endpoint.sh`, or an archive.
 set -e
-directory=$1 complete=$2 differs=$3 pass=$4 progress=$5
+directory=$1 complete=$2 differs=$3 pass=${4%:*} progress=$5 strip=
+case $4 in *:*) strip=${4#*:} ;; esac
 cd "$directory"
 rm -f "$complete"
 # The hold must survive a power failure before any file changes.
@@ -34,6 +35,8 @@ copy() {
 }
 
 extract() {
+    # Unlike --strip-components, this gives the volume the owner and mode of the innermost stripped directory.
+    [ -z "$strip" ] || set -- "$@" --transform='s|^/*\([^/]\+/*\)\{1,'"$strip"'\}|./|S'
     find . -mindepth 1 ! -path ./$hold -delete
     # Removes the default ACL, which the files would inherit.
     tar --numeric-owner --no-recursion -cf - . | tar --numeric-owner --acls -xpf -

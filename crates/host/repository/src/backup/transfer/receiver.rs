@@ -85,6 +85,15 @@ impl Receiver {
         command
     }
 
+    /// The command of an extraction that removes `count` leading components from the names. An older host refuses it.
+    pub fn stripping_command(&self, pass: Pass, count: u8) -> Vec<String> {
+        let mut command = Vec::from_iter(self.command(pass, false).into_iter().map(str::to_owned));
+        if let Some(name) = command.last_mut() {
+            *name += &format!(":{count}");
+        }
+        command
+    }
+
     pub(super) fn start(host: &Host, volume: &str) -> Result<Self> {
         let (stage, place) = (Stage::gather(host), Place::of_volume(volume));
         let peer = place.peer(&stage)?;

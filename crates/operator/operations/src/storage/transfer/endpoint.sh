@@ -72,7 +72,8 @@ if [ "$action" = extract ]; then
 fi
 
 command -v rsync >/dev/null || fail "rsync is not installed on this host"
-! is_empty || fail "it is empty, so an import would only erase the volume; check the name and the host"
+[ -n "$(find . -path ./lost+found -prune -o ! -type d -print -quit)" ] ||
+    fail "it is empty, so an import would only erase the volume; check the name and the host"
 [ ! -e .hive-restoring ] || fail "it holds an unfinished restore or import"
 inodes=
 case $action in

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::{ChildStdout, ExitCode, Stdio};
 
 use anyhow::{Context as _, anyhow};
+use flate2::read::MultiGzDecoder;
 use hive_repository::backup::transfer::Transfer;
 use hive_repository::request::Request;
 
 use super::endpoint::Endpoint;
-use super::spawn;
-use crate::error::Result;
+use super::{PLACEHOLDER, spawn};
+use crate::error::{Result, Usage};
 use crate::output;
 use crate::repository::Remote;
 use crate::site::names;
@@ -26,7 +27,7 @@ pub struct Export {
     /// Volume name
     #[arg(value_name = "NAME", add = names::mirrored_volumes())]
     name: String,
-    /// Write to a tar.gz FILE, to HOST:/PATH or to HOST:DOCKER-VOLUME
+    /// Write to a tar.gz or tar FILE, to HOST:/PATH or to HOST:DOCKER-VOLUME
     #[arg(long, value_name = "DESTINATION")]
     to: String,
     /// Connect to HOST with this ssh configuration instead of your own
@@ -34,11 +35,32 @@ pub struct Export {
     ssh_config: Option<PathBuf>,
 }
 
+/// Why a file of this name is not what the operator means.
+fn file_problem(path: &str) -> Option<&'static str> {
+    const OTHER_FORMATS: [&str; 9] = [
+        "7z", "bz2", "lz4", "tbz2", "txz", "tzst", "xz", "zip", "zst",
+    ];
+    let extension = Path::new(path).extension().unwrap_or_default();
+    if path == "-" {
+        Some("an export cannot go to standard output; name a file")
+    } else if path.ends_with('/') || Path::new(path).is_dir() {
+        Some("name a file in that directory, or write HOST:/PATH to extract the volume")
+    } else if (OTHER_FORMATS.iter()).any(|other| extension.eq_ignore_ascii_case(other)) {
+        Some("hive writes only .tar.gz and .tar")
+    } else {
+        None
+    }
+}
+
 impl Export {
     /// Exports the volume.
     pub fn run(&self, context: &Context<'_>) -> Result<ExitCode> {
-        let Self { name, to, .. } = self;
+        let name = &self.name;
+        let to = &self.to.replace(PLACEHOLDER, name);
         let endpoint = Endpoint::parse(to, self.ssh_config.as_deref())?;
+        if let Some(cause) = file_problem(to).filter(|_| endpoint.is_none()) {
+            return Err(Usage(format!("cannot export to `{to}`: {cause}")).into());
+        }
         let remote = Remote::repository(&context.private, context.stage)?;
         remote.call(&Request::Transfer(Transfer::Find(vec![name.clone()])))?;
         let written = match endpoint {
@@ -67,7 +89,10 @@ impl Export {
             .suffix(".partial")
             .tempfile_in(path.with_file_name("."))?;
         self.read(remote, |mut data| {
-            io::copy(&mut data, file.as_file_mut())?;
+            match path.extension().is_some_and(|extension| extension == "tar") {
+                true => io::copy(&mut MultiGzDecoder::new(data), file.as_file_mut())?,
+                false => io::copy(&mut data, file.as_file_mut())?,
+            };
             Ok(file.as_file().sync_all()?)
         })?;
         file.persist_noclobber(path).context("renaming the file")?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
 use hive_repository::backup::transfer::{Pass, Receiver, Source, Transfer};
@@ -12,10 +12,10 @@ use hive_system::Program;
 
 use super::archive::Archive;
 use super::endpoint::Endpoint;
-use super::{PREFER_AES, quote, spawn};
+use super::{PLACEHOLDER, PREFER_AES, quote, spawn};
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::repository::Remote;
+use crate::repository::{Remote, RequestError};
 use crate::site::names;
 use crate::site::phase_context::Context;
 use crate::storage::mirrored::wanted;
@@ -23,7 +23,6 @@ use crate::swarm::confirmation;
 use crate::swarm::history;
 use crate::workloads::desired::{self, Purpose};
 
-const PLACEHOLDER: &str = "{}";
 const RESUME: &str = "repeat the command to resume; until then the services stay stopped, and `hive status` shows how to cancel";
 
 /// Arguments of `hive volumes import`.
@@ -40,9 +39,17 @@ pub struct Import {
     /// Import all mirrored volumes of the inventory
     #[arg(long, conflicts_with = "volumes")]
     all: bool,
-    /// Read from HOST:/PATH, HOST:DOCKER-VOLUME, or a tar or tar.gz FILE; {} is replaced with each volume's name
+    /// Read from HOST:/PATH, HOST:DOCKER-VOLUME, or a tar FILE (plain, gzip, zstd or xz); {} is replaced with each volume's name
     #[arg(long, value_name = "SOURCE")]
     from: String,
+    /// Remove this many leading directories from the names in an archive, as tar does
+    #[arg(
+        long,
+        value_name = "COUNT",
+        default_value_t = 0,
+        hide_default_value = true
+    )]
+    strip_components: u8,
     /// Require that the source has no writers, copy the changes, verify checksums and start the services
     #[arg(long = "final")]
     is_final: bool,
@@ -78,7 +85,11 @@ impl Import {
         let (volumes, stage) = (self.volumes(context)?, context.stage.name.name());
         let remote = Remote::repository(&context.private, context.stage)?;
         remote.call(&Request::Transfer(Transfer::Find(volumes.clone())))?;
+        if self.strip_components > 0 {
+            require_stripping(context)?;
+        }
         let (mut inputs, mut sources, mut changes) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let mut details = Vec::new();
         for name in volumes {
             let from = self.from.replace(PLACEHOLDER, &name);
             let (input, source) = self.open(&from)?;
@@ -88,16 +99,24 @@ impl Import {
                 false => "preliminary import",
             };
             changes.push(format!("{kind} into volume {name} from {from} ({size})"));
+            if let Input::Archive(archive) = &input {
+                let names = archive.members.top_level();
+                details.push(format!("volume {name} will contain: {names}"));
+                if let Some(warning) = archive.members.nesting() {
+                    output::warn(&format!("{from}: {warning}"));
+                }
+            }
             inputs.push(input);
             sources.insert(name, source);
         }
+        let lines = [changes.as_slice(), &details].concat();
         if self.plan {
-            output::data(&(changes.join("\n") + "\n"))?;
+            output::data(&(lines.join("\n") + "\n"))?;
             return Ok(ExitCode::SUCCESS);
         }
         let consequence = format!(
             "Data in stage {stage} will be replaced:\n  {}\nServices that use it will be stopped until the import is complete.",
-            changes.join("\n  ")
+            lines.join("\n  ")
         );
         confirmation::ask(&consequence, stage, self.yes)?;
         history::announce(changes);
@@ -145,15 +164,24 @@ impl Import {
 
     fn open(&self, from: &str) -> Result<(Input, Source)> {
         let (bytes, input) = match Endpoint::parse(from, self.ssh_config.as_deref())? {
+            Some(_) if self.strip_components > 0 => {
+                let problem =
+                    "--strip-components is for archives; name the inner directory in --from";
+                return Err(Usage(problem.into()).into());
+            }
             Some(endpoint) => (endpoint.size(self.is_final)?, Input::Host(endpoint)),
             None => {
-                let archive = Archive::open(from).with_context(|| format!("reading {from}"))?;
-                (archive.bytes, Input::Archive(archive))
+                let archive = Archive::open(from, self.strip_components)
+                    .with_context(|| format!("reading {from}"))?;
+                (archive.members.bytes, Input::Archive(archive))
             }
         };
         let mut options = format!("--from {}", quote(from));
         if let Some(path) = &self.ssh_config {
             options += &format!(" --ssh-config {}", quote(&path.to_string_lossy()));
+        }
+        if self.strip_components > 0 {
+            options += &format!(" --strip-components {}", self.strip_components);
         }
         Ok((input, Source { options, bytes }))
     }
@@ -168,16 +196,16 @@ impl Import {
         let receive = |pass, activity: &str| {
             output::say(&format!("volume {}: {activity}", receiver.volume));
             let ssh = Remote::new(&context.private, host).ssh(&[PREFER_AES]);
-            ssh.args(receiver.command(pass, io::stderr().is_terminal()))
+            match self.strip_components {
+                0 => ssh.args(receiver.command(pass, io::stderr().is_terminal())),
+                count => ssh.args(receiver.stripping_command(pass, count)),
+            }
         };
         let endpoint = match input {
             Input::Host(endpoint) => endpoint,
-            Input::Archive(Archive { file, pass, .. }) => {
-                let status = spawn(&receive(pass, "extracting"), file, Stdio::null())?.wait()?;
-                return match status.success() {
-                    true => Ok(()),
-                    false => Err(anyhow!("the extraction failed ({status})").into()),
-                };
+            Input::Archive(archive) => {
+                let extract = receive(archive.pass(), "extracting");
+                return archive.send(&extract);
             }
         };
         let run = |pass, activity| {
@@ -199,6 +227,19 @@ impl Import {
             }
         }
     }
+}
+
+/// The volume may move to any node before the extraction. One that is unreachable cannot receive it.
+fn require_stripping(context: &Context<'_>) -> Result<()> {
+    for host in context.stage.hosts().iter().filter(|host| host.is_hive()) {
+        match Remote::new(&context.private, host).capabilities() {
+            Ok(capabilities) if capabilities.strip_components => {}
+            Err(RequestError::Unreachable(..)) => {}
+            Err(error) => return Err(error.into()),
+            Ok(_) => return Err(RequestError::Outdated(host.name.clone()).into()),
+        }
+    }
+    Ok(())
 }
 
 /// Runs both sides of a pass, each reading the other's output.

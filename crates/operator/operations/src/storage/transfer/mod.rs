@@ -2,9 +2,11 @@
 //! each other.
 
 mod archive;
+mod compression;
 mod endpoint;
 mod export;
 mod import;
+mod members;
 
 use std::process::{Child, Stdio};
 
@@ -15,6 +17,8 @@ use crate::error::Result;
 pub use export::Export;
 pub use import::Import;
 
+/// Stands for a volume's name.
+const PLACEHOLDER: &str = "{}";
 /// The data is encrypted twice on its way. With hardware support, AES takes far less CPU time than ssh's default.
 const PREFER_AES: &str = "-oCiphers=^aes128-gcm@openssh.com";
 
