@@ -69,6 +69,103 @@ fn volumes_that_can_outgrow_the_backup_space_are_reported() {
 }
 
 #[test]
+fn backup_settings_are_taken_as_meant_or_reported() {
+    let site = site();
+    let restic = |more: &str| {
+        format!(
+            "hive_backup_restic:\n  repository: b2:a\n  password: x\n  environment:\n    {more}"
+        )
+    };
+    let exclude = |path: &str| format!("hive_backup_site_exclude: ['{path}']");
+    for (text, expected) in [
+        (
+            "hive_backup_schedule: '* */6 * * *'".into(),
+            "warning:1:\"0 */6 * * *\"",
+        ),
+        (
+            "hive_backup_schedule: '* * * * SUN'".into(),
+            "warning:1:\"0 1 * * SUN\"",
+        ),
+        ("hive_backup_schedule: '* * * * *'".into(), ""),
+        (
+            "hive_backup_keep: [7, 4, 6]".into(),
+            "error:1:must be a mapping",
+        ),
+        (
+            "hive_backup_restic: ['b2:a', x]".into(),
+            "error:1:must be a mapping",
+        ),
+        (
+            "hive_backup_keep_daily: 30".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_backup: {keep: {daily: 30}}".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_backup_retention: 30".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_backup_cleanup_days_before: 30".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_backup_restic_repository: a".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_restic_password: a".into(),
+            "warning:1:no such setting",
+        ),
+        (
+            "hive_backup_own: 1\nother: '{{ hive_backup_own }}'".into(),
+            "",
+        ),
+        (
+            restic("ID: a").replace("b2:a", "sftp:a/b"),
+            "error:2:sftp:USER@HOST:PATH",
+        ),
+        (
+            restic("RESTIC_PASSWORD_FILE: /a"),
+            "error:5:override `password`",
+        ),
+        (
+            restic("RESTIC_REPOSITORY: /a"),
+            "error:5:override `repository`",
+        ),
+        (restic("b2_account_id: a"), "error:5:upper case"),
+        (restic("--limit-upload: 5"), "error:5:not the name"),
+        (restic("B2_ACCOUNT_ID: ''"), "warning:5:empty value"),
+        (restic("B2_ACCOUNT_ID: \"a\\n\""), "warning:5:line break"),
+        (restic("https_proxy: a"), ""),
+        (exclude("./files/large/"), ""),
+        (exclude("*.iso"), "error:1:is a pattern"),
+        (exclude("/files"), "error:1:not below the site"),
+        (exclude("./inventory/"), "error:1:needed for a rebuild"),
+    ] {
+        println!("{text}");
+        site.write(ALL, &text);
+        assert_finding(&site, ALL, expected);
+    }
+}
+
+#[test]
+fn recover_refuses_malformed_arguments_before_it_runs_restic() {
+    let secret = format!("hive-recovery-{}", "a".repeat(40));
+    for (arguments, cause) in [
+        (["", "--snapshot=latest"], "is empty"),
+        (["gs://bucket/a", "--snapshot=latest"], "gs:BUCKET:/PATH"),
+        (["/absent", "--snapshot=2027-01-04"], "or `latest`"),
+    ] {
+        let args = [&["backup", "recover"], &arguments[..], &["new"]].concat();
+        let output = Site::empty().hive_reading(&args, secret.as_bytes());
+        assert_has(&output, &["exit 2", cause]);
+    }
+}
+
+#[test]
 fn settings_are_checked_where_they_are_written() {
     let restic = |address: &str, more: &str| {
         format!("hive_backup_restic:\n  repository: '{address}'\n  password: x\n  {more}")

@@ -130,7 +130,7 @@ fn the_guide_rebuilds_a_lost_site() {
         tag: if version == "1" { "web:1" } else { "web:2" },
         version,
     });
-    let images = Images::with_program(&images, Path::new("/usr/bin/true"));
+    let images = Images::new(&images);
     let mirror_volume = || {
         let script = include_str!("single_replica.sh").replace('\'', r"'\''");
         host.sh(&format!("name=db_data file_system=ext4\n{script}"));
@@ -191,7 +191,7 @@ fn the_guide_rebuilds_a_lost_site() {
     symlink(&new, site.path("").components().as_path()).unwrap();
     let mirror = elsewhere.path().join("mirror");
     fs::create_dir(&mirror).unwrap();
-    site.image(&format!("mirror: file:{}", mirror.display()));
+    site.image(&format!("mirror: file://{}", mirror.display()));
     let mut steps = steps.lines();
     let mut follow_guide_to = |last: &str| {
         for step in steps.by_ref() {

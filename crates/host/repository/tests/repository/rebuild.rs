@@ -76,9 +76,15 @@ impl Fixture {
 
     /// Recovers into `NAME` with the empty cache `NAME.cache`.
     fn recover(&self, name: &str) -> String {
+        self.recover_from("latest", name)
+    }
+
+    fn recover_from(&self, snapshot: &str, name: &str) -> String {
         let (repository, directory) = (self.path("restic"), self.path(name));
         let (repository, directory) = (repository.display(), directory.display());
-        let line = format!("--cache {directory}.cache backup recover {repository} {directory}");
+        let line = format!(
+            "--cache {directory}.cache backup recover {repository} {directory} --snapshot {snapshot}"
+        );
         let secret = self.site.hive("backup secret");
         let mut hive = self.site.command(&line);
         messages(hive.env("HIVE_RECOVERY_SECRET", secret).output().unwrap())
@@ -122,7 +128,7 @@ fn the_offsite_copy_has_what_a_rebuild_needs() {
     let stage = site.start();
     append(
         &site.path("inventory/hive.yml"),
-        &format!("image: {{mirror: 'file:{root}/mirror'}}\n"),
+        &format!("image: {{mirror: 'file://{root}/mirror'}}\n"),
     );
     for host in [&stage.manager, &stage.worker] {
         host.sh("docker tag box box:1; docker tag box box:2");
@@ -139,6 +145,7 @@ fn the_offsite_copy_has_what_a_rebuild_needs() {
     packages_are_uploaded_once_and_outlive_the_mirror(&fixture);
     changes_without_a_deployment_are_copied(&fixture);
     a_rebuild_runs_the_released_tag(&fixture);
+    a_snapshot_without_packages_and_tags_is_recovered(&fixture);
 }
 
 fn packages_are_uploaded_once_and_outlive_the_mirror(f: &Fixture) {
@@ -184,15 +191,17 @@ fn packages_are_uploaded_once_and_outlive_the_mirror(f: &Fixture) {
 }
 
 fn changes_without_a_deployment_are_copied(f: &Fixture) {
-    let (command, file) = ("build-volumes", "inventory/services.yml");
-    append(&f.site.path(file), &format!("# Before {command}.\n"));
-    f.hive(command);
-    f.night();
-    f.recover(command);
-    assert_eq!(
-        fs::read_to_string(f.path(command).join(file)).unwrap(),
-        fs::read_to_string(f.site.path(file)).unwrap()
-    );
+    let file = "inventory/services.yml";
+    for (name, command) in [("volumes", "build-volumes"), ("applied", "apply --yes")] {
+        append(&f.site.path(file), &format!("# Before {command}.\n"));
+        f.hive(command);
+        f.night();
+        f.recover(name);
+        assert_eq!(
+            fs::read_to_string(f.path(name).join(file)).unwrap(),
+            fs::read_to_string(f.site.path(file)).unwrap()
+        );
+    }
 }
 
 fn a_rebuild_runs_the_released_tag(f: &Fixture) {
@@ -209,7 +218,31 @@ fn a_rebuild_runs_the_released_tag(f: &Fixture) {
         assert!(in_recovered("deploy-services").contains("as on the lost site"));
         assert_eq!(f.image(), "box:2");
     }
+    let record = f.path("released/.hive/private/recovered_images.json");
+    let images = fs::read_to_string(&record).unwrap();
+    write(&record, "{}");
+    in_recovered("deploy-services");
+    assert_eq!(f.image(), "box:1");
+
+    write(&record, &images);
+    in_recovered("deploy app=2");
     in_recovered("backup accept --offsite");
     in_recovered("deploy-services");
     assert_eq!(f.image(), "box:1");
+}
+
+/// Release 0.4.0 wrote such snapshots.
+fn a_snapshot_without_packages_and_tags_is_recovered(f: &Fixture) {
+    let id = f.sh(
+        "export RESTIC_REPOSITORY=$PWD/restic RESTIC_PASSWORD=secret; cd /home/admin/backup
+        restic --no-cache backup --tag hive site.kit | sed -n 's/^snapshot \\(.*\\) saved/\\1/p'",
+    );
+    let warnings = f.recover_from(&id[..6], "old");
+    for part in [
+        "does not record the services' image tags",
+        "3 locked packages (9.0 MiB) were not",
+    ] {
+        assert!(warnings.contains(part), "{warnings}");
+    }
+    assert!(f.path("old/hive.lock").exists());
 }

@@ -156,7 +156,7 @@ pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
     }
     config.validate()?;
     let policy = super::policy::read(context.stage, &variables, &config)?;
-    setting::<Vec<String>>(&variables, "hive_backup_site_exclude")?;
+    super::kit::excluded(&variables, &context.folder.root)?;
     Ok(Desired {
         config,
         policy,
@@ -185,7 +185,8 @@ pub fn deploy(context: &Context<'_>, desired: &Desired, services: &Services) -> 
         output::warn(&warning);
     }
     context_folder::write(&path, 0o600, &serde_json::to_vec(config)?)?;
-    super::update_kit(context);
+    // The deployment may fail halfway. The packages can wait until it has succeeded.
+    super::update_offsite(context, super::kit::deliver_site);
     Ok(())
 }
 
@@ -198,7 +199,7 @@ pub fn differences(context: &Context<'_>, desired: &Desired) -> Result<Vec<&'sta
         (old.volumes != new.volumes, "hive_backup_volumes"),
         (old.restic != new.restic, RESTIC),
         (old.logs != new.logs, "log collection or monitor_error"),
-        (policy != desired.policy, "backup policy"),
+        (policy != desired.policy, super::policy::DIFFERENCE),
     ];
     let mut names = Vec::from_iter(
         parts

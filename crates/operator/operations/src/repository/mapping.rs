@@ -30,6 +30,10 @@ pub(super) fn read<T>(
     let Some(mut value) = variables.value(name)? else {
         return Ok(None);
     };
+    // serde would assign the items of a list to the keys in their order.
+    if value.is_array() {
+        return Err(variables.invalid(name, &[], "it must be a mapping"));
+    }
     coerce(variables, name, &mut value);
     let error = match parse(value.clone()) {
         Ok(parsed) => return Ok(Some(parsed)),

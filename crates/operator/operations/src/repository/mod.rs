@@ -24,7 +24,7 @@ use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
 
 use crate::context_folder::ContextFolder;
-use crate::error::{CommandError, Interrupted, Result};
+use crate::error::{CommandError, Result};
 use crate::invocation::args::Global;
 use crate::site::phase_context::Context;
 use crate::site::site_folder::SiteFolder;
@@ -212,20 +212,16 @@ pub(crate) fn is_selected(context: &Context<'_>, host: &Host) -> bool {
             .any(|named| named.name == host.name)
 }
 
-/// [`update_kit`] after work that may have changed the stage or `hive.lock`, even if it failed halfway.
-pub(crate) fn update_kit_after(context: &Context<'_>, outcome: &Result<()>) {
-    let is_interrupted = |error: &CommandError| error.downcast_ref::<Interrupted>().is_some();
-    if !outcome.as_ref().is_err_and(is_interrupted) {
-        update_kit(context);
-    }
-}
-
-/// Brings the off-site copy's site directory up to date, if the stage has one.
+/// Brings the off-site copy's site directory and packages up to date, if the stage has one.
 /// Warns of a failure, and returns false unless the cause is an older image.
 pub fn update_kit(context: &Context<'_>) -> bool {
+    update_offsite(context, kit::deliver)
+}
+
+fn update_offsite(context: &Context<'_>, send: fn(&Context<'_>, &Remote) -> Result<()>) -> bool {
     let deliver = || match own_repository(context.stage) {
         Some(host) if config::deployed(context)?.is_some_and(|config| config.restic.is_some()) => {
-            kit::deliver(context, &Remote::new(&context.private, host))
+            send(context, &Remote::new(&context.private, host))
         }
         _ => Ok(()),
     };

@@ -1,10 +1,13 @@
 //! Reads the schedule, retention and budget of backups, and compares the volumes with that budget.
 
+use std::iter::successors;
+
 use hive_access::jobs::{Schedule, ScheduleError};
 use hive_repository::backup::Retention;
 use hive_repository::config::{Config, Policy};
 use hive_site::Stage;
 use hive_site::service::model::{Services, VolumeKind};
+use jiff::Timestamp;
 
 use super::config::{Desired, setting};
 use super::{mapping, own_repository};
@@ -12,7 +15,8 @@ use crate::error::Result;
 use crate::site::hive_variables::Variables;
 
 pub const BUDGET: &str = "hive_backup_max_megabytes";
-const SCHEDULE: &str = "hive_backup_schedule";
+pub(crate) const SCHEDULE: &str = "hive_backup_schedule";
+pub(super) const DIFFERENCE: &str = "backup policy";
 const KEEP: &str = "hive_backup_keep";
 const VOLUME_DAYS: &str = "hive_volume_backup_cleanup_days_before";
 /// What the boot partition and the two slots take of the system disk.
@@ -50,6 +54,52 @@ pub(super) fn read(stage: &Stage, variables: &Variables<'_>, config: &Config) ->
         return Err(variables.invalid(KEEP, &[], &cause));
     }
     Ok(policy)
+}
+
+/// The message and the next step if the schedule runs in every minute of only some hours or days.
+pub(crate) fn schedule_warning(policy: &Policy) -> Option<(String, String)> {
+    let schedule = policy.schedule.as_ref()?.to_string();
+    let fields = Vec::from_iter(schedule.split(' ').take(5));
+    let (minute, others) = fields.split_first()?;
+    let is_any = |field: &&str| matches!(*field, "*" | "*/1");
+    (is_any(minute) && !others.iter().all(is_any)).then(|| {
+        let hour = if is_any(&others[0]) { "1" } else { others[0] };
+        (
+            format!("`{SCHEDULE}` starts a backup in every minute of the hours that it selects"),
+            format!(
+                "name a minute, as in \"0 {hour} {}\"",
+                others[1..].join(" ")
+            ),
+        )
+    })
+}
+
+/// The next runs and the retention, for a plan.
+fn describe(policy: &Policy, now: Timestamp) -> Vec<String> {
+    let runs = policy.schedule.iter().map(|schedule| {
+        let times = successors(schedule.next_after(now), |time| schedule.next_after(*time));
+        let times = times.take(3).map(|time| time.strftime("%F %R").to_string());
+        let times = Vec::from_iter(times).join(", ");
+        format!("schedule {schedule}; the next runs are at {times} UTC")
+    });
+    let kept = policy.retention.iter().map(|retention| {
+        let counts = serde_json::to_value(retention).unwrap_or_default();
+        let counts =
+            ["last", "hourly", "daily", "weekly", "monthly"].map(|key| (key, &counts[key]));
+        let counts = counts.iter().filter(|(_, count)| **count != 0);
+        let counts = Vec::from_iter(counts.map(|(key, count)| format!("{key} {count}")));
+        format!("keep {}", counts.join(", "))
+    });
+    runs.chain(kept).collect()
+}
+
+/// [`differences`](super::config::differences), with what a changed policy will do.
+pub(crate) fn detailed(differences: Vec<&str>, desired: &Desired) -> Vec<String> {
+    let details = match differences.contains(&DIFFERENCE) {
+        true => describe(&desired.policy, Timestamp::now()),
+        false => Vec::new(),
+    };
+    (differences.into_iter().map(str::to_owned).chain(details)).collect()
 }
 
 /// The message and the next step if the volumes will outgrow the backup space before they are full.
@@ -98,4 +148,23 @@ pub fn space_warning(
         }
     };
     (needed > budget).then_some((message, help))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_shows_the_next_runs_and_the_retention() {
+        let mut policy = Policy::default();
+        policy.schedule = Some(Schedule::new("0 */6 * * *", "Asia/Tokyo", 0).unwrap());
+        policy.retention = serde_json::from_str(r#"{"weekly": 4, "last": 28}"#).unwrap();
+        assert_eq!(
+            describe(&policy, "2027-01-04T10:00Z".parse().unwrap()),
+            [
+                "schedule 0 */6 * * * Asia/Tokyo; the next runs are at 2027-01-04 15:00, 2027-01-04 21:00, 2027-01-05 03:00 UTC",
+                "keep last 28, weekly 4"
+            ]
+        );
+    }
 }

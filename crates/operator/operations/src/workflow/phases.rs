@@ -63,11 +63,7 @@ pub fn run_in(
     // Addon roles may be edited while they run. The inputs of other phases include files that they generate.
     let current = || Inputs::current(global, folder, name);
     let before = (name == Phase::SetupHosts).then(current);
-    let outcome = work(&context);
-    if matches!(name, Phase::BuildVolumes | Phase::DeployServices) && !context.options.check {
-        crate::repository::update_kit_after(&context, &outcome);
-    }
-    if let Err(error) = outcome {
+    if let Err(error) = work(&context) {
         output::say(&format!(
             "=== PHASE {name} FAILED at {} ===",
             calendar::now()
@@ -87,6 +83,10 @@ pub fn run_in(
         if let Ok(inputs) = inputs {
             inputs.record(&context.private, name)?;
         }
+    }
+    // A deployment may write hive.lock.
+    if matches!(name, Phase::BuildVolumes | Phase::DeployServices) && !context.options.check {
+        crate::repository::update_kit(&context);
     }
     output::say(&format!("=== PHASE {name} END at {} ===", calendar::now()));
     Ok(())

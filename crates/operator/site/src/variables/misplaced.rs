@@ -82,18 +82,39 @@ pub(crate) fn warn<'s>(
                 None if is_used => None,
                 None if only_in_definition(key).is_some() => only_in_definition(key),
                 None if others.contains(key) => None,
-                None => meant(key).map(|name| {
-                    (
-                        "there is no such setting".into(),
-                        format!("did you mean `hive_{name}`?"),
-                    )
-                }),
+                None => meant(key)
+                    .map(|name| {
+                        (
+                            "there is no such setting".into(),
+                            format!("did you mean `hive_{name}`?"),
+                        )
+                    })
+                    .or_else(|| unknown_backup_setting(key)),
             };
             if let Some((cause, help)) = finding {
                 report.warn(entry.place, format!("`{key}` is ignored: {cause}"), help);
             }
         }
     }
+}
+
+/// An ignored backup setting shows only when a backup is needed, so any name with this prefix is reported.
+fn unknown_backup_setting(key: &str) -> Option<(String, String)> {
+    let word = key.strip_prefix("hive_")?;
+    let is_about_backups = word
+        .split('_')
+        .any(|part| matches!(part, "backup" | "backups" | "restic"));
+    (is_about_backups && !word.starts_with("safe_") && !ATTRIBUTE_VARIABLES.contains(&word)).then(
+        || {
+            let names = settings()
+                .filter(|(name, reader)| name.contains("backup") && *reader == Reader::FirstNode);
+            let names = Vec::from_iter(names.map(|(name, _)| format!("`hive_{name}`")));
+            (
+                "there is no such setting".into(),
+                format!("the backup settings are {}", names.join(", ")),
+            )
+        },
+    )
 }
 
 /// If `key` is named after an attribute that no variable can set, why it has no effect and what to do.

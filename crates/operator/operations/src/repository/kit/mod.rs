@@ -21,7 +21,7 @@ use hive_system::Program;
 use super::Remote;
 use super::config::setting;
 use crate::context_folder::{self, ContextFolder};
-use crate::error::{CommandError, Result};
+use crate::error::{CommandError, Result, Usage};
 use crate::invocation::variables::store::Store;
 use crate::site::hive_variables::Variables;
 use crate::site::outside;
@@ -54,12 +54,44 @@ const SSH_FILES: [&str; 2] = ["ssh_config", "known_hosts"];
 const VAULT_PASSWORD: &str = ".hive/vault_password";
 /// In the kit only; holds the name of its stage.
 const STAGE_FILE: &str = ".hive/recovered_stage";
+/// In the kit only, except in those of release 0.4.0; holds the release of the CLI that sent it.
+const RELEASE_FILE: &str = ".hive/recovered_release";
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// Reads `hive_backup_site_exclude`, and refuses what would exclude nothing or make the copy useless.
+pub(super) fn excluded(variables: &Variables<'_>, root: &Path) -> Result<Vec<PathBuf>> {
+    const NAME: &str = "hive_backup_site_exclude";
+    const NEEDED: [&str; 6] = [
+        "",
+        ".hive",
+        ".hive/persistents.yml",
+        "hive.lock",
+        "inventory",
+        "inventory/hive.yml",
+    ];
+    let paths: Vec<String> = setting(variables, NAME)?.unwrap_or_default();
+    for path in &paths {
+        let is_outside = path.starts_with('/') || path.split('/').any(|part| part == "..");
+        let is_pattern = path.contains(['*', '?', '[']) || path.starts_with(['!', '~']);
+        let is_needed = |name: &&str| Path::new(".").join(name) == Path::new(".").join(path);
+        let cause = if is_outside {
+            "is not below the site directory; write a relative path, such as `files/large`"
+        } else if is_pattern && root.join(path).symlink_metadata().is_err() {
+            "is a pattern; list each file or directory"
+        } else if NEEDED.iter().any(is_needed) {
+            "is needed for a rebuild; remove it from the list"
+        } else {
+            continue;
+        };
+        return Err(variables.invalid(NAME, &[], &format!("`{path}` {cause}")));
+    }
+    Ok(paths.into_iter().map(PathBuf::from).collect())
+}
 
 fn pack(context: &Context<'_>) -> Result<Vec<u8>> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let variables = Variables::new(context, &evaluation);
-    let excluded: Vec<PathBuf> =
-        setting(&variables, "hive_backup_site_exclude")?.unwrap_or_default();
+    let excluded = excluded(&variables, &context.folder.root)?;
     let (root, stage) = (&context.folder.root, context.stage.name.name());
     let private: PathBuf = context.private.path("").components().collect();
     let stored = Path::new(".hive").join(stage);
@@ -107,9 +139,15 @@ fn pack(context: &Context<'_>) -> Result<Vec<u8>> {
             }
         }
     }
-    let name = tempfile::NamedTempFile::new()?;
-    fs::write(&name, stage)?;
-    add(name.path(), STAGE_FILE)?;
+    let generated = tempfile::tempdir()?;
+    for (index, (name, text)) in [(STAGE_FILE, stage), (RELEASE_FILE, RELEASE)]
+        .iter()
+        .enumerate()
+    {
+        let path = generated.path().join(index.to_string());
+        context_folder::write(&path, 0o600, text.as_bytes())?;
+        add(&path, name)?;
+    }
     // Other stages' keys must not be recoverable with this stage's secret.
     let mut contexts = vec![root.join(".hive"), private];
     for stage in context.folder.site.stages.keys() {
@@ -123,6 +161,15 @@ fn pack(context: &Context<'_>) -> Result<Vec<u8>> {
 
 /// Sends the site directory and the locked packages to the repository host, unless it has the current ones.
 pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
+    deliver_site(context, remote)?;
+    // The data is worth more than the packages, so their absence fails nothing. `hive status` reports it.
+    if let Err(error) = packages::deliver(context, remote) {
+        warn(error.about("adding the locked packages to the off-site copy"));
+    }
+    Ok(())
+}
+
+pub(super) fn deliver_site(context: &Context<'_>, remote: &Remote) -> Result<()> {
     let stored = remote.capabilities()?.kit;
     let path = context.private.path(secret::FILE);
     if stored.is_some() && !path.exists() {
@@ -148,10 +195,6 @@ pub fn deliver(context: &Context<'_>, remote: &Remote) -> Result<()> {
             kit,
             STANDARD.encode(secret.seal(archive)?),
         ))?;
-    }
-    // The data is worth more than the packages, so their absence fails nothing. `hive status` reports it.
-    if let Err(error) = packages::deliver(context, remote) {
-        warn(error.about("adding the locked packages to the off-site copy"));
     }
     Ok(())
 }
@@ -195,7 +238,17 @@ fn download(
 ) -> Result<(OffsiteSnapshot, Vec<u8>)> {
     let mut all = offsite_snapshots(restic)
         .context("opening the off-site repository with the recovery secret")?;
-    all.retain(|snapshot| id.is_none_or(|id| id.starts_with(&snapshot.short_id)));
+    if let Some(id) = id {
+        // As for restic, any unique prefix selects a snapshot.
+        all.retain(|s| id.starts_with(&s.short_id) || s.short_id.starts_with(id));
+        if all.len() != 1 {
+            let error = anyhow!(
+                "{} snapshots of a site have an ID that starts with `{id}`",
+                all.len()
+            );
+            return Err(CommandError::from(error).hint("leave out --snapshot to use the newest"));
+        }
+    }
     let by_host: BTreeMap<_, _> = all.into_iter().map(|s| (s.hostname.clone(), s)).collect();
     let mut newest = Vec::from_iter(by_host.into_values());
     newest.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.time));
@@ -246,6 +299,15 @@ pub fn recover_with(
     secret: &Secret,
     id: Option<&str>,
 ) -> Result<()> {
+    if let Some(cause) = super::restic::address_problem(repository) {
+        return Err(Usage(format!("the repository's address {cause}")).into());
+    }
+    let id = id.filter(|id| *id != "latest");
+    if id.is_some_and(|id| id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_hexdigit())) {
+        return Err(
+            Usage("--snapshot takes the ID of a restic snapshot, or `latest`".into()).into(),
+        );
+    }
     if directory.symlink_metadata().is_ok() {
         let error = anyhow!(
             "{} already exists; nothing was written",
@@ -282,6 +344,14 @@ pub fn recover_with(
     archive::unpack(&archive, &root).context("extracting the site directory")?;
     let stage = fs::read_to_string(root.join(STAGE_FILE))?;
     fs::remove_file(root.join(STAGE_FILE))?;
+    if let Ok(release) = fs::read_to_string(root.join(RELEASE_FILE)) {
+        fs::remove_file(root.join(RELEASE_FILE))?;
+        if release != RELEASE {
+            output::warn(&format!(
+                "the site was managed with hive {release}, and this is {RELEASE}; use that release if `hive bake` needs packages that hive.lock lacks"
+            ));
+        }
+    }
     Store::update(&root, |store| {
         for scope in [stage.as_str(), "global"] {
             for name in [
@@ -307,7 +377,9 @@ pub fn recover_with(
         warn(error);
     }
     fs::rename(&root, &directory).with_context(|| format!("creating {}", directory.display()))?;
-    let chosen = id.map(|id| format!(" --snapshot {id}")).unwrap_or_default();
+    let chosen = id
+        .map(|_| format!(" --snapshot {}", snapshot.short_id))
+        .unwrap_or_default();
     output::say(&format!(
         "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive build-infra\n  \
          hive setup-hosts\n  hive backup restore --offsite{chosen} -l hive-registry\n  hive all\n  \

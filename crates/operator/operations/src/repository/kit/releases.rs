@@ -67,7 +67,7 @@ impl Recovered {
                 continue;
             };
             output::say(&format!(
-                "  service {} runs {image}, as on the lost site, until `hive backup accept --offsite` (see {})",
+                "  service {} runs {image}, as on the lost site; for the inventory's tag, remove it from {}",
                 service.name,
                 self.path.display()
             ));

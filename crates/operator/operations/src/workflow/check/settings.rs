@@ -103,6 +103,13 @@ pub fn repository(
             help,
         );
     }
+    for (keys, cause, help) in (desired.config.restic.iter()).flat_map(restic::value_warnings) {
+        let message = format!("`{}` of `{}` {cause}", keys[0], restic::NAME);
+        warn(restic::NAME, &keys, message, help);
+    }
+    if let Some((message, help)) = policy::schedule_warning(&desired.policy) {
+        warn(policy::SCHEDULE, &[], message, &help);
+    }
     if let Some((message, help)) = policy::space_warning(context.stage, desired, services) {
         warn(policy::BUDGET, &[], message, help);
     }

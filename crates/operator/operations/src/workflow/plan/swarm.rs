@@ -272,10 +272,8 @@ fn add_services(
         ));
     }
     add_steps(plan, &wanted, actual, images, &Request::networks(), options)?;
-    let backup = repository::config::differences(
-        context,
-        &repository::config::of(context, &wanted.services)?,
-    )?;
+    let settings = repository::config::of(context, &wanted.services)?;
+    let backup = repository::config::differences(context, &settings)?;
     if !backup.is_empty() {
         plan.changes.push(
             Change::new(
@@ -283,7 +281,7 @@ fn add_services(
                 Kind::BackupSettings,
                 context.stage.name.name(),
             )
-            .with(backup),
+            .with(repository::policy::detailed(backup, &settings)),
         );
     }
     let needs = Needs::of(&Vec::from_iter(&wanted.desired.services));
