@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use hive_operations::access::history;
 use hive_operations::args::Global;
 use hive_operations::phases::Context;
@@ -53,7 +54,7 @@ pub enum Action {
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
         /// Save the files in this directory
-        #[arg(short, long, value_name = "DIR", default_value = ".")]
+        #[arg(short, long, value_name = "DIR", default_value = ".", value_parser = PathBufValueParser::new().try_map(output_directory))]
         output: PathBuf,
     },
     /// Replace the data of services with their latest backups
@@ -164,6 +165,25 @@ impl Restore {
         let mut options = RestoreOptions::default();
         (options.no_undo, options.make_latest) = (self.no_undo, self.offsite);
         remote.run(&Request::RestoreWith(steps, options))
+    }
+}
+
+/// `-o` names a file for curl and tar, but would create a directory of that name here.
+fn output_directory(path: PathBuf) -> Result<PathBuf, &'static str> {
+    let is_file_name = |end: &&str| {
+        path.as_os_str()
+            .as_encoded_bytes()
+            .ends_with(end.as_bytes())
+    };
+    match path == Path::new("-")
+        || [".tar", ".gz", ".tgz", ".sql", ".dump"]
+            .iter()
+            .any(is_file_name)
+    {
+        true if !path.is_dir() => Err(
+            "name a directory, since the files keep their names; end it with a slash if it is one",
+        ),
+        _ => Ok(path),
     }
 }
 

@@ -152,6 +152,18 @@ fn backup_settings_are_taken_as_meant_or_reported() {
 }
 
 #[test]
+fn fetch_refuses_a_file_name_as_its_directory() {
+    for name in ["-", "db.tar.gz"] {
+        let output = site().hive(&["backup", "fetch", "-o", name]);
+        assert_has(&output, &["exit 2", "name a directory"]);
+    }
+    assert_has(
+        &site().hive(&["backup", "fetch", "-o", "db.tar.gz/"]),
+        &["has not been created"],
+    );
+}
+
+#[test]
 fn recover_refuses_malformed_arguments_before_it_runs_restic() {
     let secret = format!("hive-recovery-{}", "a".repeat(40));
     for (arguments, cause) in [
