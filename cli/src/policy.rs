@@ -189,6 +189,7 @@ fn policy(command: &Command) -> (Need, Effect) {
             use backup::Action as A;
             match backup.action {
                 A::Recover { .. } => (Nothing, Unlocked),
+                A::List { offsite: true, .. } => (Keys, Unlocked),
                 A::List { .. } => (VIEWER, Unlocked),
                 A::Run(_) | A::Fetch { .. } | A::Accept { .. } | A::Secret => (Keys, Unlocked),
                 A::Restore(_) => (Keys, Recovery),

@@ -12,7 +12,9 @@ use hive_operations::repository::kit::{self, secret::Secret};
 use hive_operations::repository::{self, Remote, RequestError};
 use hive_operations::site_folder::SiteFolder;
 use hive_operations::{confirmation, names};
-use hive_repository::backup::{self, Listing, Location, RestoreOptions, RestoreStep, Selection};
+use hive_repository::backup::{
+    self, Listing, Location, OffsiteFile, RestoreOptions, RestoreStep, Selection,
+};
 use hive_repository::request::Request;
 
 use crate::error::{CommandError, Result};
@@ -41,6 +43,9 @@ pub enum Action {
     List {
         #[command(flatten)]
         limit: Limit,
+        /// List the backups in the off-site repository instead
+        #[arg(long)]
+        offsite: bool,
         /// Print the backups as JSON
         #[arg(long)]
         json: bool,
@@ -66,7 +71,7 @@ pub enum Action {
     Accept {
         #[command(flatten)]
         limit: Limit,
-        /// Upload to and prune the off-site repository, even if it is new or has an earlier installation's snapshots
+        /// Upload to and prune the off-site repository, even if it is new or has an earlier installation's snapshots, and remove snapshots that were reported as beyond repair
         #[arg(long, conflicts_with = "targets")]
         offsite: bool,
     },
@@ -92,14 +97,14 @@ pub enum Action {
 pub struct Restore {
     #[command(flatten)]
     limit: Limit,
-    /// Restore this file on the repository host instead of the latest ones
-    #[arg(long, value_name = "NAME", group = "source")]
+    /// Restore this file instead of the latest ones; with --offsite, from the off-site copy
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["undo", "abort"])]
     file: Option<String>,
     /// Restore volumes and services from the off-site copy
     #[arg(long, group = "source")]
     offsite: bool,
     /// Use this off-site snapshot instead of the newest
-    #[arg(long, value_name = "ID", requires = "offsite", conflicts_with_all = ["file", "undo", "abort"])]
+    #[arg(long, value_name = "ID", requires = "offsite", conflicts_with_all = ["undo", "abort"])]
     snapshot: Option<String>,
     /// Return the volumes named with -l to their state before the last restore
     #[arg(long, group = "source", requires = "targets")]
@@ -141,7 +146,10 @@ impl Restore {
             return remote.run(&Request::AbortRestore(targets));
         }
         let mut plan = match self.file {
-            _ if self.offsite => Request::PlanOffsite(targets, self.snapshot),
+            None if self.offsite => Request::PlanOffsite(targets, self.snapshot),
+            file if self.offsite => {
+                Request::PlanOffsiteFile(Selection { targets, file }, self.snapshot)
+            }
             _ if self.undo => Request::PlanUndo(targets),
             file => Request::PlanRestore(Selection { targets, file }),
         };
@@ -211,7 +219,19 @@ impl Backup {
                     ExitCode::FAILURE
                 })
             }
-            Action::List { limit, json } => {
+            Action::List {
+                limit,
+                json,
+                offsite: true,
+            } => {
+                let files: Vec<OffsiteFile> = remote.query(&Request::ListOffsite(limit.targets))?;
+                match json {
+                    true => output::json("files", &files)?,
+                    false => output::data(&offsite_table(files))?,
+                }
+                Ok(ExitCode::SUCCESS)
+            }
+            Action::List { limit, json, .. } => {
                 let listings: Vec<Listing> = remote.query(&Request::List(limit.targets))?;
                 match json {
                     true => output::json("backups", &listings)?,
@@ -238,6 +258,20 @@ impl Backup {
             Action::Secret | Action::Recover { .. } => Ok(ExitCode::SUCCESS),
         }
     }
+}
+
+fn offsite_table(files: Vec<OffsiteFile>) -> String {
+    let row = |file: OffsiteFile| {
+        let target = file.target.unwrap_or_else(|| "-".into());
+        vec![
+            target,
+            file.name,
+            file.snapshot,
+            format!("{:.0}", file.time),
+        ]
+    };
+    let rows = Vec::from_iter(files.into_iter().map(row));
+    output::table(&["TARGET", "FILE", "SNAPSHOT", "COPIED"], &rows)
 }
 
 fn table(listings: &[Listing]) -> String {

@@ -18,6 +18,7 @@ const USAGE: &str = "hived repository COMMAND
   check-peers      test the keys of this host and the named ones
   backup           back up or restore (hive-backup.sh)
   freeze           run a program while mirrored volumes are frozen
+  clones           keep the blocks that files share during an undo
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
   receive          write the data of `hive volumes import` from standard input
@@ -51,6 +52,7 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["backup", "--scheduled"] => backup::run_scheduled(&host()?),
         ["freeze", args @ ..] => backup::saving::freeze::command(&host()?, args),
         ["backup", args @ ..] => backup_script(&host()?, args),
+        ["clones", args @ ..] => backup::restoring::clones::command(args),
         ["registry"] => crate::registry::serve(root),
         ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),
         ["metrics"] => Ok(io::stdout().write_all(metrics::collect(&host()?).as_bytes())?),

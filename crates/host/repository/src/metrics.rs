@@ -64,6 +64,7 @@ metrics! {
     BACKUP_OVERDUE "hive_backup_overdue" ["backup"] "Whether the backup has missed its schedule";
     BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
     BACKUP_WARNING "hive_backup_warning" ["backup"] "Whether the last backup has a warning";
+    BACKUP_CUT_SHORT "hive_backup_retention_cut" ["backup"] "Whether files that the retention keeps were removed to make space";
     RESTORE_UNFINISHED "hive_restore_unfinished" ["target"] "Whether a restore failed or was interrupted";
     QUORUM_AT_RISK "hive_swarm_quorum_at_risk" [] "Whether a manager is unreachable and another failure would cost quorum";
     DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
@@ -314,6 +315,7 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         for backup in &report.backups {
             *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
             *samples.at(BACKUP_WARNING, &[&backup.name]) = backup.warning.is_some().into();
+            *samples.at(BACKUP_CUT_SHORT, &[&backup.name]) = backup.cut_short.is_some().into();
             *samples.at(BACKUP_OVERDUE, &[&backup.name]) = backup.is_overdue(now).into();
             if let Some(time) = backup.last_success.or(backup.since) {
                 *samples.at(BACKUP_AGE, &[&backup.name]) =

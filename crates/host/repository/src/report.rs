@@ -9,6 +9,7 @@ use hive_inventory::jobs::RUNNER_LABEL;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
 use hive_inventory::usage::{self, HostUsage};
+use hive_inventory::volumes::PoolReport;
 use hive_system::{docker_http, heartbeat};
 use hive_volumes::health::findings::{self, Findings};
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
@@ -48,7 +49,7 @@ pub struct Report {
     /// The past faults of the host's volumes.
     pub volume_findings: Findings,
     /// The thin pools besides the one in `status`.
-    pub other_pools: Vec<hive_inventory::volumes::PoolReport>,
+    pub other_pools: Vec<PoolReport>,
     /// `None` unless the host is a manager with quorum.
     pub jobs: Option<Vec<jobs::Overview>>,
     /// `None` without a recent measurement.
@@ -57,6 +58,8 @@ pub struct Report {
     pub certificates: Vec<https::Certificate>,
     /// Whether the agent can take the snapshots of a set.
     pub sessions: bool,
+    /// Whether an undo can keep the blocks that files share.
+    pub clones: bool,
 }
 
 /// A running container of a service.
@@ -76,6 +79,14 @@ pub struct Replicas {
 }
 
 impl Report {
+    pub fn pools(&self) -> impl Iterator<Item = &PoolReport> {
+        let first = self
+            .status
+            .as_ref()
+            .and_then(|s| s.volumes.as_ref()?.pool.as_ref());
+        first.into_iter().chain(&self.other_pools)
+    }
+
     /// A part that cannot be read is left empty, so that the others are still reported.
     pub fn local(host: &Host) -> Self {
         let mut report = Self {
@@ -83,6 +94,7 @@ impl Report {
             usage: usage(host),
             accepts_imports: backup::transfer::receiver::is_available(host),
             sessions: true,
+            clones: true,
             ..Self::default()
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));
@@ -99,8 +111,7 @@ impl Report {
                     .unwrap_or_default();
             let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
             report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
-            let path = path.with_file_name(findings::POOLS_FILE_NAME);
-            report.other_pools = files::read_json(&path).ok().flatten().unwrap_or_default();
+            report.other_pools = other_pools(host);
             report.failover = report.services.as_ref().and_then(|_| failover(host));
         }
         if is_repository(&host.me) {
@@ -120,6 +131,13 @@ pub fn status(host: &Host) -> Option<NodeStatus> {
     Some(status.with_age(heartbeat::age(&path)))
 }
 
+pub fn other_pools(host: &Host) -> Vec<PoolReport> {
+    let path = host
+        .path(RUN_STATUS)
+        .with_file_name(findings::POOLS_FILE_NAME);
+    files::read_json(&path).ok().flatten().unwrap_or_default()
+}
+
 fn usage(host: &Host) -> Option<HostUsage> {
     let path = host.path(RUN_STATUS).with_file_name(usage::FILE_NAME);
     heartbeat::age(&path).filter(|age| *age <= usage::MAX_AGE)?;
@@ -127,8 +145,11 @@ fn usage(host: &Host) -> Option<HostUsage> {
     measured.ok()
 }
 
-/// The report of every host, or the reason why there is none.
-pub struct Stage(pub Vec<(Peer, Result<Report>)>);
+/// The report of every host, or the reason why there is none, and the records that [`backup::declared::gather`] adds.
+pub struct Stage(
+    pub Vec<(Peer, Result<Report>)>,
+    pub backup::declared::Volumes,
+);
 
 impl Stage {
     pub fn gather(host: &Host) -> Self {
@@ -136,14 +157,15 @@ impl Stage {
             true => Ok(Report::local(host)),
             false => agent::client::report(host, peer),
         };
-        Self(std::thread::scope(|scope| {
+        let reports = std::thread::scope(|scope| {
             let spawn = |peer| scope.spawn(move || (Peer::clone(peer), query(peer)));
             let threads: Vec<_> = host.peers.iter().map(spawn).collect();
             threads
                 .into_iter()
                 .filter_map(|thread| thread.join().ok())
                 .collect()
-        }))
+        });
+        Self(reports, BTreeMap::new())
     }
 
     pub fn reports(&self) -> impl Iterator<Item = (&Peer, &Report)> {
@@ -169,8 +191,14 @@ impl Stage {
             .any(|(other, report)| other == peer && report.sessions)
     }
 
+    pub fn keeps_clones(&self, host: &str) -> bool {
+        self.reports()
+            .any(|(peer, report)| peer.host == host && report.clones)
+    }
+
     pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {
         self.reports()
+            .filter(|(peer, _)| agent::may_control(peer))
             .find_map(|(_, report)| report.services.as_ref())
     }
 

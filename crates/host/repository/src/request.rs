@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::RestoreOptions;
-use crate::backup::restoring::apply;
+use crate::backup::restoring::{apply, restore, retrieve};
 use crate::backup::sets::Scope;
 use crate::backup::storage::offsite;
 use crate::config::{Config, Policy};
@@ -81,6 +81,10 @@ pub enum Request {
     Transfer(backup::transfer::Transfer),
     /// Plan a restore without the other volumes of a set. It needs [`Capabilities::sets`].
     Only(Box<Request>),
+    /// Like [`Self::PlanOffsite`], and can select a file, by default from the newest snapshot that has it.
+    PlanOffsiteFile(backup::Selection, Option<String>),
+    /// Print a [`backup::OffsiteFile`] for each off-site backup of these targets, or of all.
+    ListOffsite(Vec<String>),
     /// Record the locked packages for the off-site copy, and print those that the host lacks.
     ExpectPackages(backup::Packages),
 }
@@ -133,9 +137,7 @@ impl Request {
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
-            Self::PlanRestore(selection) => {
-                print(&backup::restoring::restore::plan(host, &selection, scope)?)
-            }
+            Self::PlanRestore(selection) => print(&restore::plan(host, &selection, scope)?),
             Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
                 logs::history::print(host, &query, &mut io::BufWriter::new(io::stdout().lock()))
@@ -158,15 +160,18 @@ impl Request {
                 print(&backup::storage::rebuild::expect_packages(host, locked)?)
             }
             Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
-            Self::PlanOffsite(targets, id) => print(&backup::restoring::retrieve::plan(
-                host,
-                &targets,
-                id.as_deref(),
-                scope,
-            )?),
-            Self::PlanUndo(targets) => print(&backup::restoring::restore::plan_undo(
-                host, &targets, scope,
-            )?),
+            Self::PlanOffsite(targets, id) => {
+                let selection = backup::Selection {
+                    targets,
+                    file: None,
+                };
+                Self::PlanOffsiteFile(selection, id).serve_with(host, scope)
+            }
+            Self::PlanOffsiteFile(selection, id) => {
+                print(&retrieve::plan(host, &selection, id.as_deref(), scope)?)
+            }
+            Self::ListOffsite(targets) => print(&backup::list_offsite(host, &targets)?),
+            Self::PlanUndo(targets) => print(&restore::plan_undo(host, &targets, scope)?),
             Self::AbortRestore(targets) => apply::abort(host, &targets),
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),

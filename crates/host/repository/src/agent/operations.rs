@@ -12,7 +12,7 @@ use super::{Call, client, may_control};
 use crate::backup::restoring::undo::{self, Action};
 use crate::backup::saving::{coverage, schedule, snapshot};
 use crate::backup::storage::incremental;
-use crate::backup::volume;
+use crate::backup::{declared, volume};
 use crate::config::Policy;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{Host, is_repository};
@@ -107,6 +107,7 @@ pub fn start_background(host: &Arc<Host>) {
             round = (round + 1) % SURVEY_ROUNDS;
             if round == 0 || seen != known {
                 known = seen;
+                let stage = declared::gather(host);
                 coverage::refresh(host, &stage)?;
                 coverage::update_forecast(host, &stage)?;
             }

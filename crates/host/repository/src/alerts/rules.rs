@@ -55,6 +55,7 @@ const RULES: &[Rule] = rules! {
     HiveBackupFailed BACKUP_FAILED Is(1.0), Some("backup"), "backup {} failed";
     HiveBackupStale BACKUP_OVERDUE Is(1.0), Some("backup"), "backup {} is overdue";
     HiveBackupDoubtful BACKUP_WARNING Is(1.0), Some("backup"), "backup {} has a warning";
+    HiveBackupRetentionCut BACKUP_CUT_SHORT Is(1.0), Some("backup"), "files of backup {} were removed early to make space";
     HiveRestoreUnfinished RESTORE_UNFINISHED Is(1.0), Some("target"), "the restore of {} is unfinished";
     HiveUpgradeRolledBack ROLLED_BACK Is(1.0), Some("host"), "the upgrade of {} was rolled back";
     HiveImageOutdated IMAGE_OUTDATED Is(1.0), None, "a host image is due for an update";

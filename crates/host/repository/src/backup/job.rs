@@ -8,7 +8,7 @@ use crate::error::{Result, fail};
 use crate::host::below;
 use crate::zabbix;
 
-const REGISTRY: &str = "hive-registry";
+pub const REGISTRY: &str = "hive-registry";
 const REGISTRY_DATA: &str = "/var/lib/docker-registry";
 const VOLUME_PREFIX: &str = "volume:";
 
@@ -50,12 +50,10 @@ impl Job {
 
     /// The volume whose backup has this file name.
     pub fn volume_of_file(file: &str) -> Option<&str> {
-        Some(
-            file.strip_prefix("backup-volume@")?
-                .strip_suffix(".tar.gz")?
-                .rsplit_once('-')?
-                .0,
-        )
+        let rest = file
+            .strip_prefix("backup-volume@")?
+            .strip_suffix(".tar.gz")?;
+        Some(rest.rsplit_once('-')?.0).filter(|name| validate_volume(name).is_ok())
     }
 
     /// The name by which `-l` selects this job.
@@ -78,6 +76,20 @@ impl Job {
         script.directory.is_some()
             || script.backup_command.is_some()
             || !script.batch_scripts.is_empty()
+    }
+}
+
+impl Config {
+    /// Adds the volumes that these files are backups of.
+    pub(crate) fn with_volumes_of<'a>(
+        mut self,
+        files: impl IntoIterator<Item = &'a String>,
+    ) -> Self {
+        let volumes = files
+            .into_iter()
+            .filter_map(|file| Job::volume_of_file(file));
+        self.volumes.extend(volumes.map(str::to_owned));
+        self
     }
 }
 
@@ -122,8 +134,15 @@ pub fn all(root: &Path, config: &Config) -> Vec<Job> {
     jobs
 }
 
-/// The jobs of `targets`, or all. A mirrored volume can be named without being configured.
+/// The jobs of `targets`, or all.
 pub fn select(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<Job>> {
+    let mut jobs = all_with(root, config, targets)?;
+    jobs.retain(|job| targets.is_empty() || targets.contains(&job.target()));
+    Ok(jobs)
+}
+
+/// All jobs, including those of `targets`. A mirrored volume can be named without being configured.
+pub fn all_with(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<Job>> {
     let mut jobs = all(root, config);
     for target in targets {
         if jobs.iter().any(|job| job.target() == *target) {
@@ -139,7 +158,6 @@ pub fn select(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<Jo
         validate_volume(volume)?;
         jobs.push(Job::volume(config, volume));
     }
-    jobs.retain(|job| targets.is_empty() || targets.contains(&job.target()));
     Ok(jobs)
 }
 

@@ -2,12 +2,15 @@
 //!
 //! Start reading at `saving`, `restoring` or `storage`. The other modules are used by all three.
 
+pub(crate) mod declared;
 mod job;
 pub(crate) mod restoring;
 pub(crate) mod saving;
 mod services;
 pub(crate) mod sets;
 mod shell;
+#[cfg(test)]
+mod simulation;
 mod state;
 pub(crate) mod storage;
 pub mod transfer;
@@ -17,9 +20,10 @@ pub use restoring::restore::{RestoreOptions, RestoreStep, Selection};
 pub(crate) use saving::create::{accept, follow_renames, run, run_scheduled};
 pub(crate) use state::health;
 pub use state::{Health, notices};
-pub use storage::listing::{BackupFile, Listing, Location, receive};
-pub(crate) use storage::listing::{list, send};
-pub use storage::offsite::{KIT_FILE, Kit, OffsiteSnapshot, offsite_snapshots};
+pub use storage::copies::{OffsiteSnapshot, offsite_snapshots};
+pub use storage::listing::{BackupFile, Listing, Location, OffsiteFile, receive};
+pub(crate) use storage::listing::{list, list_offsite, send};
+pub use storage::offsite::{KIT_FILE, Kit};
 pub use storage::rebuild::{IMAGES_FILE, PACKAGES_DIRECTORY, Packages};
 pub use storage::retention::Retention;
 

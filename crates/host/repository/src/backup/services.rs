@@ -11,6 +11,7 @@ use hive_system::Program;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
+use crate::agent::may_control;
 use crate::error::{Result, fail};
 use crate::host::{Host, short_name};
 use crate::report::Stage;
@@ -105,8 +106,14 @@ pub struct Swarm(Program);
 
 impl Swarm {
     pub fn connect(host: &Host, stage: &Stage) -> Result<Self> {
-        match stage.reports().find(|(_, r)| r.services.is_some()) {
-            Some((peer, _)) => Ok(Self(host.docker(peer).within(TIMEOUT).arg("service"))),
+        Ok(Self(Self::manager(host, stage)?.arg("service")))
+    }
+
+    /// The client without a subcommand.
+    pub fn manager(host: &Host, stage: &Stage) -> Result<Program> {
+        let mut trusted = stage.reports().filter(|(peer, _)| may_control(peer));
+        match trusted.find(|(_, report)| report.services.is_some()) {
+            Some((peer, _)) => Ok(host.docker(peer).within(TIMEOUT)),
             None => fail!(
                 "no manager has quorum (see `hive status`){}",
                 stage.unreachable()

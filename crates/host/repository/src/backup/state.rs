@@ -13,6 +13,7 @@ use super::job;
 use super::restoring::journal;
 use super::saving::coverage::{self, Survey};
 use super::saving::schedule;
+use super::storage::history::History;
 use super::storage::offsite;
 use crate::config::{Config, Policy};
 use crate::error::{Result, fail, log};
@@ -43,6 +44,9 @@ pub struct Health {
     pub running: bool,
     /// Why the last file may be incomplete.
     pub warning: Option<String>,
+    /// How its retention was cut short for lack of space.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cut_short: Option<String>,
     /// The last file without a warning.
     pub last_complete: Option<String>,
     /// When it was configured.
@@ -59,7 +63,7 @@ impl Health {
         self.deadline.or(default).is_some_and(|time| now > time)
     }
 
-    /// A message for the operator if the backup failed, is overdue or has a warning.
+    /// A message for the operator if the backup failed, is overdue, has a warning or lacks history.
     pub fn problem(&self) -> Option<String> {
         let name = &self.name;
         if let Some(error) = &self.error {
@@ -73,7 +77,8 @@ impl Health {
             (None, Some(since)) if is_overdue => Some(format!(
                 "backup {name} is overdue: it has not run since it was configured at {since:.0}"
             )),
-            _ => (self.warning.as_ref()).map(|warning| format!("backup {name}: {warning}")),
+            _ => (self.warning.as_ref().or(self.cut_short.as_ref()))
+                .map(|warning| format!("backup {name}: {warning}")),
         }
     }
 }
@@ -116,15 +121,29 @@ pub(crate) fn health(root: &Path) -> Vec<Health> {
     let jobs = job::all(root, &config)
         .into_iter()
         .filter(job::Job::has_nightly_work);
+    let history = History::load(&History::path(root));
+    let cut_short = |job: &job::Job| match history.missing(&job.script) {
+        0 => None,
+        count => Some(format!(
+            "its retention was cut short: {count} of its files were removed to make space; raise hive_backup_max_megabytes or keep fewer, then run `hive backup accept -l {}`",
+            job.target()
+        )),
+    };
     let names = jobs
-        .map(|job| (job.script.name, schedule::pause(&job.source)))
+        .map(|job| {
+            (
+                cut_short(&job),
+                job.script.name,
+                schedule::pause(&job.source),
+            )
+        })
         .chain(
             config
                 .restic
-                .map(|_| (offsite::NAME.to_owned(), SignedDuration::ZERO)),
+                .map(|_| (None, offsite::NAME.to_owned(), SignedDuration::ZERO)),
         );
     let (mut survey, policy) = (Survey::load(root), Policy::load(root).unwrap_or_default());
-    let describe = |(name, pause): (String, SignedDuration)| {
+    let describe = |(cut_short, name, pause): (Option<String>, String, SignedDuration)| {
         let (stored, since) = (
             state.remove(&name).unwrap_or_default(),
             survey.since.remove(&name),
@@ -135,6 +154,7 @@ pub(crate) fn health(root: &Path) -> Vec<Health> {
         let scheduled = policy.schedule.as_ref().zip(last.or(since));
         Health {
             deadline: scheduled.and_then(|(times, last)| schedule::deadline(times, last)),
+            cut_short,
             since,
             name,
             ..stored
@@ -206,12 +226,17 @@ impl Lock {
     }
 
     pub fn saved(&mut self, name: &str, file: String, warning: Option<String>) {
-        let health = self.state.entry(name.to_owned()).or_default();
-        match &warning {
-            Some(warning) => log(format_args!("warning: backup {name}: {warning}")),
-            None => health.last_complete = Some(file),
+        if warning.is_none() {
+            self.state.entry(name.to_owned()).or_default().last_complete = Some(file);
         }
-        health.warning = warning;
+        self.set_warning(name, warning);
+    }
+
+    pub fn set_warning(&mut self, name: &str, warning: Option<String>) {
+        if let Some(warning) = &warning {
+            log(format_args!("warning: backup {name}: {warning}"));
+        }
+        self.state.entry(name.to_owned()).or_default().warning = warning;
         self.save();
     }
 

@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 use hive_inventory::seed::Peer;
 use hive_inventory::volumes::VolumeReport;
+use hive_volumes::freshness::Replicas;
 
 use super::shell::stream::{END_MARKER, Sink, copy_until};
 use crate::agent;
 use crate::error::{Result, fail};
-use crate::host::Host;
+use crate::host::{Host, short_name};
 use crate::report::Stage;
 
 pub const MOUNT_POINT: &str = "/volume";
 
-fn reports<'a>(
+pub fn reports<'a>(
     stage: &'a Stage,
     name: &'a str,
 ) -> impl Iterator<Item = (&'a Peer, &'a VolumeReport)> {
@@ -55,21 +56,14 @@ pub fn used_bytes(stage: &Stage, name: &str) -> Option<u64> {
 
 /// The primary if it has current data, or else all hosts that have.
 fn current_replicas<'a>(stage: &'a Stage, name: &'a str) -> Vec<&'a Peer> {
-    let resources = || {
-        reports(stage, name).filter_map(|(peer, volume)| Some((peer, volume.resource.as_ref()?)))
-    };
-    // A disconnected secondary can call itself UpToDate while the primary moves on.
-    let current = resources().filter(|(_, resource)| {
-        let connected = resource.peers.is_empty()
-            || resource.peers.values().any(|peer| {
-                peer.disk != "DUnknown"
-                    && !matches!(peer.connection.as_str(), "Trying" | "StandAlone")
-            });
-        resource.disk == "UpToDate" && !resource.suspended && (resource.primary || connected)
-    });
-    let (primary, others): (Vec<_>, Vec<_>) = current.partition(|(_, resource)| resource.primary);
-    let best = if primary.is_empty() { others } else { primary };
-    best.into_iter().map(|(peer, _)| peer).collect()
+    let replicas =
+        Replicas::from_iter(reports(stage, name).map(|(peer, own)| (short_name(peer), own)));
+    let lease = stage.1.get(name).and_then(|record| record.lease.as_ref());
+    let sources = replicas.with_lease(lease).sources();
+    let peers = reports(stage, name).map(|(peer, _)| peer);
+    peers
+        .filter(|peer| sources.contains(&short_name(peer)))
+        .collect()
 }
 
 /// A host that can take the snapshots of all of these volumes.

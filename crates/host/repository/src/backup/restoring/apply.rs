@@ -15,7 +15,8 @@ use super::download::{self, Stored};
 use super::journal::{self, Entry, Journal, Progress};
 use super::place::{self, Place};
 use super::restore::SNAPSHOT;
-use super::undo;
+use super::{fit, undo};
+use crate::backup::declared;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::services::{Scale, Swarm};
 use crate::backup::shell::Shell;
@@ -23,6 +24,7 @@ use crate::backup::shell::stream::{END_MARKER, copy_until};
 use crate::backup::shell::tools;
 use crate::backup::state::Lock;
 use crate::backup::storage::store::Store;
+use crate::backup::transfer::import::is_import;
 use crate::backup::transfer::receiver;
 use crate::backup::{RestoreOptions, RestoreStep, sets, volume};
 use crate::error::{Context as _, Error, Result, fail, log};
@@ -86,7 +88,7 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
     if steps.is_empty() && volumes.is_empty() {
         fail!("there is no unfinished restore of these targets; see `hive status`");
     }
-    let stage = Stage::gather(host);
+    let stage = declared::gather(host);
     for index in restore.indices() {
         let entry = &restore.journal.entries[index];
         if let (Some(place), Progress::Writing) = (&entry.place, entry.progress) {
@@ -96,6 +98,35 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
             volumes.extend(place.volumes());
         }
     }
+    let mut aborted = Vec::from_iter(
+        restore
+            .indices()
+            .into_iter()
+            .map(|index| restore.journal.entries[index].clone()),
+    );
+    aborted.retain(|entry| entry.progress == Progress::Writing);
+    let services = Swarm::connect(host, &stage).and_then(|swarm| swarm.services());
+    for name in volumes.intersection(&volume::names(&stage)) {
+        if !aborted.iter().any(|entry| entry.volumes.contains(name)) {
+            let step = RestoreStep::new(&Job::volume(&host.config()?, name), String::new());
+            let mut entry = Entry::new(step, RestoreOptions::default());
+            entry.volumes.insert(name.clone());
+            entry.services.extend(
+                services
+                    .iter()
+                    .flat_map(|all| Place::of_volume(name).users(all)),
+            );
+            aborted.push(entry);
+        }
+    }
+    for entry in &aborted {
+        restore
+            .journal
+            .aborted
+            .retain(|other| !other.is_of(&entry.step));
+        restore.journal.aborted.push(entry.clone());
+    }
+    restore.save()?;
     for name in volumes.intersection(&volume::names(&stage)) {
         let place = Place::of_volume(name);
         let peer = place.peer(&stage)?;
@@ -105,7 +136,13 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
         shell.run(tools::RELEASE, &[&held[0]], Stdio::null())?;
     }
     restore.close(|_| true)?;
-    log("ended the restore; the data may be incomplete");
+    log("ended the restore");
+    for Entry { step, .. } in &aborted {
+        log(format_args!(
+            "{0}: the data may be incomplete, so its new backups replace no earlier ones until it is restored, or you run `hive backup accept -l {0}`",
+            step.target
+        ));
+    }
     Ok(())
 }
 
@@ -167,19 +204,13 @@ impl<'a> Restore<'a> {
         for step in self.steps {
             let entries = &mut self.journal.entries;
             let Some(entry) = entries.iter_mut().find(|entry| entry.is_of(step)) else {
-                entries.push(Entry {
-                    step: step.clone(),
-                    options,
-                    progress: Progress::Planned,
-                    place: None,
-                    services: BTreeSet::new(),
-                    volumes: BTreeSet::new(),
-                });
+                entries.push(Entry::new(step.clone(), options));
                 continue;
             };
             if entry.step != *step {
                 (entry.step, entry.options) = (step.clone(), options);
                 entry.progress = entry.progress.min(Progress::Writing);
+                entry.lacks_space = false;
             }
             entry.options.no_undo |= options.no_undo;
             self.changed |= entry.progress > Progress::Planned;
@@ -190,15 +221,25 @@ impl<'a> Restore<'a> {
     fn run(&mut self) -> Result {
         let mut pending = self.indices();
         pending.retain(|&index| self.journal.entries[index].progress < Progress::Written);
-        let mut sizes = Vec::new();
+        let (stage, mut sizes) = (declared::gather(self.host), Vec::new());
         for &index in &pending {
             let Entry { step, options, .. } = &self.journal.entries[index];
-            let script = self.job(step)?.script;
+            let Job { source, script } = self.job(step)?;
+            let capacity = match &source {
+                Source::Volume(name) => fit::capacity(&stage, name),
+                _ => None,
+            };
             sizes.push(match step.file.as_str() {
                 SNAPSHOT => 0,
-                file => download::verify(self.host, &self.store, file, options.no_undo)
-                    .and_then(|bytes| bytes.map_or_else(|| self.store.verify(&script, file), Ok))
-                    .context(format_args!("{file} is unusable"))?,
+                file => download::verify(
+                    self.host,
+                    &self.store,
+                    file,
+                    options.no_undo,
+                    capacity.unwrap_or(u64::MAX),
+                )
+                .and_then(|bytes| bytes.map_or_else(|| self.store.verify(&script, file), Ok))
+                .context(format_args!("{file} is unusable"))?,
             });
         }
         for index in self.prepare(pending, sizes)? {
@@ -218,9 +259,10 @@ impl<'a> Restore<'a> {
     pub fn prepare(&mut self, mut pending: Vec<usize>, sizes: Vec<u64>) -> Result<Vec<usize>> {
         // The bytes to be written, by volume.
         let mut needed = BTreeMap::<String, u64>::new();
-        let stage = Stage::gather(self.host);
+        let stage = declared::gather(self.host);
         for (&index, size) in pending.iter().zip(sizes) {
             self.locate(&stage, index)?;
+            self.check_fit(&stage, index, size)?;
             let entry = &self.journal.entries[index];
             for name in entry.place.iter().flat_map(Place::volumes) {
                 *needed.entry(name).or_default() += size;
@@ -242,6 +284,27 @@ impl<'a> Restore<'a> {
             }
         }
         Ok(pending)
+    }
+
+    /// Refuses a backup that is larger than the volumes in which it is written in place. Imports have their own check.
+    fn check_fit(&mut self, stage: &Stage, index: usize, size: u64) -> Result {
+        let entry = &mut self.journal.entries[index];
+        let capacities = entry.volumes.iter().map(|name| fit::capacity(stage, name));
+        let applies =
+            entry.place.as_ref().is_some_and(Place::is_mirrored) && !is_import(&entry.step);
+        let Some(capacity) = capacities.sum::<Option<u64>>().filter(|_| applies) else {
+            return Ok(());
+        };
+        let names = Vec::from_iter(entry.volumes.iter().cloned()).join(", ");
+        // `hive apply` refuses a service that is stopped for a restore.
+        let command = if self.changed {
+            "hive build-volumes"
+        } else {
+            "hive apply"
+        };
+        let outcome = fit::check(&entry.step.file, size, &names, capacity, command);
+        entry.lacks_space = outcome.is_err();
+        outcome.inspect_err(|_| self.save().unwrap_or_else(log))
     }
 
     /// Finds the entry's data and the services that use it.
@@ -370,13 +433,13 @@ impl<'a> Restore<'a> {
                 ))
             }))
         })?;
-        Ok(Stage::gather(host))
+        Ok(declared::gather(host))
     }
 
     fn write(&mut self, index: usize) -> Result {
         let entry = self.journal.entries[index].clone();
         let (job, file) = (self.job(&entry.step)?, &entry.step.file);
-        let stage = Stage::gather(self.host);
+        let stage = declared::gather(self.host);
         let changed_before = std::mem::replace(&mut self.changed, true);
         self.journal.entries[index].progress = Progress::Writing;
         self.save()?;
@@ -388,6 +451,14 @@ impl<'a> Restore<'a> {
         {
             self.journal.entries[index].progress = Progress::Planned;
             self.changed = changed_before;
+            self.save()?;
+        }
+        if entry.place.as_ref().is_some_and(Place::is_mirrored)
+            && written
+                .as_ref()
+                .is_err_and(|error| fit::is_full(&error.to_string()))
+        {
+            self.journal.entries[index].lacks_space = true;
             self.save()?;
         }
         written.context(format_args!("restoring {file}"))?;
@@ -450,7 +521,11 @@ impl<'a> Restore<'a> {
             }
             return match &job.source {
                 Source::Volume(name) if entry.step.file == SNAPSHOT => {
-                    let mut archive = undo::archive(host, &self.journal, name)?;
+                    let (mut archive, has_clones) =
+                        undo::archive(host, stage, &self.journal, name, peer)?;
+                    if has_clones {
+                        args[2] = "clones";
+                    }
                     let (reader, mut writer) = std::io::pipe()?;
                     // tar fails on a truncated archive, so the copy needs no check of its own.
                     std::thread::spawn(move || {
@@ -494,6 +569,9 @@ impl<'a> Restore<'a> {
         };
         let (closed, open): (Vec<Entry>, Vec<Entry>) =
             self.journal.entries.iter().cloned().partition(is_closed);
+        for entry in closed.iter().filter(|e| e.progress == Progress::Written) {
+            self.journal.supersede(entry);
+        }
         let mut started = self.journal.stopped.clone();
         started.retain(|name, _| !open.iter().any(|entry| entry.services.contains(name)));
         if started.is_empty() {

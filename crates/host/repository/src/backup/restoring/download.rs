@@ -8,6 +8,7 @@ use std::process::Stdio;
 use hive_inventory::seed::Peer;
 use hive_system::{LockFile, Program};
 
+use super::fit;
 use super::place::{self, Place};
 use crate::agent::operations;
 use crate::backup::shell::Shell;
@@ -50,16 +51,25 @@ pub struct Stored<'a> {
     id: String,
 }
 
-/// Checks a backup before a restore, and returns the size of its files; `None` if it is an archive. What is damaged or
-/// missing here is downloaded if it fits. Otherwise all of it is read only if the restore has no undo.
-pub fn verify(host: &Host, store: &Store, file: &str, no_undo: bool) -> Result<Option<u64>> {
+/// Checks a backup before a restore, and returns the space that its files need; `None` if it is an archive. What is
+/// damaged or missing here is downloaded if it fits. Otherwise all of it is read only if the restore has no undo, or the
+/// off-site repository is known to be damaged.
+pub fn verify(
+    host: &Host,
+    store: &Store,
+    file: &str,
+    no_undo: bool,
+    capacity: u64,
+) -> Result<Option<u64>> {
     let Some(mut stored) = Stored::find(host, store, file)? else {
         return Ok(None);
     };
-    let bytes = Some(stored.snapshot.bytes);
+    let needed = |stored: &Stored<'_>| {
+        fit::needed(&stored.restic(), &stored.id, &stored.snapshot, capacity).map(Some)
+    };
     if stored.offsite.is_none() {
         let Err(error) = stored.local.verify(&stored.id) else {
-            return Ok(bytes);
+            return needed(&stored);
         };
         let damaged = stored.id.clone();
         stored.use_offsite().context(error)?;
@@ -67,11 +77,15 @@ pub fn verify(host: &Host, store: &Store, file: &str, no_undo: bool) -> Result<O
         stored.local.forget(&damaged)?;
     }
     let space = incremental::stored_bytes(stored.restic(), &stored.id)?.cast_signed();
+    let bytes = needed(&stored)?;
+    if bytes > Some(capacity) {
+        return Ok(bytes);
+    }
     let mut is_read = false;
     if stored.snapshot.local_id.is_some() && store.room()?.unreserved > space {
         is_read = stored.copy_here(file).map_err(log).is_ok();
     }
-    if no_undo && !is_read {
+    if !is_read && (no_undo || offsite::is_damaged(host)?) {
         stored.pipe(">/dev/null", &mut |_| Ok(()))?;
     }
     Ok(bytes)
@@ -120,7 +134,9 @@ impl<'a> Stored<'a> {
             None => None,
         };
         let Some(id) = found else {
-            fail!("it has no off-site copy; choose another backup with --file or --snapshot");
+            fail!(
+                "it has no off-site copy; choose another from `hive backup list` or `hive backup list --offsite` with --file"
+            );
         };
         self.id = id;
         Ok(())

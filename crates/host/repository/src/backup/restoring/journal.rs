@@ -41,9 +41,24 @@ pub struct Entry {
     pub services: BTreeSet<String>,
     /// The mirrored volumes that it may change.
     pub volumes: BTreeSet<String>,
+    /// The last attempt found its volume too small.
+    #[serde(default)]
+    pub lacks_space: bool,
 }
 
 impl Entry {
+    pub fn new(step: RestoreStep, options: RestoreOptions) -> Self {
+        Self {
+            step,
+            options,
+            progress: Progress::Planned,
+            place: None,
+            services: BTreeSet::new(),
+            volumes: BTreeSet::new(),
+            lacks_space: false,
+        }
+    }
+
     pub fn is_of(&self, step: &RestoreStep) -> bool {
         self.step.target == step.target && self.step.name == step.name
     }
@@ -63,8 +78,12 @@ impl Entry {
             return message;
         }
         let RestoreStep { target, file, .. } = &self.step;
+        let first = match self.lacks_space {
+            true => "it does not fit, so raise the volume's `size`, run `hive build-volumes` and ",
+            false => "",
+        };
         format!(
-            "the restore of {target} from {file} is unfinished; resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
+            "the restore of {target} from {file} is unfinished; {first}resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
         )
     }
 }
@@ -86,9 +105,25 @@ pub struct Journal {
     pub stopped: BTreeMap<String, Scale>,
     /// By volume.
     pub undo: BTreeMap<String, Undo>,
+    /// The restores that were ended with partly written data, until that is replaced or accepted.
+    pub aborted: Vec<Entry>,
 }
 
 impl Journal {
+    /// Whether a backup of `job` would capture what an aborted restore left.
+    pub fn is_incomplete(&self, job: &Job) -> bool {
+        self.aborted.iter().any(|entry| entry.blocks(job))
+    }
+
+    /// Forgets the aborted restores whose data `written` has replaced.
+    pub fn supersede(&mut self, written: &Entry) {
+        let is_whole_volume = written.step.target.starts_with("volume:");
+        self.aborted.retain(|entry| {
+            let is_within = !entry.volumes.is_empty() && entry.volumes.is_subset(&written.volumes);
+            !(entry.is_of(&written.step) || is_whole_volume && is_within)
+        });
+    }
+
     pub fn load(root: &Path) -> Result<Self> {
         Ok(files::read_json(&below(root, JOURNAL))?.unwrap_or_default())
     }

@@ -2,14 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::choice::{self, Candidates, Origin};
 use super::journal::Journal;
 use crate::backup::job::{self, Job, Source};
+use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
 use crate::backup::storage::offsite;
 use crate::backup::storage::store::Store;
 use crate::backup::transfer::import::is_import;
 use crate::error::{Result, fail, log};
 use crate::host::Host;
+use crate::report::Stage;
 
 /// The `file` of a step that returns a volume to its snapshot.
 pub(crate) const SNAPSHOT: &str = "the snapshot taken before its last restore";
@@ -93,16 +96,12 @@ pub(crate) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Ve
 }
 
 pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<Vec<RestoreStep>> {
-    let (store, mut config) = (Store::open(host)?, host.config()?);
-    if let Some(file) = &selection.file {
-        config
-            .volumes
-            .extend(Job::volume_of_file(file).map(str::to_owned));
-    } else {
+    let store = Store::open(host)?;
+    if selection.file.is_none() {
         let steps = without_imports(host, to_resume(host, &selection.targets, scope)?)?;
         if !steps.is_empty() {
             log("resuming an unfinished restore with the same files");
-            return Ok(steps);
+            return Ok(with_ages(steps));
         }
         if offsite::holds_earlier_installation(host)? {
             fail!(
@@ -110,33 +109,21 @@ pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<V
             );
         }
     }
-    let mut steps = Vec::new();
-    for job in job::select(&host.root, &config, &selection.targets)? {
-        let (target, script) = (job.target(), &job.script);
-        let skip = |reason| log(format_args!("{target}: skipped {}, {reason}", script.name));
-        let file = match &selection.file {
-            Some(file) if store.files(script)?.contains(file) => Some(file.clone()),
-            Some(_) => continue,
-            None if selection.targets.is_empty() && !matches!(job.source, Source::Service(_)) => {
-                skip("which is restored only when named with -l");
-                continue;
-            }
-            None => store.latest(script),
-        };
-        match file {
-            _ if !job.is_restorable() => skip("which has no restore_command"),
-            None => skip("which has no latest backup"),
-            Some(file) => {
-                let newer = store.newest(script).filter(|newest| *newest > file);
-                if let Some(newer) = newer.filter(|_| selection.file.is_none()) {
-                    log(format_args!(
-                        "{target}: {newer} is newer but has not been accepted; select it with --file"
-                    ));
-                }
-                steps.push(RestoreStep::new(&job, file));
-            }
-        }
-    }
+    let catalog = store.catalog()?;
+    let config = host
+        .config()?
+        .with_volumes_of(catalog.all().chain(&selection.file));
+    // Without quorum, only the notes about related backups are missing.
+    let services = Swarm::connect(host, &Stage::gather(host)).and_then(|swarm| swarm.services());
+    let candidates = Candidates {
+        catalog: &catalog,
+        origin: Origin::Local,
+        jobs: &job::all_with(&host.root, &config, &selection.targets)?,
+        services: &services.unwrap_or_default(),
+    };
+    let choice = candidates.choose(selection);
+    choice.notes.iter().for_each(log);
+    let mut steps = choice.steps;
     if steps.is_empty() {
         fail!(
             "no matching backup in {}; see `hive backup list`",
@@ -149,7 +136,16 @@ pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<V
             false => Ok(None),
         })?;
     }
-    Ok(steps)
+    Ok(with_ages(steps))
+}
+
+/// Prints the age of each step's backup, which the CLI shows before it asks.
+pub(crate) fn with_ages(steps: Vec<RestoreStep>) -> Vec<RestoreStep> {
+    let now = jiff::Zoned::now().datetime();
+    for step in steps.iter().filter(|step| step.file != SNAPSHOT) {
+        log(choice::age(step, now));
+    }
+    steps
 }
 
 /// The steps that return volumes to the snapshots from before their last restore.

@@ -5,67 +5,92 @@ use std::process::Stdio;
 
 use serde::Deserialize;
 
-use super::{place, restore};
-use crate::backup::job::{self, Job, Source};
-use crate::backup::services::{Services, Swarm};
+use super::choice::{Candidates, Origin};
+use super::restore;
+use crate::backup::job;
+use crate::backup::saving::coverage::Survey;
+use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
 use crate::backup::shell::Shell;
 use crate::backup::state::Lock;
-use crate::backup::storage::offsite::{self, LATEST_FILE, OffsiteSnapshot, offsite_snapshots};
+use crate::backup::storage::catalog::{self, Catalog};
+use crate::backup::storage::copies::{OffsiteSnapshot, offsite_snapshots};
+use crate::backup::storage::offsite::{self, EARLIER_FILE, LATEST_FILE};
 use crate::backup::storage::record::{self, Record};
-use crate::backup::storage::store::{self, Store};
-use crate::backup::{RestoreStep, volume};
+use crate::backup::storage::store::Store;
+use crate::backup::{RestoreStep, Selection, declared, volume};
+use crate::config::Policy;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
-use crate::report::Stage;
 
-fn choose(host: &Host, all: &[OffsiteSnapshot], id: Option<&str>) -> Result<OffsiteSnapshot> {
+/// The snapshot with this ID, or else this host's last one that has `file`.
+fn choose(
+    host: &Host,
+    all: &[OffsiteSnapshot],
+    id: Option<&str>,
+    file: Option<&String>,
+) -> Result<OffsiteSnapshot> {
+    let describe = |s: &OffsiteSnapshot| format!("{} {:.0} {}", s.short_id, s.time, s.hostname);
     let matches = |snapshot: &&OffsiteSnapshot| match id {
         Some(id) => id.starts_with(&snapshot.short_id),
-        None => snapshot.hostname == host.me.host,
+        None => {
+            snapshot.hostname == host.me.host
+                && file.is_none_or(|file| snapshot.names().contains(file))
+        }
     };
-    if let Some(snapshot) = all.iter().rfind(matches) {
-        return Ok(snapshot.clone());
+    let Some(snapshot) = all.iter().rfind(matches) else {
+        if let (None, Some(file)) = (id, file) {
+            fail!(
+                "no off-site snapshot of {} has {file}; see `hive backup list --offsite`",
+                host.me.host
+            );
+        }
+        fail!(
+            "the off-site repository has no snapshot {}; choose one of its {} with --snapshot{}",
+            id.map_or(format!("of {}", host.me.host), str::to_owned),
+            all.len(),
+            String::from_iter(
+                all.iter()
+                    .rev()
+                    .take(20)
+                    .map(|s| format!("\n  {}", describe(s)))
+            )
+        );
+    };
+    let last = all
+        .iter()
+        .rfind(|other| other.hostname == snapshot.hostname);
+    if let Some(last) = last.filter(|last| last.short_id != snapshot.short_id) {
+        log(format_args!(
+            "there are newer snapshots; the last is {}",
+            describe(last)
+        ));
     }
-    let describe = |s: &OffsiteSnapshot| format!("\n  {} {:.0} {}", s.short_id, s.time, s.hostname);
-    fail!(
-        "the off-site repository has no snapshot {}; choose one of its {} with --snapshot{}",
-        id.map_or(format!("of {}", host.me.host), str::to_owned),
-        all.len(),
-        String::from_iter(all.iter().rev().take(20).map(describe))
-    );
+    Ok(snapshot.clone())
 }
 
-/// Why a restore of everything leaves this job out.
-fn reason_to_skip(
-    job: &Job,
-    services: &Services,
-    existing: &BTreeSet<String>,
-    restored: &BTreeSet<String>,
-) -> Option<&'static str> {
-    let name = match &job.source {
-        Source::Volume(name) if existing.contains(name) => return None,
-        Source::Volume(_) => return Some("the stage has no such mirrored volume"),
-        Source::Registry | Source::Zabbix => return Some("it is not named"),
-        Source::Service(name) => name,
-    };
-    let Some(service) = services.get(name) else {
-        return Some("the service is not deployed");
-    };
-    // A volume's snapshot is consistent, and loading a dump on top of it could duplicate data.
-    let mut mounts = match &job.script.directory {
-        Some(directory) => place::mounts_of(&service.mounts, directory),
-        None => service.mounts.clone(),
-    };
-    mounts.retain(|mount| mount.is_persistent() && !mount.read_only);
-    let covered = !mounts.is_empty() && mounts.iter().all(|m| restored.contains(&m.source));
-    covered.then_some("the service's volumes are restored")
+/// Names the backups on this host that are newer than the steps', as when the off-site copy has been failing.
+fn name_local_ones(store: &Store, steps: &[RestoreStep]) -> Result {
+    let local = store.catalog()?;
+    for RestoreStep { target, file, .. } in steps {
+        let series = |other: &&String| catalog::link_of(other) == catalog::link_of(file);
+        let is_newer = |newest: &&String| match store.has(file) {
+            true => local.is_newer(newest, file),
+            false => *newest > file,
+        };
+        if let Some(newest) = local.all().rfind(series).filter(is_newer) {
+            log(format_args!(
+                "{target}: the repository host has the newer {newest}; `--file {newest}` without --offsite selects it"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Downloads the files of a snapshot into the backup directory, and returns the steps that restore them.
 pub(crate) fn plan(
     host: &Host,
-    targets: &[String],
+    selection: &Selection,
     id: Option<&str>,
     scope: Scope,
 ) -> Result<Vec<RestoreStep>> {
@@ -77,7 +102,13 @@ pub(crate) fn plan(
     let _lock = Lock::acquire(&host.root)?;
     let settings = offsite::settings(host)?;
     let restic = offsite::with_environment(host, &settings, "restic");
-    let snapshot = choose(host, &offsite_snapshots(&restic)?, id)?;
+    let Selection { targets, file } = selection;
+    let snapshot = choose(host, &offsite_snapshots(&restic)?, id, file.as_ref())?;
+    if offsite::is_damaged(host)? {
+        log(
+            "warning: the off-site repository is damaged, so its data is read before anything is changed",
+        );
+    }
     let id = snapshot.short_id.as_str();
     log(format_args!(
         "reading off-site snapshot {id} of {:.0}",
@@ -93,10 +124,22 @@ pub(crate) fn plan(
         let there = sizes.contains_key(name);
         there.then(|| read(&["dump", id, &format!("/{name}")]))
     };
-    let latest: Vec<String> = match text(LATEST_FILE) {
-        Some(text) => text?.lines().map(str::to_owned).collect(),
-        None => sizes.keys().cloned().collect(),
+    let lines = |name: &str| -> Result<Vec<String>> {
+        let text = text(name).transpose()?.unwrap_or_default();
+        Ok(text.lines().map(str::to_owned).collect())
     };
+    let names = sizes
+        .keys()
+        .map(|name| record::file_of(name).unwrap_or(name).to_owned());
+    let names = BTreeSet::from_iter(names);
+    // Older snapshots have no list, and only the latest files.
+    let undated = names
+        .iter()
+        .filter(|name| name.contains("-latest."))
+        .cloned();
+    let latest = undated.chain(lines(LATEST_FILE)?);
+    let links = latest.map(|file| (catalog::link_of(&file), file));
+    let catalog = Catalog::new(&names, links.collect(), &lines(EARLIER_FILE)?);
 
     let mut records = BTreeMap::<&str, Record>::new();
     let mut read_record = |file: &str| -> Result<Option<Record>> {
@@ -115,35 +158,39 @@ pub(crate) fn plan(
         Ok(records.get(name.as_str()).cloned())
     };
 
-    let (mut config, stage) = (host.config()?, Stage::gather(host));
-    let saved = latest.iter().filter_map(|file| Job::volume_of_file(file));
-    let saved: BTreeSet<String> = saved.map(str::to_owned).collect();
-    config.volumes.extend(saved.clone());
-    let existing = volume::names(&stage);
-    let services = match targets {
-        [] => Swarm::connect(host, &stage)?.services()?,
-        _ => Services::new(),
+    let stage = declared::gather(host);
+    let config = host.config()?.with_volumes_of(&names);
+    // The stored survey may predate the volumes of a rebuilt stage.
+    let survey = Survey {
+        mirrored: volume::names(&stage),
+        ..Survey::default()
     };
-    let (mut steps, mut unclaimed) = (Vec::new(), BTreeSet::from_iter(&latest));
-    for job in job::select(&host.root, &config, targets)? {
-        let (target, name) = (job.target(), &job.script.name);
-        let file = latest.iter().rfind(|f| store::is_file_of(&job.script, f));
-        file.map(|file| unclaimed.remove(file));
-        let reason = reason_to_skip(&job, &services, &existing, &(&saved & &existing));
-        match (file, reason.filter(|_| targets.is_empty())) {
-            (None, _) => log(format_args!("{target}: the snapshot has no {name}")),
-            _ if !job.is_restorable() => log(format_args!(
-                "{target}: skipped {name}, which has no restore_command"
-            )),
-            (_, Some(reason)) => log(format_args!(
-                "{target}: skipped {name}, because {reason}; `--offsite -l {target}` selects it"
-            )),
-            (Some(file), None) => steps.push(RestoreStep::new(&job, file.clone())),
+    let services = Swarm::connect(host, &stage).and_then(|swarm| swarm.services());
+    let is_everything = targets.is_empty() && file.is_none();
+    let jobs = job::all_with(&host.root, &config, targets)?;
+    let candidates = Candidates {
+        catalog: &catalog,
+        origin: Origin::Offsite {
+            existing: &survey.mirrored,
+            nightly: &survey.nightly_volumes(&host.stored_config()?, &Policy::load(&host.root)?),
+        },
+        jobs: &jobs,
+        services: &if is_everything {
+            services?
+        } else {
+            services.unwrap_or_default()
+        },
+    };
+    let choice = candidates.choose(selection);
+    choice.notes.iter().for_each(log);
+    let mut steps = choice.steps;
+    for file in catalog.all().filter(|_| is_everything) {
+        if !jobs
+            .iter()
+            .any(|job| catalog::time_of(&job.script, file).is_some())
+        {
+            log(format_args!("skipped {file}, which no backup defines"));
         }
-    }
-    unclaimed.retain(|file| file.starts_with("backup-") && !file.ends_with(".sha256"));
-    for file in unclaimed.iter().filter(|_| targets.is_empty()) {
-        log(format_args!("skipped {file}, which no backup defines"));
     }
     if scope == Scope::WholeSets {
         sets::complete(&config, &mut steps, &mut read_record)?;
@@ -158,6 +205,10 @@ pub(crate) fn plan(
     }
 
     let mut store = Store::open(host)?;
+    // The backups of a new installation are newer, but empty.
+    if !offsite::holds_earlier_installation(host)? {
+        name_local_ones(&store, &steps)?;
+    }
     store.remove_partial_files()?;
     store.keep.extend(steps.iter().map(|s| s.file.clone()));
     let shell = Shell::new(offsite::with_environment(host, &settings, "env"));
@@ -182,5 +233,5 @@ pub(crate) fn plan(
             store.save_record(file, &record)?;
         }
     }
-    Ok(steps)
+    Ok(restore::with_ages(steps))
 }

@@ -5,12 +5,14 @@ use std::fs;
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use hive_system::lvm;
+use hive_inventory::seed::Peer;
+use hive_system::{Program, lvm};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::journal::{Journal, Undo};
 use crate::agent::operations;
+use crate::backup::saving::freeze;
 use crate::backup::saving::snapshot::{self, MAX_POOL_USAGE, Replica};
 use crate::backup::volume;
 use crate::config::validate_volume;
@@ -21,6 +23,7 @@ use crate::report::Stage;
 
 /// Has a file for each snapshot on this host, named after its volume and holding the volume group.
 const MARKERS: &str = "/var/lib/hive/undo";
+const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// What the repository host requests from the host of a replica.
@@ -30,27 +33,38 @@ pub enum Action {
     Create,
     Check,
     Archive,
+    /// It needs [`crate::report::Report::clones`].
+    ArchiveWithClones,
     Remove,
 }
 
 /// Refuses unless each pool can take the given bytes of its volumes while snapshots keep the old ones.
 pub(crate) fn check_space(stage: &Stage, needed: impl Iterator<Item = (String, u64)>) -> Result {
-    let mut totals = BTreeMap::<&str, u64>::new();
+    let mut totals = BTreeMap::<[&str; 3], u64>::new();
     let needed = Vec::from_iter(needed);
     for (name, bytes) in &needed {
         let peer = volume::current_replica(stage, name)?;
-        let reports = stage.reports().filter(|(other, _)| *other == peer);
-        let mut volumes = reports.filter_map(|(_, r)| r.status.as_ref()?.volumes.as_ref());
-        let Some(report) = volumes.next().filter(|_| stage.is_current(peer)) else {
+        let report = stage
+            .reports()
+            .find(|(other, _)| *other == peer && stage.is_current(peer));
+        let (Some((_, report)), Some(record)) = (report, stage.1.get(name)) else {
             continue;
         };
-        let total = totals.entry(&peer.host).or_default();
-        *total += report.volumes.get(name).map_or(0, |v| v.size.min(*bytes));
-        let Some(pool) = &report.pool else { continue };
+        let total = totals
+            .entry([&peer.host, &record.group, &record.pool])
+            .or_default();
+        *total += record.size.min(*bytes);
+        let mut pools = report.pools();
+        let Some(pool) = pools.find(|own| own.group == record.group && own.pool == record.pool)
+        else {
+            continue;
+        };
         let free = pool.bytes / 10_000 * u64::from(MAX_POOL_USAGE.saturating_sub(pool.used));
         if *total > free {
             fail!(
-                "the thin pool on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it, or pass --no-undo",
+                "the thin pool {}/{} on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it, or pass --no-undo",
+                pool.group,
+                pool.pool,
                 peer.host,
                 free >> 20,
                 total.div_ceil(1 << 20)
@@ -114,9 +128,23 @@ pub(crate) fn check_exists(host: &Host, journal: &Journal, volumes: &BTreeSet<St
     Ok(())
 }
 
-/// The snapshot's files as tar.gz, followed by the end marker.
-pub(crate) fn archive(host: &Host, journal: &Journal, name: &str) -> Result<impl Read + use<>> {
-    request(host, recorded(journal, name)?, name, Action::Archive)
+/// The snapshot's files as tar.gz, followed by the end marker, and whether the list of shared blocks precedes them.
+/// `writer` is the host that extracts them.
+pub(crate) fn archive(
+    host: &Host,
+    stage: &Stage,
+    journal: &Journal,
+    name: &str,
+    writer: &Peer,
+) -> Result<(impl Read + use<>, bool)> {
+    let undo = recorded(journal, name)?;
+    let has_clones = stage.keeps_clones(&undo.host) && stage.keeps_clones(&writer.host);
+    let action = if has_clones {
+        Action::ArchiveWithClones
+    } else {
+        Action::Archive
+    };
+    Ok((request(host, undo, name, action)?, has_clones))
 }
 
 /// No mirrored volume can have a `+` in its name.
@@ -124,9 +152,14 @@ fn snapshot_name(volume: &str) -> String {
     format!("{volume}+undo")
 }
 
+fn scratch_name(volume: &str) -> String {
+    format!("{volume}+undo-scratch")
+}
+
 fn remove(host: &Host, volume: &str) -> Result {
     let marker = host.path(MARKERS).join(volume);
     if let Some(group) = files::read(&marker)? {
+        snapshot::remove(&group, &scratch_name(volume))?;
         snapshot::remove(&group, &snapshot_name(volume))?;
     }
     files::remove(&marker)
@@ -146,18 +179,26 @@ pub fn serve(host: &Host, volume: &str, action: Action, out: &mut dyn Write) -> 
         let replica = Replica::find(host, volume)?;
         if action == Action::Create {
             files::write(&marker, 0o644, replica.group.as_bytes())?;
+            // The volume stays mounted for a while after its last container.
+            let sync = Program::new("sync")
+                .arg("--file-system")
+                .arg(freeze::mount_point(host, volume));
+            drop(sync.within(SYNC_TIMEOUT).output());
             replica.snapshot(&name)?;
         } else if marker.exists() {
             lvm::activate(&replica.group, &name).output()?;
         } else {
             fail!("it has expired, or was removed because the thin pool was nearly full");
         }
-        Ok(Some(replica).filter(|_| action == Action::Archive))
+        Ok(Some(replica).filter(|_| matches!(action, Action::Archive | Action::ArchiveWithClones)))
     };
     let prepared: Result<Option<Replica>> = prepare();
     let error = prepared.as_ref().err().map(ToString::to_string);
     writeln!(out, "{}", serde_json::to_string(&error)?)?;
     match prepared? {
+        Some(replica) if action == Action::ArchiveWithClones => {
+            replica.archive_with_clones(host, &name, &scratch_name(volume), out)
+        }
         Some(replica) => replica.archive(host, &name, out),
         None => Ok(()),
     }
@@ -168,7 +209,10 @@ pub fn expire(host: &Host) -> Result {
     for volume in files::names(&host.path(MARKERS))? {
         let created = fs::metadata(host.path(MARKERS).join(&volume))?.modified()?;
         let is_old = created.elapsed().is_ok_and(|age| age > LIFETIME);
-        if !volume.starts_with('.') && (is_old || snapshot::pool_is_critical(host)) {
+        let group = files::read(&host.path(MARKERS).join(&volume))?.unwrap_or_default();
+        if !volume.starts_with('.')
+            && (is_old || snapshot::pool_is_critical(host, &group, &snapshot_name(&volume))?)
+        {
             remove(host, &volume)?;
             log(format_args!(
                 "removed the snapshot of volume {volume} from before its restore"

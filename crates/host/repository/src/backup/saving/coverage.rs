@@ -12,7 +12,7 @@ use crate::backup::restoring::place;
 use crate::backup::services::{Services, Swarm};
 use crate::backup::storage::offsite;
 use crate::backup::{sets, volume};
-use crate::config::{Config, Policy};
+use crate::config::{Config, Policy, validate_volume};
 use crate::error::Result;
 use crate::files;
 use crate::host::{Host, below};
@@ -36,7 +36,10 @@ pub struct Survey {
 impl Survey {
     pub fn load(root: &Path) -> Self {
         let stored = files::read_json(&below(root, SURVEY));
-        stored.ok().flatten().unwrap_or_default()
+        let mut survey: Self = stored.ok().flatten().unwrap_or_default();
+        // Earlier releases stored whatever a host reported.
+        survey.mirrored.retain(|name| validate_volume(name).is_ok());
+        survey
     }
 
     /// The mirrored volumes that are backed up nightly.

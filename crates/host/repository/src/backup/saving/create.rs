@@ -5,16 +5,18 @@ use std::process::Stdio;
 
 use super::upload;
 use super::{coverage, schedule, set_backup};
+use crate::backup::declared;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::restoring::download;
-use crate::backup::restoring::journal::Journal;
+use crate::backup::restoring::journal::{self, Journal};
 use crate::backup::sets;
 use crate::backup::shell::Shell;
 use crate::backup::shell::stream::Sink;
 use crate::backup::shell::tools;
 use crate::backup::state::Lock;
+use crate::backup::storage::history::History;
 use crate::backup::storage::offsite;
-use crate::backup::storage::store::{Doubt, Saved, Store};
+use crate::backup::storage::store::{Doubt, Expectation, Saved, Store};
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Error, Result, fail, log};
 use crate::host::Host;
@@ -40,12 +42,12 @@ pub fn run_scheduled(host: &Host) -> Result {
 fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     let mut lock = Lock::acquire(&host.root)?;
     download::remove_scratch(host).unwrap_or_else(log);
-    let mut stage = Stage::gather(host);
+    let mut stage = declared::gather(host);
     coverage::refresh(host, &stage).unwrap_or_else(log);
     let config = host.config()?;
     let mut groups = sets::select(host, &config, targets)?;
     groups.retain(|group| group[0].has_nightly_work());
-    let restores = Journal::load(&host.root)?.entries;
+    let journal = Journal::load(&host.root)?;
     let (mut failed, mut may_prune) = (Vec::new(), true);
     if groups.is_empty() {
         log("nothing to back up; define backup_scripts and run `hive deploy-services`");
@@ -57,7 +59,7 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
         }
         // Tasks can move while an earlier job runs.
         if index > 0 {
-            stage = Stage::gather(host);
+            stage = declared::gather(host);
         }
         if let Source::Service(service) = &job.source
             && targets.is_empty()
@@ -72,11 +74,13 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
         }
         let names = || group.iter().map(|job| job.script.name.as_str());
         names().for_each(|name| lock.begin(name));
-        let restore = (restores.iter()).find(|entry| group.iter().any(|job| entry.blocks(job)));
+        let restore =
+            (journal.entries.iter()).find(|entry| group.iter().any(|job| entry.blocks(job)));
+        let is_incomplete = group.iter().any(|job| journal.is_incomplete(job));
         let outcome = match (restore, &job.source) {
             (Some(entry), _) => Err(Error::Failed(entry.message())),
-            (None, Source::Volume(_)) => back_up_set(host, &stage, group, &mut lock),
-            (None, _) => back_up(host, &stage, job, &mut lock),
+            (None, Source::Volume(_)) => back_up_set(host, &stage, group, is_incomplete, &mut lock),
+            (None, _) => back_up(host, &stage, job, is_incomplete, &mut lock),
         };
         may_prune &= !is_unfinished(&outcome);
         failed.extend(names().filter(|name| !lock.end(name, &outcome)));
@@ -84,7 +88,9 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     coverage::update_forecast(host, &stage).unwrap_or_else(log);
     if let Some(restic) = &config.restic {
         lock.begin(offsite::NAME);
-        if !lock.end(offsite::NAME, &offsite::copy(host, restic, may_prune)) {
+        let copied = offsite::copy(host, restic, may_prune);
+        let outcome = copied.map(|warning| lock.set_warning(offsite::NAME, warning));
+        if !lock.end(offsite::NAME, &outcome) {
             failed.push(offsite::NAME);
         }
     }
@@ -99,8 +105,14 @@ fn is_unfinished(outcome: &Result) -> bool {
     error.is_some_and(|error| error.to_string().ends_with(upload::UNFINISHED))
 }
 
-fn back_up_set(host: &Host, stage: &Stage, jobs: &[Job], lock: &mut Lock) -> Result {
-    let outcome = set_backup::run(host, stage, jobs).map(|saved| {
+fn back_up_set(
+    host: &Host,
+    stage: &Stage,
+    jobs: &[Job],
+    is_incomplete: bool,
+    lock: &mut Lock,
+) -> Result {
+    let outcome = set_backup::run(host, stage, jobs, is_incomplete).map(|saved| {
         for (job, file) in jobs.iter().zip(saved.files) {
             lock.saved(&job.script.name, file, saved.warning.clone());
         }
@@ -119,13 +131,27 @@ pub(crate) fn shrinkage_warning(job: &Job, file: &str, previous: &str) -> String
     )
 }
 
-fn back_up(host: &Host, stage: &Stage, job: &Job, lock: &mut Lock) -> Result {
-    let (store, script, target) = (Store::open(host)?, &job.script, job.target());
+pub(crate) fn abort_warning(job: &Job, file: &str) -> String {
+    format!(
+        "{file} has the data that an aborted restore left, so it replaces no earlier backup; restore again, or if the data is right, run `hive backup accept -l {}`",
+        job.target()
+    )
+}
+
+fn back_up(host: &Host, stage: &Stage, job: &Job, is_incomplete: bool, lock: &mut Lock) -> Result {
+    let (mut store, script, target) = (Store::open(host)?, &job.script, job.target());
     store.remove_partial_files()?;
-    // The registry shrinks whenever images are pruned.
-    let may_shrink = job.source == Source::Registry;
+    let expectation = match job.source {
+        _ if is_incomplete => Expectation::Incomplete,
+        // It shrinks whenever images are pruned.
+        Source::Registry => Expectation::AnySize,
+        _ => Expectation::SimilarSize,
+    };
+    if job.source == Source::Registry {
+        store.yield_to_other_backups()?;
+    }
     let mut add = |produce: &mut dyn FnMut(Sink<'_>) -> Result<bool>| -> Result {
-        let Saved { file, doubt } = store.add(script, may_shrink, produce)?;
+        let Saved { file, doubt } = store.add(script, expectation, produce)?;
         log(format_args!("{target}: saved {file}"));
         let warning = doubt.map(|doubt| match doubt {
             Doubt::Changed => format!(
@@ -133,6 +159,7 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, lock: &mut Lock) -> Result {
                 tools::CHANGED
             ),
             Doubt::Shrunk(previous) => shrinkage_warning(job, &file, &previous),
+            Doubt::Aborted => abort_warning(job, &file),
         });
         lock.saved(&script.name, file, warning);
         Ok(())
@@ -181,13 +208,35 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, lock: &mut Lock) -> Result {
     maintenance
 }
 
-/// Makes the newest file of each backup with a warning its latest one.
+/// Makes the newest file of each backup with a warning its latest one, and ends the reports of aborted restores and of
+/// retention that was cut short.
 pub fn accept(host: &Host, targets: &[String]) -> Result {
     let (mut lock, store) = (Lock::acquire(&host.root)?, Store::open(host)?);
+    let _running = journal::mark_running(&host.root)?;
+    let (mut journal, catalog) = (Journal::load(&host.root)?, store.catalog()?);
     let mut accepted = false;
     for job in sets::select(host, &host.config()?, targets)?.concat() {
         let name = &job.script.name;
-        if let Some(file) = store.newest(&job.script).filter(|_| lock.has_warning(name)) {
+        if journal.is_incomplete(&job) {
+            journal.aborted.retain(|entry| !entry.blocks(&job));
+            journal.save(&host.root)?;
+            log(format_args!(
+                "{}: accepted the data that the aborted restore left",
+                job.target()
+            ));
+            accepted = true;
+        }
+        if History::update(&store.history, |history| history.accept(&job.script))? {
+            log(format_args!(
+                "{}: accepted the shorter history of {name}",
+                job.target()
+            ));
+            accepted = true;
+        }
+        if let Some(file) = catalog
+            .newest(&job.script)
+            .filter(|_| lock.has_warning(name))
+        {
             store.link_latest(&job.script, &file)?;
             lock.accept(name, &file);
             log(format_args!("{}: accepted {file}", job.target()));

@@ -3,6 +3,7 @@
 use super::forecast;
 use super::session::Session;
 use super::upload::{Summary, Upload};
+use crate::agent::may_control;
 use crate::backup::storage::incremental;
 use crate::backup::storage::incremental::Listed;
 use crate::backup::storage::incremental::access::Access;
@@ -25,11 +26,8 @@ pub struct Destination<'a> {
     pub expected: i64,
     /// The space that it may take alone.
     pub available: i64,
-}
-
-fn boot_id(session: &Session) -> Option<String> {
-    let taken = &session.taken;
-    taken.unfrozen.is_none().then(|| taken.boot_id.clone())
+    /// The size in the swarm's record. All other figures come from the volume's host.
+    pub size: i64,
 }
 
 impl Destination<'_> {
@@ -38,7 +36,9 @@ impl Destination<'_> {
         let was_direct = self.previous.iter().any(|s| s.local_id.is_none());
         // A volume near the limit must not alternate.
         let limit = forecast::threshold(self.available) / if was_direct { 2 } else { 1 };
-        if (settings.is_none() || self.expected <= limit)
+        // A worker gets the off-site credentials only for a volume that can be too large.
+        let may_go_offsite = may_control(&session.peer) || self.size > limit;
+        if (settings.is_none() || !may_go_offsite || self.expected <= limit)
             && let Some(snapshot) = self.local(session)?
         {
             return Ok(snapshot);
@@ -51,6 +51,13 @@ impl Destination<'_> {
                 self.available.max(0) >> 20
             );
         };
+        if !may_go_offsite {
+            fail!(
+                "{} sent more data than volume {} can hold; see `journalctl -u hive-agent` there",
+                session.peer.host,
+                self.volume
+            );
+        }
         self.offsite(session, &settings).context(format_args!(
             "volume {} is too large for the repository host, so {} uploads it off site",
             self.volume, session.peer.host
@@ -60,7 +67,7 @@ impl Destination<'_> {
     /// The previous snapshot, if its files' timestamps can be trusted.
     fn parent(&self, session: &Session) -> Option<&Snapshot> {
         let previous = self.previous.as_ref();
-        previous.filter(|s| s.boot_id.is_some() && s.boot_id == boot_id(session))
+        previous.filter(|s| session.taken.continues(self.volume, s.mount.as_deref()))
     }
 
     fn request(&self, access: &Access, parent: Option<&str>, dry_run: bool) -> Upload {
@@ -117,7 +124,9 @@ impl Destination<'_> {
         offsite::require_writable(self.host, settings)?;
         let restic = offsite::with_environment(self.host, settings, "restic");
         restic_locks::remove_stale(&restic).unwrap_or_else(log);
-        let parent = match self.parent(session) {
+        // Reading all files stores again what a repair has removed.
+        let is_damaged = offsite::is_damaged(self.host)?;
+        let parent = match self.parent(session).filter(|_| !is_damaged) {
             Some(parent) => Listed::find(restic.clone(), &parent.id)?,
             None => None,
         };
@@ -153,11 +162,12 @@ impl Destination<'_> {
             summary.total_bytes_processed.div_ceil(1 << 20)
         ));
         Snapshot {
+            entries: summary.entries(),
             id: summary.snapshot_id,
             local_id,
             bytes: summary.total_bytes_processed,
             stored,
-            boot_id: boot_id(session),
+            mount: session.taken.mount(self.volume),
         }
     }
 }

@@ -73,10 +73,16 @@ pub fn notices(host: &Host, stage: &Stage, config: &Config) -> Result<Vec<String
         );
     }
     for job in files {
+        let mut limit = room.limit();
+        if job.source == Source::Registry {
+            let mut store = Store::open(host)?;
+            store.yield_to_other_backups()?;
+            limit = store.room()?.limit();
+        }
         compare(
             &format!("the next file of backup {}", job.script.name),
             size(&job),
-            room.limit(),
+            limit,
             "raise hive_backup_max_megabytes or back up less",
         );
     }

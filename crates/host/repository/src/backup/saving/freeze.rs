@@ -9,6 +9,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use hive_system::Program;
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
 use super::scope;
 use crate::config::validate_volume;
@@ -114,6 +115,15 @@ pub fn command(host: &Host, args: &[&str]) -> Result {
     while_frozen(&directories, || {
         Ok(std::io::stdout().write_all(&program.output()?.stdout)?)
     })
+}
+
+/// An ID that no other mount of this boot has; `None` if nothing is mounted there, and before Linux 6.8.
+pub fn mount_id(directory: &Path) -> Option<u64> {
+    const STATX_MNT_ID_UNIQUE: u32 = 0x4000;
+    let wanted = StatxFlags::from_bits_retain(STATX_MNT_ID_UNIQUE);
+    let status = statx(CWD, directory, AtFlags::empty(), wanted).ok()?;
+    let is_mount = status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
+    (is_mount && status.stx_mask & STATX_MNT_ID_UNIQUE != 0).then_some(status.stx_mnt_id)
 }
 
 /// hived's status may be some seconds old, so this reads the kernel's table.

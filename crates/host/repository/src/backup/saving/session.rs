@@ -2,6 +2,7 @@
 //!
 //! Both sides send lines of JSON. The agent responds to the call and to each [`Command`] with [`Reply`]s.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use super::snapshot::Snapshots;
 use super::upload::{self, Summary, Upload};
 use crate::agent::client::{self, Stream};
 use crate::backup::shell::stream::{Sink, copy_until};
-use crate::backup::storage::incremental;
+use crate::backup::storage::incremental::{self, gateway};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 
@@ -47,6 +48,26 @@ pub struct Taken {
     pub unfrozen: Option<String>,
     pub boot_id: String,
     pub has_restic: bool,
+    /// The unique IDs of the mounts that were frozen, by volume. The agents of earlier releases omit them.
+    #[serde(default)]
+    pub mounts: BTreeMap<String, u64>,
+}
+
+impl Taken {
+    /// Identifies the mount of the volume, if it was frozen.
+    pub fn mount(&self, volume: &str) -> Option<String> {
+        let id = self
+            .mounts
+            .get(volume)
+            .filter(|_| self.unfrozen.is_none())?;
+        Some(format!("{}/{id}", self.boot_id))
+    }
+
+    /// Whether the file system has stayed mounted since a snapshot of `earlier`, so that each write since has changed a
+    /// timestamp.
+    pub fn continues(&self, volume: &str, earlier: Option<&str>) -> bool {
+        earlier.is_some() && self.mount(volume).as_deref() == earlier
+    }
 }
 
 fn send(out: &mut dyn Write, message: &impl Serialize) -> Result {
@@ -107,9 +128,11 @@ impl Session {
     }
 
     pub fn upload(&mut self, upload: Upload) -> Result<Summary> {
+        let is_dry_run = upload.dry_run;
         match self.run(&Command::Upload(upload), &mut |_| Ok(()))? {
-            Some(summary) => Ok(summary),
-            None => fail!("hive-agent on {} sent no summary", self.peer.host),
+            // The ID becomes a file name and an argument.
+            Some(summary) if is_dry_run || gateway::is_id(&summary.snapshot_id) => Ok(summary),
+            _ => fail!("hive-agent on {} sent no valid summary", self.peer.host),
         }
     }
 }
@@ -146,6 +169,7 @@ fn serve_commands(
         unfrozen: snapshots.unfrozen.clone(),
         boot_id: boot_id.trim().into(),
         has_restic: incremental::has_restic(),
+        mounts: snapshots.mounts.clone(),
     };
     send(stream.get_mut(), &Reply::Taken(taken))?;
     loop {

@@ -1,16 +1,15 @@
 //! Backs up a set of mirrored volumes. No volume's backup is published before all of them are stored.
 
-use jiff::{ToSpan as _, Zoned};
-
 use super::destination::Destination;
 use super::forecast;
 use super::session::Session;
 use crate::backup::job::{Job, Source};
 use crate::backup::sets::Set;
+use crate::backup::storage::catalog;
 use crate::backup::storage::incremental;
 use crate::backup::storage::incremental::local::Repository;
 use crate::backup::storage::record::{Record, Snapshot};
-use crate::backup::storage::store::{self, Staged, Store};
+use crate::backup::storage::store::{Staged, Store};
 use crate::backup::volume;
 use crate::config::Policy;
 use crate::error::{Context as _, Result, log};
@@ -36,7 +35,8 @@ pub struct SavedSet {
     pub warning: Option<String>,
 }
 
-pub fn run(host: &Host, stage: &Stage, jobs: &[Job]) -> Result<SavedSet> {
+/// With `is_incomplete`, the new backups do not become the latest ones.
+pub fn run(host: &Host, stage: &Stage, jobs: &[Job], is_incomplete: bool) -> Result<SavedSet> {
     let volumes = Vec::from_iter(jobs.iter().filter_map(|job| match &job.source {
         Source::Volume(name) => Some(name.as_str()),
         _ => None,
@@ -47,11 +47,7 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job]) -> Result<SavedSet> {
     for volume in volumes.iter().filter(|_| may_use_restic) {
         Repository::of(&store, volume).check_if_due()?;
     }
-    let mut time = Zoned::now().datetime();
-    let name = |job: &Job, time| store::dated_name(&job.script, time);
-    while jobs.iter().any(|job| store.has(&name(job, time))) {
-        time += 1.second();
-    }
+    let time = store.next_time(&Vec::from_iter(jobs.iter().map(|job| &job.script)))?;
 
     let open = |volumes: &[&str]| {
         let peer = volume::common_replica(stage, volumes).filter(|peer| stage.has_sessions(peer));
@@ -66,7 +62,10 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job]) -> Result<SavedSet> {
     let mut available = forecast::available(&store, &store.room()?, jobs);
     let mut members = Vec::new();
     for (job, &volume) in jobs.iter().zip(&volumes) {
-        let (file, previous) = (name(job, time), store.latest(&job.script));
+        let (file, previous) = (
+            catalog::dated_name(&job.script, time),
+            store.latest(&job.script),
+        );
         let mut own = match shared {
             Some(_) => None,
             None => open(&[volume])?,
@@ -80,6 +79,10 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job]) -> Result<SavedSet> {
                     previous: previous.as_deref().and_then(|f| store.snapshot(f).ok()?),
                     expected: forecast::expected(&store, job, volume::used_bytes(stage, volume)),
                     available,
+                    size: stage
+                        .1
+                        .get(volume)
+                        .map_or(0, |record| record.size.cast_signed()),
                 };
                 let snapshot = destination.upload(session)?;
                 if let Some(id) = &snapshot.local_id {
@@ -105,9 +108,19 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job]) -> Result<SavedSet> {
         });
     }
     drop(shared);
-    let saved = publish(&store, stage, members, unfrozen.filter(|_| jobs.len() > 1))?;
+    let doubt = match members.first().filter(|_| is_incomplete) {
+        Some(first) => Some(super::create::abort_warning(first.job, &first.file)),
+        None => shrinkage(&store, &members)?,
+    };
+    let saved = publish(
+        &store,
+        stage,
+        members,
+        doubt,
+        unfrozen.filter(|_| jobs.len() > 1),
+    )?;
     for job in jobs.iter().filter(|_| saved.warning.is_none()) {
-        store.expire(&job.script, time.date())?;
+        store.expire(&job.script)?;
     }
     Ok(saved)
 }
@@ -126,14 +139,15 @@ pub fn clean_up(host: &Host, jobs: &[Job]) -> Result {
     store.make_room(0).map(drop)
 }
 
+/// With the warning `doubt`, the previous backups remain the latest ones.
 fn publish(
     store: &Store,
     stage: &Stage,
     members: Vec<Member<'_>>,
+    doubt: Option<String>,
     unfrozen: Option<String>,
 ) -> Result<SavedSet> {
     let set = Set::from_iter(members.iter().map(|member| member.volume.to_owned()));
-    let shrunk = shrinkage(store, &members)?;
     let mut published = Vec::new();
     for member in members {
         let Member { job, file, .. } = member;
@@ -150,13 +164,13 @@ fn publish(
         published.push((job, file));
     }
     for (job, file) in &published {
-        if shrunk.is_none() {
+        if doubt.is_none() {
             let linked = store.link_latest(&job.script, file);
             linked.context("updating the latest link")?;
         }
         log(format_args!("{}: saved {file}", job.target()));
     }
-    let mut warnings = Vec::from_iter(shrunk);
+    let mut warnings = Vec::from_iter(doubt);
     warnings.extend(unfrozen.map(|cause| {
         let names = Vec::from_iter(set.iter().map(String::as_str)).join(", ");
         format!("volumes {names} were not saved at one instant, so nothing expires: {cause}")

@@ -35,6 +35,12 @@ const ARCHIVE: &str = concat!(
     r#"pack "$4/$5""#
 );
 
+const ARCHIVE_WITH_CLONES: &str = concat!(
+    include_str!("../shell/prelude.sh"),
+    include_str!("mount.sh"),
+    r#"hived repository clones split "$4/$5"; pack "$4/$5""#
+);
+
 static IN_USE: Mutex<()> = Mutex::new(());
 
 /// This host's replica of a mirrored volume.
@@ -119,6 +125,32 @@ impl Replica {
         archive(&mount, &mut |bytes| Ok(out.write_all(bytes)?))?;
         Ok(out.write_all(END_MARKER.as_bytes())?)
     }
+
+    /// The same after the list of shared blocks, each of which the archive has once. It works on the snapshot `scratch`.
+    pub fn archive_with_clones(
+        &self,
+        host: &Host,
+        snapshot: &str,
+        scratch: &str,
+        out: &mut dyn Write,
+    ) -> Result {
+        if self.file_system != "xfs" {
+            out.write_all(b"0\n")?;
+            return self.archive(host, snapshot, out);
+        }
+        remove(&self.group, scratch)?;
+        lvm::snapshot(&self.group, snapshot, scratch, &[], true).output()?;
+        let mount = self.mount_arguments(host, scratch, false)?;
+        let mut args = mount.each_ref().map(String::as_str);
+        args[1] = "nouuid";
+        let sent =
+            mount_namespace().stream(ARCHIVE_WITH_CLONES, &args, Stdio::null(), &mut |bytes| {
+                Ok(out.write_all(bytes)?)
+            });
+        remove(&self.group, scratch).unwrap_or_else(log);
+        sent?;
+        Ok(out.write_all(END_MARKER.as_bytes())?)
+    }
 }
 
 /// The mount ends with its namespace.
@@ -141,6 +173,8 @@ pub struct Snapshots<'a> {
     pools: BTreeMap<(String, String), PoolWatch>,
     /// Why the volumes could change while the snapshots were taken.
     pub unfrozen: Option<String>,
+    /// The IDs of the mounts that lasted while the snapshots were taken, by volume.
+    pub mounts: BTreeMap<String, u64>,
     _exclusive: MutexGuard<'static, ()>,
 }
 
@@ -151,6 +185,7 @@ impl<'a> Snapshots<'a> {
             replicas: BTreeMap::new(),
             pools: BTreeMap::new(),
             unfrozen: None,
+            mounts: BTreeMap::new(),
             _exclusive: IN_USE.lock().unwrap_or_else(PoisonError::into_inner),
         };
         for (index, name) in volumes.iter().enumerate() {
@@ -163,6 +198,13 @@ impl<'a> Snapshots<'a> {
             }
             snapshots.replicas.insert(format!("{NAME}{index}"), replica);
         }
+        let mount = |name: &String| {
+            Some((
+                name.clone(),
+                freeze::mount_id(&freeze::mount_point(host, name))?,
+            ))
+        };
+        let before = Vec::from_iter(volumes.iter().filter_map(mount));
         let mut outcome = snapshots.take(volumes);
         if let (Err(error), [_, _, ..]) = (&outcome, volumes) {
             log(format_args!("{error}; trying again"));
@@ -175,6 +217,8 @@ impl<'a> Snapshots<'a> {
             snapshots.unfrozen = Some(error.to_string());
             snapshots.take(&[])?;
         }
+        let after = volumes.iter().filter_map(mount);
+        snapshots.mounts = after.filter(|mount| before.contains(mount)).collect();
         for (snapshot, replica) in &snapshots.replicas {
             let activate = lvm::activate(&replica.group, snapshot);
             activate.arg("--ignoreactivationskip").output()?;
@@ -248,9 +292,18 @@ impl Drop for Snapshots<'_> {
     }
 }
 
-pub fn pool_is_critical(host: &Host) -> bool {
-    let pool = report::status(host).and_then(|status| status.volumes?.pool);
-    pool.is_some_and(|pool| pool.used.max(pool.notes_used) > CRITICAL_USAGE)
+/// Whether the pool of a logical volume is nearly full. LVM is queried only once hived reports such a pool in its group.
+pub fn pool_is_critical(host: &Host, group: &str, name: &str) -> Result<bool> {
+    let mut pools = report::other_pools(host);
+    pools.extend(report::status(host).and_then(|status| status.volumes?.pool));
+    pools.retain(|pool| pool.group == group && pool.used.max(pool.notes_used) > CRITICAL_USAGE);
+    let is_in_one = |volume: &lvm::LogicalVolume| {
+        volume.name == name
+            && pools
+                .iter()
+                .any(|pool| volume.pool.as_ref() == Some(&pool.pool))
+    };
+    Ok(!pools.is_empty() && logical_volumes(group)?.iter().any(is_in_one))
 }
 
 fn logical_volumes(group: &str) -> Result<Vec<lvm::LogicalVolume>> {

@@ -45,6 +45,26 @@ pub struct Summary {
     pub snapshot_id: String,
     pub total_bytes_processed: u64,
     pub data_added_packed: u64,
+    /// The agents of earlier releases omit the counts.
+    total_files_processed: Option<u64>,
+    dirs_new: Option<u64>,
+    dirs_changed: Option<u64>,
+    dirs_unmodified: Option<u64>,
+}
+
+impl Summary {
+    /// The number of files and directories.
+    pub fn entries(&self) -> Option<u64> {
+        let counts = [
+            self.total_files_processed,
+            self.dirs_new,
+            self.dirs_changed,
+            self.dirs_unmodified,
+        ];
+        counts
+            .into_iter()
+            .try_fold(0_u64, |sum, count| sum.checked_add(count?))
+    }
 }
 
 /// Calls `watch` every second, and kills restic if it fails. The inner result is restic's.

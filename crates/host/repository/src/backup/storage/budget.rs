@@ -1,8 +1,9 @@
 //! The space that backups may use, and freeing it.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 
+use super::history::History;
 use super::incremental::local::Repository;
 use super::store::Store;
 use crate::backup::job::Job;
@@ -16,7 +17,7 @@ pub struct Room {
     pub free: i64,
     /// What the file system can take, whatever the budget.
     pub unreserved: i64,
-    /// Backups that may be removed, oldest first.
+    /// Backups that may be removed, in that order.
     spare: Vec<String>,
     /// What removing them frees. For snapshots, which share data, it is an estimate.
     reclaimable: i64,
@@ -27,16 +28,6 @@ impl Room {
     pub fn limit(&self) -> i64 {
         self.free + self.reclaimable
     }
-}
-
-/// Splits `backup-NAME-STAMP.EXT` into the stamp and the rest. This also covers backups that are no longer configured.
-fn split(file: &str) -> Option<(&str, (&str, &str))> {
-    let name = file.strip_prefix("backup-")?;
-    name.rmatch_indices('-').find_map(|(dash, _)| {
-        let (stamp, ext) = name[dash + 1..].split_once('.')?;
-        let is_stamp = stamp.len() == 14 && stamp.bytes().all(|b| b.is_ascii_digit());
-        (is_stamp && !ext.ends_with(".sha256")).then_some((stamp, (&name[..dash], ext)))
-    })
 }
 
 impl Store {
@@ -66,31 +57,25 @@ impl Store {
     }
 
     pub fn room(&self) -> Result<Room> {
-        let (mut used, mut dated, mut keep) = (0, Vec::new(), self.keep.clone());
-        let mut newest = BTreeMap::new();
-        let names = self.names()?;
+        let (catalog, names) = (self.catalog()?, self.names()?);
         // The archives of a set stay hidden until all of them are complete.
-        let is_backup = |name: &&String| name.trim_start_matches('.').starts_with("backup-");
-        for name in names.iter().filter(is_backup) {
-            if let Ok(target) = fs::read_link(self.directory.join(name)) {
-                keep.extend(target.file_name().map(|n| n.display().to_string()));
-                continue;
-            }
-            used += self.file_size(name);
-            if let Some((stamp, series)) = split(name) {
-                newest.insert(series, name.clone());
-                dated.push((stamp, name.clone()));
-            }
-        }
-        keep.extend(newest.into_values());
-        dated.sort();
-        let mut spare = Vec::from_iter(dated.into_iter().map(|(_, name)| name));
-        spare.retain(|name| !keep.contains(name));
+        let is_backup = |name: &&String| {
+            name.trim_start_matches('.').starts_with("backup-")
+                && !self.directory.join(name).is_symlink()
+        };
+        let mut used: i64 = names
+            .iter()
+            .filter(is_backup)
+            .map(|name| self.file_size(name))
+            .sum();
+        let spare = catalog.spare(&self.keep);
+        let keep = &BTreeSet::from_iter(catalog.all()) - &BTreeSet::from_iter(&spare);
         let mut reclaimable = spare.iter().map(|name| self.file_size(name)).sum();
         for repository in Repository::all(self)? {
             let is_its = |file: &&String| Job::volume_of_file(file) == Some(&repository.volume);
             let kept = keep
                 .iter()
+                .copied()
                 .filter(is_its)
                 .map(|file| self.snapshot_size(file));
             let bytes = repository.bytes();
@@ -109,7 +94,14 @@ impl Store {
         })
     }
 
-    /// Removes the oldest backups until `bytes` fit. Removes nothing, and returns false, if they cannot fit.
+    /// Limits what making space removes, for an archive of the registry.
+    pub fn yield_to_other_backups(&mut self) -> Result {
+        let outranking = self.catalog()?.outranking_registry(&self.rules);
+        self.keep.extend(outranking);
+        Ok(())
+    }
+
+    /// Removes spare backups until `bytes` fit. Removes nothing, and returns false, if they cannot fit.
     pub fn make_room(&self, bytes: i64) -> Result<bool> {
         self.reclaim(|room| bytes - room.free)
     }
@@ -125,6 +117,10 @@ impl Store {
         if missing > room.reclaimable {
             return Ok(false);
         }
+        if missing > 0 {
+            missing -= self.compact()?;
+        }
+        let catalog = self.catalog()?;
         for oldest in &room.spare {
             if missing <= 0 {
                 break;
@@ -150,8 +146,12 @@ impl Store {
             {
                 let repository = Repository::of_file(self, name);
                 let before = self.file_size(name) + repository.bytes();
+                if catalog.is_promised(&self.rules, name) {
+                    let record = |history: &mut History| history.displaced.extend([name.clone()]);
+                    History::update(&self.history, record).unwrap_or_else(log);
+                }
                 self.remove(name)?;
-                repository.collect()?;
+                repository.collect_all()?;
                 log(format_args!("removed {name} to make space"));
                 missing -= before - repository.bytes();
             }
@@ -159,9 +159,20 @@ impl Store {
         Ok(missing <= 0)
     }
 
+    /// Frees the data that routine pruning leaves, and returns its size.
+    fn compact(&self) -> Result<i64> {
+        let mut freed = 0;
+        for repository in Repository::all(self)? {
+            let before = repository.bytes();
+            repository.compact().unwrap_or_else(log);
+            freed += before - repository.bytes();
+        }
+        Ok(freed)
+    }
+
     pub fn no_space(&self) -> Error {
         Error::Failed(format!(
-            "no space left in {} beside the latest backups; raise hive_backup_max_megabytes, mount a larger file system there or back up less",
+            "no space left in {} beside the backups that must stay; raise hive_backup_max_megabytes, mount a larger file system there or back up less",
             self.directory.display()
         ))
     }

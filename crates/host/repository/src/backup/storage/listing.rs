@@ -1,20 +1,22 @@
 //! Listing and downloading backup files.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::catalog::{self, Catalog};
 use super::incremental::local::Repository;
-use super::offsite;
 use super::store::Store;
+use super::{copies, offsite};
 use crate::backup::job::{self, Job};
 use crate::backup::restoring::download::Stored;
 use crate::backup::shell::stream;
 use crate::backup::shell::stream::END_MARKER;
 use crate::backup::{Health, health};
-use crate::error::{Context as _, Result, fail};
+use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, Partial};
 use crate::host::Host;
 
@@ -59,16 +61,60 @@ pub enum Location {
     Offsite,
 }
 
-pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
-    let (store, mut config, states) = (Store::open(host)?, host.config()?, health(&host.root));
-    // Include volumes that were backed up on demand.
-    let names = store.names()?;
-    config.volumes.extend(
-        names
+/// A backup in the off-site repository.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OffsiteFile {
+    /// The name by which `-l` selects it; `None` if no backup defines the file.
+    pub target: Option<String>,
+    /// The file name.
+    pub name: String,
+    /// The newest snapshot that has it.
+    pub snapshot: String,
+    /// When that snapshot was made.
+    pub time: jiff::Timestamp,
+}
+
+/// The backups in this host's off-site snapshots, by target, and oldest first.
+pub(crate) fn list_offsite(host: &Host, targets: &[String]) -> Result<Vec<OffsiteFile>> {
+    let restic = offsite::with_environment(host, &offsite::settings(host)?, "restic");
+    let (mut newest, mut order) = (BTreeMap::new(), Vec::new());
+    let snapshots = copies::of_host(&restic, &host.me.host)?;
+    for snapshot in &snapshots {
+        let names = snapshot.names();
+        for name in Catalog::new(&names, BTreeMap::new(), &[]).all() {
+            if newest.insert(name.clone(), snapshot).is_none() {
+                order.push(name.clone());
+            }
+        }
+    }
+    let config = host.config()?.with_volumes_of(&order);
+    let jobs = job::select(&host.root, &config, targets)?;
+    let describe = |name: String| {
+        let job = jobs
             .iter()
-            .filter_map(|name| Job::volume_of_file(name))
-            .map(str::to_owned),
-    );
+            .find(|job| catalog::time_of(&job.script, &name).is_some());
+        OffsiteFile {
+            target: job.map(Job::target),
+            snapshot: newest[&name].short_id.clone(),
+            time: newest[&name].time,
+            name,
+        }
+    };
+    let mut files = Vec::from_iter(order.into_iter().map(describe));
+    files.retain(|file| targets.is_empty() || file.target.is_some());
+    files.sort_by_key(|file| (file.target.clone(), catalog::link_of(&file.name)));
+    if offsite::is_damaged(host)? {
+        log("warning: the off-site repository is damaged; see `hive backup list`");
+    }
+    Ok(files)
+}
+
+pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
+    let (store, states) = (Store::open(host)?, health(&host.root));
+    let catalog = store.catalog()?;
+    // Include volumes that were backed up on demand.
+    let config = host.config()?.with_volumes_of(&store.names()?);
     let state = |name: &str| {
         let known = states.iter().find(|state| state.name == name).cloned();
         known.unwrap_or_else(|| Health {
@@ -78,7 +124,7 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
     };
     let mut listings = Vec::new();
     for job in job::select(&host.root, &config, targets)? {
-        let latest = store.latest(&job.script);
+        let latest = catalog.latest(&job.script);
         let describe = |name: String| {
             let snapshot = store.snapshot(&name)?;
             Ok(BackupFile {
@@ -95,8 +141,8 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
                 name,
             })
         };
-        let files = store
-            .files(&job.script)?
+        let files = catalog
+            .files(&job.script)
             .into_iter()
             .map(describe)
             .collect::<Result<_>>()?;

@@ -2,6 +2,10 @@
 
 pub(crate) mod archive;
 pub(crate) mod budget;
+pub(crate) mod catalog;
+pub(crate) mod copies;
+pub(crate) mod damage;
+pub(crate) mod history;
 pub(crate) mod incremental;
 pub(crate) mod listing;
 pub(crate) mod offsite;

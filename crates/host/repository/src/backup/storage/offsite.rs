@@ -5,9 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use hive_system::{Failure, Program};
+use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::copies::{self, OffsiteSnapshot, offsite_snapshots};
+use super::damage::{Checks, Maintenance};
+use super::history::History;
+use super::retention::Rule;
 use super::store::Store;
 use super::{incremental, record, restic_locks};
 use crate::backup::state::Lock;
@@ -22,6 +27,8 @@ pub(crate) const NAME: &str = "hive-offsite";
 pub const KIT_FILE: &str = "site.kit";
 /// Lists the files of a snapshot that a restore uses. Older snapshots contain no others.
 pub(crate) const LATEST_FILE: &str = "latest.txt";
+/// The lines of [`History::earlier`], if there are any.
+pub(crate) const EARLIER_FILE: &str = "earlier.txt";
 const RECORD: &str = "/var/lib/hive/repository/offsite-v1.json";
 const KIT_RECORD: &str = "/var/lib/hive/repository/kit-v1.json";
 const TIME_LIMIT: Duration = Duration::from_secs(12 * 3600);
@@ -50,30 +57,6 @@ pub struct Kit {
     pub digest: String,
     /// A second password for the repository. It is derived from the recovery secret and does not reveal it.
     pub password: String,
-}
-
-/// A snapshot in a restic repository.
-#[derive(Debug, Clone, Deserialize)]
-#[non_exhaustive]
-pub struct OffsiteSnapshot {
-    /// Its abbreviated ID.
-    pub short_id: String,
-    /// When it was made.
-    pub time: Timestamp,
-    /// The repository host that made it.
-    pub hostname: String,
-}
-
-/// hive's snapshots, oldest first. `restic` has the repository and its password in its environment.
-///
-/// # Errors
-/// The repository cannot be read.
-pub fn offsite_snapshots(restic: &Program) -> Result<Vec<OffsiteSnapshot>> {
-    let list = ["--no-lock", "snapshots", "--json", "--tag", "hive"];
-    let json = restic.clone().args(list).text()?;
-    let mut all = serde_json::from_str::<Option<Vec<OffsiteSnapshot>>>(&json)?.unwrap_or_default();
-    all.sort_by_key(|snapshot| snapshot.time);
-    Ok(all)
 }
 
 /// `program` with the environment that restic needs.
@@ -106,6 +89,12 @@ pub(crate) fn holds_earlier_installation(host: &Host) -> Result<bool> {
     let record: Record = files::read_json(&host.path(RECORD))?.unwrap_or_default();
     let restic = host.config()?.restic;
     Ok(record.foreign && restic.is_some_and(|restic| restic.repository == record.address))
+}
+
+/// Whether a check has found damage that is not repaired yet.
+pub(crate) fn is_damaged(host: &Host) -> Result<bool> {
+    let record: Record = files::read_json(&host.path(RECORD))?.unwrap_or_default();
+    Ok(Checks::load(host, &record.id)?.is_damaged())
 }
 
 fn repository_id(restic: &Program) -> Result<String, Failure> {
@@ -168,10 +157,24 @@ pub(crate) fn require_writable(host: &Host, settings: &Restic) -> Result {
     connect(host, settings, false).map(drop)
 }
 
-/// Lets this installation write to the configured repository, whatever it holds.
+/// Lets this installation write to the configured repository, whatever it holds, and gives up the snapshots that
+/// were reported as beyond repair.
 pub(crate) fn accept(host: &Host) -> Result {
     let _lock = Lock::acquire(&host.root)?;
-    connect(host, &settings(host)?, true)?;
+    let settings = settings(host)?;
+    let record = connect(host, &settings, true)?;
+    let checks = Checks::load(host, &record.id)?;
+    if checks.is_damaged() {
+        let restic = with_environment(host, &settings, "restic").arg("--quiet");
+        let maintenance = Maintenance {
+            host,
+            store: &Store::open(host)?,
+            restic: &restic,
+            can_lock: restic_locks::remove_stale(&restic).is_ok(),
+            checks,
+        };
+        maintenance.remove_lost()?;
+    }
     log("the next backup run will write to the off-site repository");
     Ok(())
 }
@@ -192,7 +195,8 @@ pub(crate) fn store_kit(host: &Host, kit: &Kit, content: &[u8]) -> Result {
     files::write(&host.path(KIT_RECORD), 0o600, &serde_json::to_vec(kit)?)
 }
 
-pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
+/// Returns a warning, if there is one.
+pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result<Option<String>> {
     let store = Store::open(host)?;
     let (mut names, mut latest) = (BTreeSet::new(), String::new());
     for listing in crate::backup::list(host, &[])? {
@@ -232,7 +236,24 @@ pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
         }
     }
     names.extend(super::rebuild::prepare(host, &store));
-    let tags = volumes.tags.iter().flat_map(|tag| ["--tag", tag]);
+    let earlier = History::load(&store.history).earlier;
+    if earlier
+        .iter()
+        .any(|file| names.contains(file) || names.contains(&record::name_of(file)))
+    {
+        files::write(
+            &store.path(EARLIER_FILE)?,
+            0o600,
+            earlier.join("\n").as_bytes(),
+        )?;
+        names.insert(EARLIER_FILE.into());
+    }
+    let era = copies::next_tag(&copies::of_host(&program, &host.me.host)?, Timestamp::now());
+    let tags = volumes
+        .tags
+        .iter()
+        .chain(&era)
+        .flat_map(|tag| ["--tag", tag]);
     let backup = restic(&["backup", "--cleanup-cache"])
         .args(scope)
         .args(tags);
@@ -247,10 +268,9 @@ pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
         record.recovery_password = Some(kit.password);
         record.save(host)?;
     }
-    if let Some(error) = volumes.errors.into_iter().next() {
-        return Err(error);
+    if volumes.errors.is_empty() {
+        log("copied the latest backups off site");
     }
-    log("copied the latest backups off site");
     // This fails if the upload could not delete its own lock. An exclusive lock would then block all later uploads.
     let unlocked = restic_locks::remove_stale(&program);
     if let Err(error) = &unlocked {
@@ -259,24 +279,33 @@ pub(crate) fn copy(host: &Host, settings: &Restic, may_prune: bool) -> Result {
         ));
     }
     let now = Timestamp::now();
-    if (record.checked).is_none_or(|time| now.duration_since(time).abs() > CHECK_INTERVAL) {
-        let check = restic(&["check", "--read-data-subset=5%"]);
-        match run(check.args(unlocked.is_err().then_some("--no-lock"))) {
-            Err(restic_locks::Error::Failed(error)) => {
-                fail!("the off-site repository may be damaged, so nothing was pruned: {error}")
-            }
-            outcome => outcome.context("the upload succeeded, but the weekly check did not run")?,
-        }
+    let is_due =
+        (record.checked).is_none_or(|time| now.duration_since(time).abs() > CHECK_INTERVAL);
+    let mut maintenance = Maintenance {
+        host,
+        store: &store,
+        restic: &program,
+        can_lock: unlocked.is_ok(),
+        checks: Checks::load(host, &record.id)?,
+    };
+    let warning = maintenance.check_and_repair(is_due)?;
+    if is_due {
         record.checked = Some(now);
         record.save(host)?;
+    }
+    if let Some(error) = volumes.errors.into_iter().next() {
+        return Err(error);
     }
     if let Some(days) = settings.keep_daily.filter(|_| may_prune) {
         let pruning = "the upload succeeded, but pruning failed (keep_daily needs credentials that can delete)";
         unlocked.context(pruning)?;
-        let forget = restic(&["forget", "--group-by", "host", "--keep-daily"]);
-        run(forget.arg(days.to_string()).args(scope)).context(pruning)?;
+        let own = copies::of_host(&program, &host.me.host).context(pruning)?;
+        let expired = copies::expired(&own, Rule::daily(days.get()), &TimeZone::system());
+        for batch in expired.chunks(1000) {
+            run(restic(&["forget"]).args(batch)).context(pruning)?;
+        }
         incremental::offsite::forget_unused(host, &store, &program).context(pruning)?;
         run(restic(&["prune"])).context(pruning)?;
     }
-    Ok(())
+    Ok(warning)
 }

@@ -35,9 +35,14 @@ pub struct Snapshot {
     pub bytes: u64,
     /// An estimate of the space that it would take alone.
     pub stored: u64,
-    /// The boot of the host on which the volume was frozen. After a crash, and in a snapshot without a freeze, a
-    /// file can have new data and old timestamps, so only the same boot may skip unchanged files.
-    pub boot_id: Option<String>,
+    /// The number of its files and directories.
+    #[serde(default)]
+    pub entries: Option<u64>,
+    /// The mount of the volume that was frozen, as `BOOT/MOUNT`; release 0.4.0 wrote only the boot's ID. After a crash,
+    /// and in a snapshot without a freeze, a file can have new data and old timestamps, so only a backup of the same
+    /// mount may skip unchanged files.
+    #[serde(rename = "boot_id")]
+    pub mount: Option<String>,
 }
 
 impl Record {

@@ -32,10 +32,33 @@ pub fn remove_stale(restic: &Program) -> Result<(), Failure> {
 
 /// Runs `command` once no conflicting lock remains. `restic` is the same program without a subcommand.
 pub fn run(restic: &Program, command: &Program) -> Result<(), Error> {
+    repeat(restic, || command.output().map(drop))
+}
+
+/// The same without a time limit, and with all of standard error in a failure.
+pub fn run_to_end(restic: &Program, command: &Program) -> Result<(), Error> {
+    repeat(restic, || {
+        let output = command
+            .command()
+            .output()
+            .map_err(|e| command.start_error(e))?;
+        output
+            .status
+            .success()
+            .then_some(())
+            .ok_or_else(|| Failure::Failed {
+                command: command.to_string(),
+                status: output.status,
+                stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+            })
+    })
+}
+
+fn repeat(restic: &Program, attempt: impl Fn() -> Result<(), Failure>) -> Result<(), Error> {
     let (start, mut pause) = (Instant::now(), Duration::ZERO);
     loop {
-        match command.output() {
-            Ok(_) => return Ok(()),
+        match attempt() {
+            Ok(()) => return Ok(()),
             Err(failure) if !is_locked(&failure) => return Err(Error::Failed(failure)),
             Err(failure) if start.elapsed() > TIMEOUT => return Err(Error::Locked(failure)),
             Err(_) if pause.is_zero() => log("waiting for a lock on the off-site repository"),

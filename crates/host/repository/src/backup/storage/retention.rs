@@ -1,9 +1,13 @@
-//! Retention by count.
+//! Which backups of a series are kept. Only periods that have a backup count, so a pause or a jump of the clock expires
+//! nothing by itself.
 
 use std::collections::BTreeSet;
 
+use jiff::ToSpan as _;
 use jiff::civil::DateTime;
 use serde::{Deserialize, Serialize};
+
+use crate::config::Script;
 
 /// `hive_backup_keep`. A backup is kept if any of these selects it. Periods without a backup do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,46 +20,89 @@ pub struct Retention {
     monthly: u16,
 }
 
-impl Retention {
-    /// Those of `times` that are kept: the newest ones, and the last of each of the newest periods.
-    pub(crate) fn select(&self, times: &BTreeSet<DateTime>) -> BTreeSet<DateTime> {
-        let rules = [
-            (self.last.max(1), "%F %T"),
-            (self.hourly, "%F %H"),
-            (self.daily, "%F"),
-            (self.weekly, "%G %V"),
-            (self.monthly, "%Y %m"),
-        ];
-        let mut kept = BTreeSet::new();
-        for (count, period) in rules {
-            let mut newest = Vec::from_iter(times.iter().rev().copied());
-            newest.dedup_by_key(|time| time.strftime(period).to_string());
-            kept.extend(newest.into_iter().take(count.into()));
+/// The retention of one series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rule {
+    /// All backups of the last day, and of this many before it.
+    Days(u32),
+    Counts(Retention),
+    /// Until their space is needed.
+    Unlimited,
+}
+
+impl Rule {
+    pub fn of(script: &Script, counts: Option<Retention>) -> Self {
+        match (counts, script.keep_days) {
+            (Some(counts), _) if script.name.starts_with("volume@") => Self::Counts(counts),
+            (_, Some(days)) => Self::Days(days),
+            (Some(counts), None) => Self::Counts(counts),
+            (None, None) => Self::Unlimited,
         }
-        kept
+    }
+
+    /// The last backup of each of this many days.
+    pub fn daily(days: u32) -> Self {
+        u16::try_from(days).map_or(Self::Unlimited, |daily| {
+            Self::Counts(Retention {
+                daily,
+                ..Retention::default()
+            })
+        })
+    }
+
+    /// The indices of the kept ones among `times`, which are in the order in which the backups were made.
+    pub fn select(self, times: &[DateTime]) -> BTreeSet<usize> {
+        // The last index of each period, from the newest on.
+        let ends = |period: fn(&DateTime) -> DateTime| {
+            let is_end = move |index: &usize| {
+                times.get(index + 1).map(period) != Some(period(&times[*index]))
+            };
+            (0..times.len()).rev().filter(is_end)
+        };
+        let day = DateTime::start_of_day;
+        match self {
+            Self::Unlimited => (0..times.len()).collect(),
+            Self::Days(days) => {
+                let expired = ends(day).nth((days as usize).saturating_add(1));
+                (expired.map_or(0, |index| index + 1)..times.len()).collect()
+            }
+            Self::Counts(counts) => {
+                let hour = |time: &DateTime| time.date().at(time.hour(), 0, 0, 0);
+                let week = |time: &DateTime| {
+                    let since_monday = i64::from(time.weekday().to_monday_zero_offset());
+                    time.start_of_day().saturating_sub(since_monday.days())
+                };
+                let month = |time: &DateTime| time.first_of_month().start_of_day();
+                let last = (0..times.len()).rev().take(counts.last.max(1).into());
+                last.chain(ends(hour).take(counts.hourly.into()))
+                    .chain(ends(day).take(counts.daily.into()))
+                    .chain(ends(week).take(counts.weekly.into()))
+                    .chain(ends(month).take(counts.monthly.into()))
+                    .collect()
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use jiff::ToSpan as _;
-
     use super::*;
 
     #[test]
     fn a_year_of_backups_is_thinned_out() {
         let rules = r#"{"last": 2, "daily": 3, "weekly": 2, "monthly": 3}"#;
         let retention: Retention = serde_json::from_str(rules).unwrap();
-        let (start, mut times) = (DateTime::constant(2026, 1, 1, 1, 0, 0, 0), BTreeSet::new());
+        let (start, mut times) = (DateTime::constant(2026, 1, 1, 1, 0, 0, 0), Vec::new());
         for time in start.series(6.hours()).take(366 * 4) {
-            times.insert(time);
-            times = retention.select(&times);
+            times.push(time);
+            let kept = Rule::Counts(retention).select(&times);
+            times = kept.into_iter().map(|index| times[index]).collect();
         }
         let kept = times.iter().map(|t| t.strftime("%m-%d/%H").to_string());
         assert_eq!(
             Vec::from_iter(kept).join(" "),
             "11-30/19 12-27/19 12-30/19 12-31/19 01-01/13 01-01/19"
         );
-        assert_eq!(Retention::default().select(&times).len(), 1);
+        assert_eq!(Rule::Counts(Retention::default()).select(&times).len(), 1);
     }
 }

@@ -1,17 +1,20 @@
 //! The backup directory: hive-builder's file names, checksums and retention.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown, symlink};
 use std::path::{Path, PathBuf};
 
-use jiff::civil::{Date, DateTime};
+use jiff::civil::DateTime;
 use jiff::{ToSpan as _, Zoned};
 
 use super::archive::{self, content_size, has_shrunk, is_empty};
+use super::catalog::{Catalog, dated_name, link_name, time_of};
+use super::history::History;
 use super::record;
-use crate::backup::job::Job;
+use super::retention::Rule;
+use crate::backup::job::{self, Job};
 use crate::backup::restoring::journal::Journal;
 use crate::backup::shell::stream::{self, Sink};
 use crate::backup::{Retention, state};
@@ -20,7 +23,6 @@ use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, PARTIAL_SUFFIX, Partial};
 use crate::host::Host;
 
-const STAMP: &str = "%Y%m%d%H%M%S";
 /// Names the administrator, whose home directory holds the backups.
 const ADMIN_SUDOERS: &str = "/etc/sudoers.d/50-hive-admin";
 /// How often a directory is read before a changing one is stored with a warning.
@@ -37,6 +39,10 @@ pub struct Store {
     /// no record yet.
     pub keep: BTreeSet<String>,
     retention: Option<Retention>,
+    /// The configured backups.
+    pub rules: Vec<(Script, Rule)>,
+    /// The path of the [`History`].
+    pub history: PathBuf,
 }
 
 /// A complete file that has no name yet.
@@ -59,41 +65,21 @@ pub enum Doubt {
     Changed,
     /// It is empty or far smaller than this file.
     Shrunk(String),
+    /// It has what an aborted restore left.
+    Aborted,
+}
+
+/// What is known about the data of a new file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Expectation {
+    SimilarSize,
+    AnySize,
+    Incomplete,
 }
 
 pub struct Saved {
     pub file: String,
     pub doubt: Option<Doubt>,
-}
-
-pub fn is_file_of(script: &Script, file: &str) -> bool {
-    time_of(script, file).is_some() || stamp(script, file) == Some("latest")
-}
-
-fn file_name(script: &Script, stamp: impl std::fmt::Display) -> String {
-    format!("backup-{}-{stamp}.{}", script.name, script.ext)
-}
-
-pub fn dated_name(script: &Script, time: DateTime) -> String {
-    file_name(script, time.strftime(STAMP))
-}
-
-fn stamp<'a>(script: &Script, file: &'a str) -> Option<&'a str> {
-    file.strip_prefix(&format!("backup-{}-", script.name))?
-        .strip_suffix(&format!(".{}", script.ext))
-}
-
-/// The local time in the name of one of the script's files.
-fn time_of(script: &Script, file: &str) -> Option<DateTime> {
-    let stamp = stamp(script, file)
-        .filter(|stamp| stamp.len() == 14 && stamp.bytes().all(|b| b.is_ascii_digit()))?;
-    DateTime::strptime(STAMP, stamp).ok()
-}
-
-fn is_expired(script: &Script, file: &str, today: Date) -> bool {
-    let age = time_of(script, file).map(|time| (today - time.date()).get_days());
-    age.zip(script.keep_days)
-        .is_some_and(|(age, keep)| i64::from(age) > i64::from(keep))
 }
 
 impl Store {
@@ -118,7 +104,11 @@ impl Store {
         let restores = Journal::load(&host.root)?.entries.into_iter();
         let policy = Policy::load(&host.root)?;
         let megabytes = policy.max_megabytes;
+        let jobs = host.config().map(|config| job::all(&host.root, &config));
+        let rule = |job: Job| (job.script.clone(), Rule::of(&job.script, policy.retention));
         Ok(Self {
+            rules: jobs.into_iter().flatten().map(rule).collect(),
+            history: History::path(&host.root),
             shares_var: fs::metadata(&directory)?.dev() == fs::metadata(host.path("/var"))?.dev(),
             max_bytes: megabytes.map(|megabytes| u64::from(megabytes.get()) << 20),
             keep: restores
@@ -155,32 +145,35 @@ impl Store {
         }))
     }
 
-    /// The script's files, oldest first.
-    pub fn files(&self, script: &Script) -> Result<Vec<String>> {
-        let latest = self.latest(script);
-        let mut names = self.names()?;
-        names.retain(|name| time_of(script, name).is_some() || Some(name) == latest.as_ref());
-        Ok(names)
+    pub fn catalog(&self) -> Result<Catalog> {
+        let (names, mut links) = (self.names()?, BTreeMap::new());
+        for link in names.iter().filter(|name| name.contains("-latest.")) {
+            let target = fs::read_link(self.directory.join(link)).ok();
+            let target = target.and_then(|path| Some(path.file_name()?.to_str()?.to_owned()));
+            // `scp` turns the link into a regular file.
+            let file = target
+                .into_iter()
+                .chain([link.clone()])
+                .find(|name| self.has(name));
+            links.extend(file.map(|file| (link.clone(), file)));
+        }
+        Ok(Catalog::new(
+            &names,
+            links,
+            &History::load(&self.history).earlier,
+        ))
     }
 
-    /// The file that the `latest` link points to, or `latest` itself if it was copied here as a regular file.
-    /// Without either, as after a copy from off site, the newest file.
     pub fn latest(&self, script: &Script) -> Option<String> {
-        let link = file_name(script, "latest");
-        let target = fs::read_link(self.directory.join(&link)).ok();
-        let target = target.and_then(|path| Some(path.file_name()?.to_str()?.to_owned()));
-        target
-            .into_iter()
-            .chain([link])
-            .chain(self.newest(script))
-            .find(|name| self.has(name))
+        self.catalog().ok()?.latest(script)
     }
 
-    pub fn newest(&self, script: &Script) -> Option<String> {
-        let names = self.names().ok()?;
-        names
-            .into_iter()
-            .rfind(|name| time_of(script, name).is_some())
+    /// The time for the names of these scripts' next files.
+    pub fn next_time(&self, scripts: &[&Script]) -> Result<DateTime> {
+        let (catalog, now) = (self.catalog()?, Zoned::now().datetime());
+        History::update(&self.history, |history| {
+            history.next_time(&catalog, scripts, now)
+        })
     }
 
     pub fn remove(&self, file: &str) -> Result {
@@ -302,53 +295,46 @@ impl Store {
     pub fn add(
         &self,
         script: &Script,
-        may_shrink: bool,
+        expectation: Expectation,
         produce: &mut dyn FnMut(Sink<'_>) -> Result<bool>,
     ) -> Result<Saved> {
-        let now = Zoned::now().datetime();
-        let (name, previous) = (self.unused_name(script, now), self.latest(script));
+        let name = dated_name(script, self.next_time(&[script])?);
+        let previous = self.latest(script);
         let staged = self.stage(script, &name, produce)?;
-        let mut doubt = (!staged.is_consistent).then_some(Doubt::Changed);
-        if let Some(previous) = previous.filter(|_| !may_shrink)
-            && has_shrunk(script, &self.path(&previous)?, &staged.partial.path)?
-        {
+        let doubt = match (expectation, &previous) {
+            (Expectation::Incomplete, _) => Some(Doubt::Aborted),
+            (Expectation::SimilarSize, Some(previous))
+                if has_shrunk(script, &self.path(previous)?, &staged.partial.path)? =>
+            {
+                Some(Doubt::Shrunk(previous.clone()))
+            }
+            _ => (!staged.is_consistent).then_some(Doubt::Changed),
+        };
+        let remains_latest = previous.filter(|_| !matches!(doubt, None | Some(Doubt::Changed)));
+        if let Some(previous) = &remains_latest {
             // Without a link, the new file would count as the latest.
-            self.link_latest(script, &previous)?;
-            doubt = Some(Doubt::Shrunk(previous));
+            self.link_latest(script, previous)?;
         }
         self.commit(&name, staged)?;
-        if !matches!(doubt, Some(Doubt::Shrunk(_))) {
+        if remains_latest.is_none() {
             self.link_latest(script, &name)
                 .context("updating the latest link")?;
         }
         if doubt.is_none() {
-            self.expire(script, now.date())?;
+            self.expire(script)?;
         }
         Ok(Saved { file: name, doubt })
     }
 
-    /// Removes the files that the retention does not keep. `today` is the day on which the latest one was started.
-    pub fn expire(&self, script: &Script, today: Date) -> Result {
-        let (files, latest) = (self.files(script)?, self.latest(script));
-        let is_volume = files.iter().any(|file| Job::volume_of_file(file).is_some());
-        let times = files
-            .iter()
-            .filter_map(|file| time_of(script, file))
-            .collect();
-        let counts = self
-            .retention
-            .filter(|_| is_volume || script.keep_days.is_none());
-        let kept = counts.map(|counts| counts.select(&times));
-        for file in files.iter().filter(|file| Some(*file) != latest.as_ref()) {
-            let expired = match &kept {
-                Some(kept) => time_of(script, file).is_some_and(|time| !kept.contains(&time)),
-                None => is_expired(script, file, today),
-            };
-            if expired {
-                self.remove(file)?;
-            }
+    /// Removes the files that the retention does not keep.
+    pub fn expire(&self, script: &Script) -> Result {
+        let (catalog, rule) = (self.catalog()?, Rule::of(script, self.retention));
+        for file in catalog.expired(script, rule) {
+            self.remove(&file)?;
         }
-        Ok(())
+        History::update(&self.history, |history| {
+            history.expire(&catalog, script, rule)
+        })
     }
 
     /// Stores a file from elsewhere under its own name, unless it is here already.
@@ -376,9 +362,10 @@ impl Store {
 
     /// Gives the files of one backup the name of another. It can be repeated after an interruption.
     pub fn rename(&self, from: &Script, to: &Script) -> Result {
-        let renamed = |file: &str| file_name(to, stamp(from, file).unwrap_or_default());
-        let latest = self.latest(from);
-        let mut old = self.files(from)?;
+        let renamed =
+            |file: &str| time_of(from, file).map_or(link_name(to), |time| dated_name(to, time));
+        let catalog = self.catalog()?;
+        let (latest, mut old) = (catalog.latest(from), catalog.files(from));
         old.sort_by_key(|file| Some(file) == latest.as_ref());
         for file in old {
             if let Some(checksum) = self.checksum(&file)? {
@@ -390,11 +377,12 @@ impl Store {
             fs::rename(self.path(&file)?, self.path(&renamed(&file))?)?;
             self.remove(&file)?;
         }
-        self.remove(&file_name(from, "latest"))
+        History::update(&self.history, |history| history.rename(from, to))?;
+        self.remove(&link_name(from))
     }
 
     pub fn link_latest(&self, script: &Script, name: &str) -> Result {
-        let link = self.path(&file_name(script, "latest"))?;
+        let link = self.path(&link_name(script))?;
         if link == self.path(name)? {
             return Ok(());
         }
@@ -444,26 +432,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn retention_counts_calendar_days_and_spares_other_files() {
-        for (keep, file, expired) in [
-            (Some(0), "backup-db-20260302000000.sql", false),
-            (Some(0), "backup-db-20260301235959.sql", true),
-            (Some(3), "backup-db-20260227010000.sql", false),
-            (Some(3), "backup-db-20260226010000.sql", true),
-            (None, "backup-db-20000101010000.sql", false),
-            (Some(0), "backup-db-2-20000101010000.sql", false),
-            (Some(0), "backup-db-20000101010000.sql.keep", false),
-            (Some(0), "backup-db-latest.sql", false),
-        ] {
-            assert_eq!(
-                is_expired(&script(keep), file, Date::constant(2026, 3, 2)),
-                expired,
-                "{file}"
-            );
-        }
-    }
-
     fn store(directory: &Path, max_bytes: Option<u64>) -> Store {
         Store {
             directory: directory.into(),
@@ -471,18 +439,26 @@ mod tests {
             max_bytes,
             keep: BTreeSet::new(),
             retention: None,
+            rules: Vec::new(),
+            history: directory.join("history.json"),
         }
     }
 
     fn add(store: &Store, script: &Script, content: &str) -> Result<Saved> {
-        store.add(script, false, &mut |sink| {
+        store.add(script, Expectation::SimilarSize, &mut |sink| {
             sink(content.as_bytes()).map(|()| true)
         })
     }
 
     fn contents(store: &Store, script: &Script) -> Vec<String> {
         let read = |file: &String| fs::read_to_string(store.path(file).unwrap()).unwrap();
-        store.files(script).unwrap().iter().map(read).collect()
+        store
+            .catalog()
+            .unwrap()
+            .files(script)
+            .iter()
+            .map(read)
+            .collect()
     }
 
     #[test]
@@ -508,7 +484,7 @@ mod tests {
             assert_eq!(store.latest(&script).unwrap(), good);
         }
         let mut attempts = 0;
-        let saved = store.add(&script, false, &mut |sink| {
+        let saved = store.add(&script, Expectation::SimilarSize, &mut |sink| {
             attempts += 1;
             sink(b"changing rows").map(|()| false)
         });
@@ -563,7 +539,7 @@ mod tests {
             assert_eq!(contents(&store, &to), ["the good one", "tiny"]);
             assert_eq!(
                 store.latest(&to).as_ref(),
-                store.files(&to).unwrap().first()
+                store.catalog().unwrap().files(&to).first()
             );
             assert_eq!(files::names(directory.path()).unwrap().len(), 5);
         }

@@ -2,18 +2,18 @@
 
 use std::io::Write;
 
+use crate::backup::declared;
 use crate::backup::restoring::journal::Journal;
 use crate::backup::volume;
 use crate::error::{Result, fail};
 use crate::host::Host;
-use crate::report::Stage;
 
 pub fn write(host: &Host, name: &str, out: &mut dyn Write) -> Result {
     let entries = Journal::load(&host.root)?.entries;
     if let Some(entry) = entries.iter().find(|entry| entry.volumes.contains(name)) {
         fail!("{}", entry.message());
     }
-    let stage = Stage::gather(host);
+    let stage = declared::gather(host);
     volume::archive(host, &stage, name, &mut |bytes| Ok(out.write_all(bytes)?))?;
     Ok(out.flush()?)
 }

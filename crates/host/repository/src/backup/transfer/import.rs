@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Receiver, Source};
+use crate::backup::declared;
 use crate::backup::job::Job;
 use crate::backup::restoring::apply::Restore;
 use crate::backup::restoring::journal::{Entry, Journal, Progress};
@@ -63,7 +64,7 @@ pub fn begin(
     sources: &BTreeMap<String, Source>,
     no_undo: bool,
 ) -> Result<Vec<Receiver>> {
-    let (stage, config) = (Stage::gather(host), host.config()?);
+    let (stage, config) = (declared::gather(host), host.config()?);
     let mut steps = Vec::new();
     for (name, source) in sources {
         check(&stage, name, source)?;

@@ -13,6 +13,7 @@ use std::io::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
 
+use crate::backup::declared;
 use crate::error::{Result, fail};
 use crate::host::Host;
 use crate::report::Stage;
@@ -54,7 +55,7 @@ impl Transfer {
     pub(crate) fn serve(self, host: &Host) -> Result {
         match self {
             Self::Find(volumes) => {
-                let stage = Stage::gather(host);
+                let stage = declared::gather(host);
                 volumes.iter().try_for_each(|name| find(&stage, name))
             }
             Self::Begin { sources, no_undo } => {

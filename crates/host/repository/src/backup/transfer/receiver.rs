@@ -11,13 +11,13 @@ use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::declared;
 use crate::backup::restoring::place::{self, Place};
 use crate::backup::shell::Shell;
 use crate::backup::shell::tools;
 use crate::backup::volume;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
-use crate::report::Stage;
 
 const SCRIPT: &str = concat!(
     include_str!("../shell/prelude.sh"),
@@ -86,7 +86,7 @@ impl Receiver {
     }
 
     pub(super) fn start(host: &Host, volume: &str) -> Result<Self> {
-        let (stage, place) = (Stage::gather(host), Place::of_volume(volume));
+        let (stage, place) = (declared::gather(host), Place::of_volume(volume));
         let peer = place.peer(&stage)?;
         let run = tools::container(host, peer, &container_name(volume))?
             .args(["--detach", "--stop-signal=KILL"])

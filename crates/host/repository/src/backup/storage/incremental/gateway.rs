@@ -122,7 +122,7 @@ fn reply(status: StatusCode, body: Vec<u8>) -> Reply {
     response
 }
 
-fn is_id(name: &str) -> bool {
+pub(crate) fn is_id(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

@@ -17,10 +17,11 @@ use crate::backup::shell::stream;
 use crate::backup::storage::offsite::CHECK_INTERVAL;
 use crate::backup::storage::record::Snapshot;
 use crate::backup::storage::store::Store;
+use crate::config::validate_volume;
 use crate::error::{Context as _, Error, Result, log};
 use crate::files::{self, PARTIAL_SUFFIX};
 
-const DIRECTORY: &str = "volumes";
+pub const DIRECTORY: &str = "volumes";
 const MAX_PACK_BYTES: u64 = 32 << 20;
 const STATE: &str = "hive.json";
 /// restic saves a copy of each pack that it repairs.
@@ -34,6 +35,8 @@ struct State {
     damaged: bool,
     /// Some data may belong to no snapshot.
     needs_prune: bool,
+    /// The last prune left no unused data, where restic's default leaves up to 5%.
+    is_compact: bool,
 }
 
 pub struct Repository<'a> {
@@ -100,7 +103,7 @@ impl<'a> Repository<'a> {
         total
     }
 
-    fn ids(&self) -> Result<Vec<String>> {
+    pub fn ids(&self) -> Result<Vec<String>> {
         files::names(&self.path.join("snapshots"))
     }
 
@@ -128,9 +131,12 @@ impl<'a> Repository<'a> {
 
     /// Creates the repository if necessary, and runs `write`, which adds a snapshot.
     pub fn write<T>(&self, write: impl FnOnce() -> Result<T>) -> Result<T> {
+        validate_volume(&self.volume)?;
         if !self.path.join("config").exists() && self.ids()?.is_empty() {
             files::remove_directory(&self.path)?;
-            self.update(|state| state.checked = Some(Timestamp::now()))?;
+            self.update(|state| {
+                (state.checked, state.is_compact) = (Some(Timestamp::now()), true)
+            })?;
             self.restic().arg("init").output()?;
         }
         self.unlock();
@@ -159,8 +165,26 @@ impl<'a> Repository<'a> {
         files::remove(&self.path.join("snapshots").join(id))
     }
 
-    /// Frees the space of the snapshots that have no record.
+    /// Frees most of the space of the snapshots that have no record.
     pub fn collect(&self) -> Result {
+        self.collect_with(false)
+    }
+
+    /// Frees all of it, which may take much repacking.
+    pub fn collect_all(&self) -> Result {
+        self.collect_with(true)
+    }
+
+    /// Frees what [`Self::collect`] has left. The data of an unfinished upload stays.
+    pub fn compact(&self) -> Result {
+        let state = self.state();
+        match state.is_compact || state.needs_prune || state.damaged {
+            true => Ok(()),
+            false => self.prune(true),
+        }
+    }
+
+    fn collect_with(&self, is_thorough: bool) -> Result {
         if !self.path.join(STATE).exists() {
             return Ok(());
         }
@@ -176,15 +200,14 @@ impl<'a> Repository<'a> {
             return files::remove_directory(&self.path);
         }
         if self.state().needs_prune && !self.is_damaged() {
-            self.unlock();
-            self.prune().inspect_err(|_| self.check_soon())?;
-            self.update(|state| state.needs_prune = false)?;
+            self.prune(is_thorough)?;
         }
         Ok(())
     }
 
     /// Repacking writes before it deletes, and `/var` must stay below 95%, so a full disk takes several rounds.
-    fn prune(&self) -> Result {
+    fn prune(&self, is_thorough: bool) -> Result {
+        self.unlock();
         loop {
             let (space, before) = (files::space(&self.path)?, self.bytes());
             let spare = space
@@ -192,9 +215,14 @@ impl<'a> Repository<'a> {
                 .checked_sub(self.store.reserve(space.total) * 3 / 5);
             let limit = spare.map_or(0, |bytes| bytes.max(MAX_PACK_BYTES));
             let prune = ["prune", &format!("--max-repack-size={limit}")];
-            self.restic().args(prune).output()?;
+            let prune = self
+                .restic()
+                .args(prune)
+                .args(is_thorough.then_some("--max-unused=0"));
+            prune.output().inspect_err(|_| self.check_soon())?;
             if limit.cast_signed() > before || self.bytes() >= before {
-                return Ok(());
+                return self
+                    .update(|state| (state.needs_prune, state.is_compact) = (false, is_thorough));
             }
         }
     }

@@ -1,0 +1,151 @@
+//! The mirrored volumes as the swarm records them.
+//!
+//! A worker is not trusted, so backups take from its report only the state of the replicas that a record gives it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hive_inventory::seed::Peer;
+use hive_volumes::lease::Lease;
+use hive_volumes::record::document::{self, CONFIG_PREFIX};
+use serde::{Deserialize, Serialize};
+
+use super::services::Swarm;
+use crate::agent::may_control;
+use crate::config::validate_volume;
+use crate::error::{Context as _, Result, log};
+use crate::files;
+use crate::host::{Host, short_name};
+use crate::report::{Report, Stage};
+
+/// The last records that were read, since backups continue without quorum.
+const CACHE: &str = "/var/lib/hive/repository/volumes-v1.json";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Declared {
+    pub size: u64,
+    pub group: String,
+    pub pool: String,
+    /// The short names of the hosts that may use it, and of those with a replica.
+    members: BTreeSet<String>,
+    replicas: BTreeSet<String>,
+    /// `None` unless it was just read.
+    #[serde(skip)]
+    pub lease: Option<Lease>,
+}
+
+/// By name.
+pub type Volumes = BTreeMap<String, Declared>;
+
+/// Like [`Stage::gather`], with the records, and without what workers report against them.
+pub fn gather(host: &Host) -> Stage {
+    let mut stage = Stage::gather(host);
+    let has_volumes = |report: &Report| {
+        let volumes = report.status.iter().flat_map(|status| &status.volumes);
+        volumes.into_iter().any(|all| !all.volumes.is_empty())
+    };
+    if stage.reports().any(|(_, report)| has_volumes(report)) {
+        stage.1 = load(host, &stage);
+    }
+    for (peer, report) in &mut stage.0 {
+        if let Ok(report) = report {
+            restrict(peer, report, &stage.1);
+        }
+    }
+    stage
+}
+
+fn load(host: &Host, stage: &Stage) -> Volumes {
+    let cached = files::read(&host.path(CACHE))
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    let read = Swarm::manager(host, stage)
+        .ok()
+        .and_then(|docker| query(&docker).map_err(log).ok());
+    let Some(volumes) = read else {
+        return serde_json::from_str(&cached).unwrap_or_default();
+    };
+    if let Some(json) = serde_json::to_string(&volumes)
+        .ok()
+        .filter(|json| *json != cached)
+    {
+        files::write(&host.path(CACHE), 0o600, json.as_bytes()).unwrap_or_else(log);
+    }
+    volumes
+}
+
+fn query(docker: &hive_system::Program) -> Result<Volumes> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Spec {
+        name: String,
+        labels: Option<BTreeMap<String, String>>,
+        #[serde(default)]
+        data: String,
+    }
+    let config = docker.clone().arg("config");
+    let filter = format!("--filter=name={CONFIG_PREFIX}");
+    let ids = config.clone().args(["ls", "--quiet", &filter]).text()?;
+    if ids.trim().is_empty() {
+        return Ok(Volumes::new());
+    }
+    let inspect = config.args(["inspect", "--format={{json .Spec}}"]);
+    let mut volumes = Volumes::new();
+    for line in inspect.args(ids.lines()).text()?.lines() {
+        let spec: Spec = serde_json::from_str(line)?;
+        let record = document::read(document::Config {
+            id: "",
+            version: 0,
+            name: &spec.name,
+            data: &STANDARD.decode(&spec.data).context(&spec.name)?,
+            labels: &spec.labels.unwrap_or_default(),
+        });
+        // hived reports a record that cannot be read, and does not act on it.
+        let Ok(hive_volumes::Record {
+            identity, state, ..
+        }) = record
+        else {
+            continue;
+        };
+        let declared = Declared {
+            size: state.size,
+            group: identity.group,
+            pool: identity.pool,
+            members: state.present().map(|(host, _)| host.to_owned()).collect(),
+            replicas: state.copies().map(str::to_owned).collect(),
+            lease: Some(state.lease),
+        };
+        volumes.insert(identity.name.to_string(), declared);
+    }
+    Ok(volumes)
+}
+
+fn restrict(peer: &Peer, report: &mut Report, records: &Volumes) {
+    let Some(reported) = report.status.as_mut().and_then(|s| s.volumes.as_mut()) else {
+        return;
+    };
+    reported.volumes.retain(|name, volume| {
+        if may_control(peer) {
+            return validate_volume(name).is_ok();
+        }
+        let host = short_name(peer);
+        let Some(record) = records.get(name).filter(|r| r.members.contains(host)) else {
+            return false;
+        };
+        volume.size = record.size;
+        if let Some(mounted) = &mut volume.mounted {
+            mounted.bytes = mounted.bytes.min(record.size);
+            mounted.used = mounted.used.min(mounted.bytes);
+        }
+        if let Some(resource) = volume
+            .resource
+            .as_mut()
+            .filter(|_| !record.replicas.contains(host))
+        {
+            resource.disk = "Diskless".into();
+        }
+        true
+    });
+}
