@@ -29,19 +29,19 @@ const RELEASED: &str = concat!(
 );
 const LIST_SNAPSHOTS: &str = "lvs | grep hive+backup";
 
-fn set_variables(site: &Site, variables: &str) {
+pub fn set_variables(site: &Site, variables: &str) {
     fs::create_dir_all(site.path("inventory/group_vars")).unwrap();
     fs::write(site.path("inventory/group_vars/all.yml"), variables).unwrap();
     site.ok(&["deploy-services"]);
 }
 
-fn send(site: &Site, file: File, command: &str) {
+pub fn send(site: &Site, file: File, command: &str) {
     let status = site.command(&["ssh", "--", command]).stdin(file).status();
     assert!(status.unwrap().success(), "{command}");
 }
 
 #[track_caller]
-fn backup(site: &Site, args: &str) -> String {
+pub fn backup(site: &Site, args: &str) -> String {
     let output = site.hive(&Vec::from_iter(
         ["backup"].into_iter().chain(args.split(' ')),
     ));

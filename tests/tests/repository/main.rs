@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod history;
 mod import;
 mod large_volumes;
 mod total_loss;
@@ -115,6 +116,7 @@ fn the_units_work_before_and_after_a_reboot() {
     host.sh("dexec app touch /data/.hive-restoring; docker service scale -d app=0");
     eventually(&host, r#"hived status --json | grep "users.: 0""#);
     site.ok(&[&restore_volume[..], &["--abort"]].concat());
+    site.ok(&["backup", "accept", "-l", "volume:data"]);
     println!("restored the volume; rebooting");
 
     host.stop();

@@ -96,7 +96,7 @@ fn volumes_beside_plain_restic() {
     for size in sizes.split([',', ' ']) {
         let (stage, bytes) = (Stage::start(), size.parse::<f64>().unwrap() * 1e9);
         let (worker, repository) = (&stage.worker, &stage.repository);
-        mock_lvm::start(worker, &["data"], (bytes * 1.1) as u64 + (300 << 20));
+        mock_lvm::start(&stage, &["data"], (bytes * 1.1) as u64 + (300 << 20));
         worker.sh(WATCH_MEMORY);
         let generate = |step| worker.sh(&format!("bytes={bytes:.0} step={step}; {GENERATE}"));
         let restic = "restic -q --insecure-no-password -r /var/plain";

@@ -39,7 +39,7 @@ fn import_beside_rsync_over_ssh() {
     }
     let site = Site::new();
     let stage = site.start();
-    mock_volumes::start(&stage.worker, &["data"], 1 << 40);
+    mock_volumes::start(&stage, &["data"], 1 << 40);
     let copy = site.path("copy");
     let rsync = |ssh: &str, options: &str| {
         let script = format!(

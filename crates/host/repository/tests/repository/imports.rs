@@ -115,7 +115,7 @@ fn services_start_only_on_verified_data() {
     let site = Site::new();
     write(&site.path("inventory/services.yml"), SERVICES);
     let stage = site.start();
-    mock_volumes::start(&stage.worker, &["data", "log"], 60 << 20);
+    mock_volumes::start(&stage, &["data", "log"], 60 << 20);
     stage.service(
         "app",
         "--mount src=data,dst=/data --mount src=log,dst=/log box sleep 1d",

@@ -4,9 +4,12 @@
 
 mod alerts;
 mod backups;
+mod choices;
 mod cli;
+mod damage;
 mod delivery;
 mod gslb;
+mod history;
 mod imports;
 mod logs;
 mod lone_host;
@@ -18,8 +21,10 @@ mod rebuild;
 mod restic;
 mod restores;
 mod site;
+mod space;
 mod stage;
 mod task_tools;
+mod trust;
 mod volumes;
 mod zabbix;
 

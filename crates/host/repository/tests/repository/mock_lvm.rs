@@ -2,10 +2,11 @@
 //! A logical volume is a file behind a loop device, and a snapshot is its reflink copy.
 
 use crate::mock_volumes;
-use crate::stage::{Host, write};
+use crate::stage::{Stage, write};
 
-/// Mounts XFS volumes of `bytes` on `host`. Their files are in `/var/volumes/NAME`.
-pub fn start(host: &Host, names: &[&str], bytes: u64) {
+/// Mounts XFS volumes of `bytes` on the worker. Their files are in `/var/volumes/NAME`.
+pub fn start(stage: &Stage, names: &[&str], bytes: u64) {
+    let host = &stage.worker;
     write(&host.path("/run/lvm"), include_str!("mock_lvm.sh"));
     host.sh(&format!(
         r#"restic features >/dev/null; mount --bind "$(command -v restic)" /usr/bin/restic
@@ -18,5 +19,5 @@ pub fn start(host: &Host, names: &[&str], bytes: u64) {
         done"#,
         names.join(" ")
     ));
-    mock_volumes::start(host, names, bytes);
+    mock_volumes::start(stage, names, bytes);
 }

@@ -112,7 +112,7 @@ hive_alerts: {{webhook: 'http://p-hive1.test.example:8080/hook', delay_seconds: 
     // An image that kept no record carries on after its upgrade, and checks the repository.
     let forget = "rm /var/lib/hive/repository/offsite-v1.json";
     host.sh(&format!("{forget}; hive-backup.sh; {forget}; find {repository}/data -type f -exec truncate -s -1 {{}} +"));
-    assert_fails(host.output("hive-backup.sh"), "may be damaged");
+    assert_fails(host.output("hive-backup.sh"), "is damaged");
     fs::remove_dir_all(&repository).unwrap();
     assert_fails(run("backup run"), "has vanished");
     assert!(!fs::exists(&repository).unwrap());

@@ -7,12 +7,12 @@ use serde_json::json;
 use crate::lone_host::{ADDRESS, LoneHost};
 use crate::stage::{assert_fails, stdout, write};
 
-const DATA: &str = "var/lib/docker-registry";
+pub const DATA: &str = "var/lib/docker-registry";
 /// The next run checks the repository again.
-const FORGET_CHECK: &str =
+pub const FORGET_CHECK: &str =
     "sed -i 's/\"checked\"/\"was\"/' var/lib/hive/repository/offsite-v1.json";
 
-fn start() -> Option<LoneHost> {
+pub fn start() -> Option<LoneHost> {
     let host = LoneHost::start(&["restic", "python3"])?;
     host.serve(include_str!("rest_server.py"), 8000);
     write(&host.path(DATA).join("first"), "content");
@@ -20,18 +20,18 @@ fn start() -> Option<LoneHost> {
     Some(host)
 }
 
-fn configure(host: &LoneHost, keep_daily: Option<u32>) {
+pub fn configure(host: &LoneHost, keep_daily: Option<u32>) {
     let repository = format!("rest:http://{ADDRESS}:8000/");
     let restic = json!({"repository": repository, "password": "p", "keep_daily": keep_daily});
     stdout(host.request(json!({"configure": {"restic": restic}})));
 }
 
 /// A command line of another client. The server can hold up the user `slow`.
-fn restic(user: &str, args: &str) -> String {
+pub fn restic(user: &str, args: &str) -> String {
     format!("RESTIC_PASSWORD=p restic -q --no-cache -r rest:http://{user}:x@{ADDRESS}:8000/ {args}")
 }
 
-fn count(host: &LoneHost, kind: &str) -> usize {
+pub fn count(host: &LoneHost, kind: &str) -> usize {
     let list = restic("other", &format!("--no-lock list {kind}"));
     host.sh(&list).lines().count()
 }

@@ -42,6 +42,8 @@ tests:
       - {series: 'hive_backup_overdue{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_backup_warning{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_backup_warning{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_retention_cut{job="j", instance="1", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_backup_retention_cut{job="j", instance="2", backup="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_restore_unfinished{job="j", instance="1", target="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_restore_unfinished{job="j", instance="2", target="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_upgrade_rolled_back{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
@@ -129,6 +131,9 @@ tests:
       - {alertname: HiveBackupDoubtful, eval_time: 6m}
       - {alertname: HiveBackupDoubtful, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'backup a has a warning'}}]}
       - {alertname: HiveBackupDoubtful, eval_time: 13m}
+      - {alertname: HiveBackupRetentionCut, eval_time: 6m}
+      - {alertname: HiveBackupRetentionCut, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, backup: a}, exp_annotations: {summary: 'files of backup a were removed early to make space'}}]}
+      - {alertname: HiveBackupRetentionCut, eval_time: 13m}
       - {alertname: HiveRestoreUnfinished, eval_time: 6m}
       - {alertname: HiveRestoreUnfinished, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, target: a}, exp_annotations: {summary: 'the restore of a is unfinished'}}]}
       - {alertname: HiveRestoreUnfinished, eval_time: 13m}

@@ -8,40 +8,40 @@ use serde_json::{Value, json};
 use crate::mock_lvm;
 use crate::stage::{Stage, assert_fails, available, stdout, write};
 
-const BACKUP: &str = "hive-backup.sh 2>&1";
+pub const BACKUP: &str = "hive-backup.sh 2>&1";
 const PACKS: &str = "/home/admin/backup/volumes/a/data";
 const NO_SNAPSHOTS: &str = "! ls /dev/shm/images | grep backup";
 const RESTART_AGENT: &str = "setsid hived repository agent </dev/null >/run/agent.log 2>&1 &";
 const KILL_AGENT: &str = r"kill -9 $(ss -Hltnp sport = :10053 | grep -oP 'pid=\K[0-9]+')";
-const OFFSITE: &str = "RESTIC_PASSWORD=p restic --no-cache -r /var/offsite";
+pub const OFFSITE: &str = "RESTIC_PASSWORD=p restic --no-cache -r /var/offsite";
 /// Everything about the files in the current directory.
 const DESCRIBE: &str = r"find . -printf '%p %y %m %U:%G %n %l %T@\n' | sort; find . -type f | sort | xargs sha256sum
     find . | sort | xargs getfattr -hdm-; [ ! -e sparse ] || test $(du -m sparse | cut -f1) -lt 5";
 
-fn start(volumes: &[&str]) -> Option<Stage> {
+pub fn start(volumes: &[&str]) -> Option<Stage> {
     let stage =
         available(&["restic", "python3", "mkfs.xfs", "setfacl", "getfattr"]).then(Stage::start)?;
-    mock_lvm::start(&stage.worker, volumes, 400 << 20);
+    mock_lvm::start(&stage, volumes, 400 << 20);
     Some(stage)
 }
 
-fn policy(stage: &Stage, policy: Value) {
+pub fn policy(stage: &Stage, policy: Value) {
     stdout(stage.request(json!({"configure_policy": policy})));
 }
 
-fn fill(stage: &Stage, file: &str, megabytes: u32) {
+pub fn fill(stage: &Stage, file: &str, megabytes: u32) {
     stage.worker.sh(&format!(
         "head -c {megabytes}M /dev/urandom >/var/volumes/{file}"
     ));
 }
 
-fn content(stage: &Stage, volume: &str) -> String {
+pub fn content(stage: &Stage, volume: &str) -> String {
     stage
         .worker
         .sh(&format!("cd /var/volumes/{volume}; {DESCRIBE}"))
 }
 
-fn files(stage: &Stage, volume: &str) -> Vec<BackupFile> {
+pub fn files(stage: &Stage, volume: &str) -> Vec<BackupFile> {
     let json = stdout(stage.request(json!({"list": [format!("volume:{volume}")]})));
     serde_json::from_str::<Vec<Listing>>(&json)
         .unwrap()
@@ -49,19 +49,19 @@ fn files(stage: &Stage, volume: &str) -> Vec<BackupFile> {
         .files
 }
 
-fn plan(stage: &Stage, request: Value) -> Vec<Value> {
+pub fn plan(stage: &Stage, request: Value) -> Vec<Value> {
     serde_json::from_str(&stdout(stage.request(request))).unwrap()
 }
 
-fn restore(stage: &Stage, request: Value) -> Output {
+pub fn restore(stage: &Stage, request: Value) -> Output {
     stage.request(json!({"restore": plan(stage, request)}))
 }
 
-fn latest() -> Value {
+pub fn latest() -> Value {
     json!({"plan_restore": {"targets": ["volume:a"]}})
 }
 
-fn used_megabytes(stage: &Stage) -> u32 {
+pub fn used_megabytes(stage: &Stage) -> u32 {
     stage
         .repository
         .sh("du -sm /home/admin/backup | cut -f1")
@@ -69,12 +69,12 @@ fn used_megabytes(stage: &Stage) -> u32 {
         .unwrap()
 }
 
-fn status(stage: &Stage) -> String {
+pub fn status(stage: &Stage) -> String {
     notices(&stage.repository.path("/")).join("\n")
 }
 
 #[track_caller]
-fn assert_has(text: String, expected: &str) {
+pub fn assert_has(text: String, expected: &str) {
     assert!(text.contains(expected), "{expected:?} is not in: {text}");
 }
 
