@@ -9,8 +9,10 @@ use hive_inventory::seed::Peer;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, client, may_control};
-use crate::backup::undo::{self, Action};
-use crate::backup::{coverage, incremental, schedule, snapshot, volume};
+use crate::backup::restoring::undo::{self, Action};
+use crate::backup::saving::{coverage, schedule, snapshot};
+use crate::backup::storage::incremental;
+use crate::backup::{declared, volume};
 use crate::config::Policy;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{Host, is_repository};
@@ -105,6 +107,7 @@ pub fn start_background(host: &Arc<Host>) {
             round = (round + 1) % SURVEY_ROUNDS;
             if round == 0 || seen != known {
                 known = seen;
+                let stage = declared::gather(host);
                 coverage::refresh(host, &stage)?;
                 coverage::update_forecast(host, &stage)?;
             }

@@ -4,9 +4,12 @@
 
 mod alerts;
 mod backups;
+mod choices;
 mod cli;
+mod damage;
 mod delivery;
 mod gslb;
+mod history;
 mod imports;
 mod logs;
 mod lone_host;
@@ -14,11 +17,14 @@ mod metrics;
 mod mock_lvm;
 mod mock_volumes;
 mod offsite;
+mod rebuild;
 mod restic;
 mod restores;
 mod site;
+mod space;
 mod stage;
 mod task_tools;
+mod trust;
 mod volumes;
 mod zabbix;
 

@@ -84,6 +84,10 @@ pub fn run_in(
             inputs.record(&context.private, name)?;
         }
     }
+    // A deployment may write hive.lock.
+    if matches!(name, Phase::BuildVolumes | Phase::DeployServices) && !context.options.check {
+        crate::repository::update_kit(&context);
+    }
     output::say(&format!("=== PHASE {name} END at {} ===", calendar::now()));
     Ok(())
 }

@@ -11,14 +11,18 @@ use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::place::{self, Place};
+use crate::backup::declared;
+use crate::backup::restoring::place::{self, Place};
 use crate::backup::shell::Shell;
-use crate::backup::{tools, volume};
+use crate::backup::shell::tools;
+use crate::backup::volume;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
-use crate::report::Stage;
 
-const SCRIPT: &str = concat!(include_str!("../prelude.sh"), include_str!("receive.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("../shell/prelude.sh"),
+    include_str!("receive.sh")
+);
 /// Exists in the container while the volume is known to equal its source.
 const COMPLETE: &str = "/complete";
 
@@ -81,8 +85,17 @@ impl Receiver {
         command
     }
 
+    /// The command of an extraction that removes `count` leading components from the names. An older host refuses it.
+    pub fn stripping_command(&self, pass: Pass, count: u8) -> Vec<String> {
+        let mut command = Vec::from_iter(self.command(pass, false).into_iter().map(str::to_owned));
+        if let Some(name) = command.last_mut() {
+            *name += &format!(":{count}");
+        }
+        command
+    }
+
     pub(super) fn start(host: &Host, volume: &str) -> Result<Self> {
-        let (stage, place) = (Stage::gather(host), Place::of_volume(volume));
+        let (stage, place) = (declared::gather(host), Place::of_volume(volume));
         let peer = place.peer(&stage)?;
         let run = tools::container(host, peer, &container_name(volume))?
             .args(["--detach", "--stop-signal=KILL"])
