@@ -496,7 +496,11 @@ fn placement_sets_and_overlapping_tasks_are_checked() {
         )
     };
     let one = |keys: &str| format!("a: {{image: a, {keys}, volumes: [{}]}}", volume("db", ""));
-    let pin = |host: &str| format!("placement: {{constraints: [node.hostname == {host}]}}");
+    let pin = |host: &str| {
+        format!(
+            "placement: {{constraints: [node.hostname == {host}]}}, labels: {{HIVE_FAILOVER: 'false'}}"
+        )
+    };
     let two = |first: &str, second: &str| {
         let (db, log) = (volume("db", first), volume("log", second));
         format!("a: {{image: a, volumes: [{db}, {log}]}}")

@@ -4,10 +4,10 @@ use crate::site::{Site, assert_has};
 
 const SERVERS: &str = "provider: prepared, ip_address_list: [192.0.2.4, 198.51.100.4, 203.0.113.4]";
 const THREE: &str =
-    "provider: prepared, cidr: 192.0.2.0/24, number_of_hosts: 3, separate_repository: false";
+    "provider: prepared, cidr: 10.9.0.0/24, number_of_hosts: 3, separate_repository: false";
 const DATA: &str =
     "volumes: [{source: data, target: /data, type: volume, drbd: {fstype: xfs, size: 1G}}]";
-const ADDRESS: &str = "labels: {HIVE_VIP: 192.0.2.99}";
+const ADDRESS: &str = "labels: {HIVE_VIP: 10.9.0.99}";
 
 /// Asserts the number of warnings, and that each of `expected` is in one. `DATA` is a mirrored volume.
 #[track_caller]
@@ -84,16 +84,13 @@ fn constraints_are_evaluated_for_each_host() {
             "node.labels.zone == a, engine.labels.a == b, node.id != c",
             None,
         ),
-        ("node.ip == 192.0.2.4/31", None),
+        ("node.ip == 10.9.0.4/31", None),
         (
             "node.hostname == p-hive1",
             Some("if p-hive1 fails, service `db` cannot"),
         ),
         ("node.labels.repository == true", Some("if p-hive2 fails")),
-        (
-            "node.hostname != p-hive0, node.ip != 192.0.2.5",
-            Some(stuck),
-        ),
+        ("node.hostname != p-hive0, node.ip != 10.9.0.5", Some(stuck)),
         ("node.id == abc", Some(stuck)),
         ("node.hostname == hive1", Some(nowhere)),
         ("node.role == worker", Some(nowhere)),

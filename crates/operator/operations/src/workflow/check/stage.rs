@@ -240,10 +240,12 @@ impl Checker {
         self.findings.extend(findings.filter(|finding| {
             finding.is_error() || messages.insert(finding.diagnostic.message.clone())
         }));
-        self.findings
-            .extend(stage.mirrored_volumes(&wanted.desired));
+        let of_volumes = stage.mirrored_volumes(&wanted.desired);
+        let is_placeable = !of_volumes.iter().any(Finding::is_error);
+        self.findings.extend(of_volumes);
         let (placements, quorum) = stage.host_loss(&wanted.desired);
-        self.findings.extend(placements);
+        self.findings
+            .extend(placements.into_iter().filter(|_| is_placeable));
         let mut definitions = self
             .sources
             .iter()
