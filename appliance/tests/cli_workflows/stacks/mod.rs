@@ -32,7 +32,7 @@ const COMMON: &str = "x-box: &box
   init: true
   command: [sleep, 1d]
   stop_grace_period: 1s
-  deploy: {endpoint_mode: dnsrr, update_config: {monitor: 1s}, restart_policy: {delay: 1s}}
+  deploy: {endpoint_mode: dnsrr, update_config: {monitor: 1s}, restart_policy: {condition: any, delay: 1s}}
 ";
 const APPLY: &str = "hive apply --yes --timeout 120";
 

@@ -116,3 +116,41 @@ services:
     release(2, "1m");
     site.ok(APPLY);
 }
+
+/// `web` exits until `db` is back, and `setup` exits when it is done. Swarm pauses both updates.
+#[test]
+#[ignore = "suite stacks"]
+fn an_update_succeeds_although_tasks_exit_as_they_may_under_docker_compose() {
+    let Some(site) = Site::start() else { return };
+    site.file(
+        "blog",
+        r#"services:
+  db:
+    BOX
+    environment: [VERSION]
+    command: [sh, -c, "sleep 15; echo $$VERSION >/tmp/index.html; exec httpd -f -h /tmp"]
+    healthcheck: {test: [CMD, ls, /tmp/index.html], interval: 1s, retries: 99}
+  web:
+    BOX
+    environment: [VERSION]
+    command: [sh, -ec, "timeout 1 wget -qO- http://db/ | grep $$VERSION >/tmp/seen; exec sleep 1d"]
+  setup:
+    BOX
+    environment: [VERSION]
+    command: ["true"]
+    deploy: {endpoint_mode: dnsrr, restart_policy: {condition: on-failure}}
+"#,
+    );
+    site.inventory("stacks: {blog: {file: blog}}");
+    for version in ["1", "2"] {
+        site.write("blog/.env", &format!("VERSION={version}"));
+        site.compose("blog", "up -d");
+        site.ok(APPLY);
+    }
+    assert_eq!(site.observe("blog", "web", "cat /tmp/seen"), "2");
+    assert_eq!(
+        site.0.inspect("blog_web", "{{.UpdateStatus.State}}"),
+        "paused"
+    );
+    assert_has(&site.ok("hive plan"), &["matches the site"]);
+}

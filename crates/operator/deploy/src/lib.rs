@@ -26,7 +26,8 @@ pub mod plan;
 pub mod reachability;
 pub mod rollback;
 mod shape;
-mod stack_defaults;
+mod stacks;
 
 pub use error::Error;
 pub use shape::split_image;
+pub use stacks::stack_of;

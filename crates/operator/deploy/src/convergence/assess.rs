@@ -9,6 +9,7 @@ use bollard::models::{
 };
 
 use super::{Goal, Patience, Phase, ServiceState, TaskState};
+use crate::stacks;
 
 /// What docker watches tasks for after an update when nothing is said.
 const MONITOR: Duration = Duration::from_secs(5);
@@ -55,6 +56,11 @@ impl Watch {
         if let Some((_, since)) = &mut self.last {
             *since = now;
         }
+    }
+
+    /// Disregards the failures of an update so far.
+    pub fn excuse(&mut self) {
+        self.before = None;
     }
 
     /// `tasks` are those of the service's present definition.
@@ -316,6 +322,13 @@ fn update(service: &Service) -> Option<&ServiceUpdateStatus> {
 /// What docker's own account of an update says, unless tasks have to tell.
 fn update_phase(service: &Service, goal: Goal) -> Option<Phase> {
     let status = update(service)?;
+    if service
+        .spec
+        .iter()
+        .any(|spec| stacks::is_pause_harmless(spec, status.state))
+    {
+        return None;
+    }
     let message = || status.message.clone().unwrap_or_default();
     match (status.state?, goal) {
         (Update::UPDATING, _) => Some(Phase::Updating),

@@ -228,10 +228,26 @@ impl Watcher {
             {
                 watch.postpone(now);
             }
+            if service.is_some_and(|service| may_need(service, &starting, &tasks)) {
+                watch.excuse();
+            }
             states.push(watch.look(now, service, &own, &self.hosts));
         }
         Ok(states)
     }
+}
+
+/// Whether another service of its stack is among `starting`, and has not failed. Many Compose files rely on restarts
+/// instead of `depends_on`.
+fn may_need(service: &Service, starting: &[&Service], tasks: &[Task]) -> bool {
+    let stack = |service: &Service| Some(crate::stack_of(service.spec.as_ref()?)?.to_owned());
+    let has_failed = |other: &Service| {
+        let mut own = tasks.iter().filter(|task| task.service_id == other.id);
+        own.any(|task| task.status.iter().any(|status| status.err.is_some()))
+    };
+    let mut others = starting.iter().filter(|other| other.id != service.id);
+    stack(service).is_some()
+        && others.any(|other| stack(other) == stack(service) && !has_failed(other))
 }
 
 fn named(service: &Service) -> &str {

@@ -14,7 +14,7 @@ use crate::actual::{Actual, Found};
 use crate::desired::{Desired, DesiredService};
 use crate::failover;
 use crate::shape::{self, Shape};
-use crate::stack_defaults;
+use crate::stacks;
 
 /// Label that services of the predecessor have, and ours.
 const PREDECESSORS_LABEL: &str = "HIVE_STANDALONE";
@@ -132,9 +132,9 @@ pub fn change(
     actual: &Actual,
     images: &Images,
 ) -> Step {
-    let postponed = found.and_then(|found| stack_defaults::postponed(service, &found.spec));
+    let postponed = found.and_then(|found| stacks::postponed(service, &found.spec));
     let step = postponed.map(|service| exact_change(&service, found, actual, images));
-    step.filter(stack_defaults::keeps_tasks)
+    step.filter(stacks::keeps_tasks)
         .unwrap_or_else(|| exact_change(service, found, actual, images))
 }
 
@@ -181,7 +181,11 @@ fn exact_change(
         }
     }
     // The same once more is how docker is told to go on.
-    if changes.is_empty() && force.is_none() && found.is_paused() {
+    if changes.is_empty()
+        && force.is_none()
+        && found.is_paused()
+        && !stacks::is_pause_harmless(&found.spec, found.update)
+    {
         changes.push(Change {
             path: "update".into(),
             old: Some("paused".into()),

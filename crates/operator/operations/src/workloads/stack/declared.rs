@@ -8,9 +8,9 @@ use bollard::Docker;
 use bollard::models::ServiceSpec;
 use hive_access::release::{Target, repository};
 use hive_deploy::actual::Actual;
-use hive_deploy::desired::Owner;
 use hive_deploy::plan::{Action, Plan};
 use hive_deploy::split_image;
+pub(crate) use hive_deploy::stack_of;
 use hive_site::stacks::{ONE_SHOT_LABEL, UNSUPPORTED_LABEL};
 
 use crate::error::{CommandError, Result};
@@ -21,12 +21,6 @@ pub(crate) type Specs<'s> = BTreeMap<&'s String, &'s ServiceSpec>;
 
 pub(crate) fn label<'s>(spec: &'s ServiceSpec, name: &str) -> Option<&'s str> {
     spec.labels.as_ref()?.get(name).map(String::as_str)
-}
-
-/// The stack of a service, if the site declares it.
-pub(crate) fn stack_of(spec: &ServiceSpec) -> Option<&str> {
-    let site = Owner::site();
-    label(spec, &Owner::stack("").label).filter(|_| label(spec, &site.label) == Some(&site.value))
 }
 
 /// The name that the Compose file gives a service of `stack`.
