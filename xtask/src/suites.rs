@@ -181,7 +181,7 @@ pub const SUITES: &[Suite] = &[
             "builder/src/lock/images.rs", "appliance/tests/cli_workflows/pins"]),
     suite("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
-    ]).minutes(2)
+    ]).minutes(4)
         .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
             "crates/operator/operations/src/site/credentials.rs"]),
     suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]).minutes(56)

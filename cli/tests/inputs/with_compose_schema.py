@@ -2,6 +2,7 @@
 
 If Docker Compose accepts a form, hive must report it with advice, or plan it as it plans the output of
 `docker compose config`. Each key must be reported, change the plan, or be listed here as irrelevant.
+Arguments limit the run to the keys that match them.
 """
 
 import copy
@@ -22,6 +23,8 @@ IRRELEVANT = r"""(name|version|include\.(env_file|project_directory)|networks\.f
     |services\.web\.(attach|credential_spec|develop|expose|isolation|pull_policy|pull_refresh_after
         |build\.cache_(from|to)|depends_on\.db\.(required|restart)|env_file\.required
         |volumes\.(consistency|bind\.(create_host_path|selinux))|ports\.(name|app_protocol)))\b"""
+# Keys that are converted, but that a plan does not show.
+UNSHOWN = r"(networks|secrets|configs)\.\w+\.(labels|template_driver|ipam\.config\.aux_addresses)\b"
 # Objects that hive reports or ignores as a whole.
 WHOLE = r"(develop|blkio_config|credential_spec|provider|devices|gpus|models(\.model)?|_start|pre_stop|build\.\w+)"
 # Messages that mean that hive does not know a key or a form.
@@ -38,7 +41,7 @@ STRINGS = {
     r"(env_file|env_file\.path|label_file|\.file)": "vars.env",
     r"(build|context)": "source",
     r"(project_directory|watch\.path)": ".",
-    r"dockerfile": "Dockerfile",
+    r"dockerfile": "Other",
     r"(secrets|secrets\.source)": "key",
     r"(configs|configs\.source)": "page",
     r"(key|page)\.environment": "A",
@@ -96,6 +99,8 @@ CONTEXTS: dict[str, dict[str, Any]] = {
     r"web\.extends\.\w+": {"service": "db"},
     r"^include\.\w+": {"path": "other.yml"},
     r"^(secrets\.key|configs\.page)\.(name|labels|template_driver|driver|driver_opts)": {"file": "other.yml"},
+    r"blkio_config\.\w+": {"weight": 300},
+    r"storage_opt\.\w+": {"size": "1G"},
     r"preferences\.\w+": {"spread": "node.labels.a"},
     r"ipam\.config\.\w+": {"subnet": "192.0.2.0/24"},
     r"discrete_resource_spec\.\w+": {"kind": "a", "value": 1},
@@ -111,9 +116,10 @@ FILES = {
     "stages: {private: {provider: qemu, cidr: 10.9.0.0/24, number_of_hosts: 1, separate_repository: false}}",
     "inventory/services.yml": "plugin: hive_services\nstacks: {s: {file: compose.yml}}",
     "other.yml": "services: {db: {image: db}, more: {image: more}}",
-    "vars.env": "B=c\n",
+    "vars.env": "B='c'\n",
     ".env": "A=d\n",
     "source/Dockerfile": "FROM web\n",
+    "source/Other": "FROM web\n",
 }
 
 
@@ -220,7 +226,7 @@ def examine(key: str, form: Any) -> str:
     return "unchanged" if plan(json.dumps(without(whole, key.split(".")))) == (planned, "") else "converted"
 
 
-FORMS = [(key, form) for key, form in forms(SCHEMA, "") if key]
+FORMS = [(key, form) for key, form in forms(SCHEMA, "") if key and re.search("|".join(sys.argv[1:]), key)]
 with ThreadPoolExecutor(2) as pool:
     OUTCOMES = list(pool.map(examine, *zip(*FORMS)))
 faults = [outcome for outcome in OUTCOMES if " " in outcome]
@@ -228,7 +234,7 @@ for key in dict(FORMS):
     own = {outcome for (other, _), outcome in zip(FORMS, OUTCOMES) if f"{other}.".startswith(f"{key}.")} - {"invalid"}
     if not own:
         faults.append(f"{key}: Docker Compose accepts none of the values; add one to STRINGS or CONTEXTS")
-    elif own == {"unchanged"} and not re.match(IRRELEVANT, key, re.VERBOSE):
+    elif own == {"unchanged"} and not re.match(f"{IRRELEVANT}|{UNSHOWN}", key, re.VERBOSE):
         faults.append(f"{key} is silently ignored")
 print(f"{len(dict(FORMS))} keys, {len(FORMS) - OUTCOMES.count('invalid')} valid forms")
 sys.exit("\n".join(faults) or None)
