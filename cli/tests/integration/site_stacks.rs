@@ -75,7 +75,7 @@ fn compose_features_are_planned_without_a_warning() {
         entrypoint: '', command: serve | | entrypoint: [""]
         build: image, pull_policy: always | | image: web | !build container image
         security_opt: [no-new-privileges, 'label:disable'], privileged: false | | no_new_privileges
-        devices: [/dev/dri] | ignore: web.devices | !unsupported
+        devices: [/dev/dri] | ignore: [web.devices, db] | !unsupported | !s_db
         volumes: ['./key.pem:/k:rw'] | volumes: {./key.pem: files} | secrets./k
         volumes: [/up] | volumes: {/up: 1G, 'db:/var/lib/db/': 1G, 'db:/c': local, 'db:/n': none} | create volume s_web_up | volume s_db_var_lib_db | volume s_db_c | local-data: /c,/n
         volumes: ['./absent:/d'] | available_on: production | !s_web"#,

@@ -48,13 +48,13 @@ const DISPENSABLE: [&str; 19] = [
     "storage_opt",
 ];
 
-/// Removes the keys that `ignore` of the stack lists.
+/// Removes the services and keys that `ignore` of the stack lists.
 pub(super) fn remove_ignored(whole: &mut Node, stack: &Stack, report: &mut Report<'_>) {
     for path in &stack.ignore {
-        let removed = path.rsplit_once('.').and_then(|(parents, key)| {
-            let services = child(whole, "services")?;
-            take(parents.split('.').try_fold(services, child)?, key)
-        });
+        let full = format!("services.{path}");
+        let removed = full
+            .rsplit_once('.')
+            .and_then(|(parents, key)| take(parents.split('.').try_fold(&mut *whole, child)?, key));
         if removed.is_none() {
             report.warn_anywhere(
                 format!(

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
+use hive_deploy::desired::Owner;
 use hive_records::placement;
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::Serialize;
@@ -16,7 +17,7 @@ use crate::swarm::cluster::Link;
 use crate::swarm::cluster::tasks::{Running, is_current};
 use crate::workloads::deployment::anonymous_volumes::{self, Endangered};
 use crate::workloads::deployment::missing_images;
-use crate::workloads::stack::declared::stack_of;
+use crate::workloads::stack::declared::label;
 
 /// The result of checking the services with mirrored volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -75,7 +76,7 @@ pub(super) async fn endangered(
         .services
         .iter()
         .flat_map(|service| &service.spec)
-        .any(|spec| stack_of(spec).is_some());
+        .any(|spec| label(spec, &Owner::stack("").label).is_some());
     let other = hosts
         .iter()
         .find(|host| host.status.is_some() && busy.contains(&short(&host.host)));

@@ -16,7 +16,7 @@ stack:
   variables: [map of any, Values that replace those in all variable files]
   profiles: [string or list of string, Active profiles; default `COMPOSE_PROFILES` of the variables]
   volumes: [map of string/stack_volume, "For each volume or path in the file, and each `SERVICE:PATH` that an image declares: a size to mirror it, `local`, `files` or `none`"]
-  ignore: [string or list of string, "Keys of the file to do without, as `SERVICE.KEY`"]
+  ignore: [string or list of string, "What to leave out of the file, as `SERVICE` or `SERVICE.KEY`"]
   one_shot: [string or list of string, Services that run once when they change]
   services: [map of service, "Attributes to add or override, by the name in the file"]
   available_on: [string or list of string, Stages that have this stack]

@@ -49,7 +49,7 @@ pub struct Stack {
     pub variables: BTreeMap<String, String>,
     /// Services that run once.
     pub one_shot: Vec<String>,
-    /// Keys to remove from the files, as `SERVICE.KEY`.
+    /// What to remove from the files, as `SERVICE` or `SERVICE.KEY`.
     pub ignore: Vec<String>,
     /// By the name or path that the Compose file mounts, or by `SERVICE:PATH` in the container.
     pub storage: BTreeMap<String, Storage>,

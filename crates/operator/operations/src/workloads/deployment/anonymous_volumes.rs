@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use bollard::Docker;
 use bollard::models::{ServiceSpec, TaskState};
 use hive_deploy::actual::Actual;
+use hive_deploy::desired::Owner;
 use hive_deploy::plan::{Action, Plan};
 use serde::Serialize;
 
@@ -63,7 +64,9 @@ pub(crate) async fn refuse(
         };
         let Some(old) = old else { continue };
         let new = paths(&connected.engines, spec).await.unwrap_or_default();
-        for path in new.iter().filter(|path| !old.contains(path)) {
+        // Adopting a stack that was deployed by hand replaces its tasks.
+        let is_known = found.is_some_and(|found| declared::stack_of(&found.spec).is_some());
+        for path in new.iter().filter(|path| !is_known || !old.contains(path)) {
             undecided.push(format!(
                 "service {} at {path}: {}",
                 step.name,
@@ -113,14 +116,14 @@ pub struct Endangered {
     pub container: String,
 }
 
-/// The first running task of each service that has such data, as far as `engines` have the images.
+/// The first running task of each service of any stack that has such data, as far as `engines` have the images.
 pub(crate) async fn find(engines: &BTreeMap<String, Docker>, swarm: &Running) -> Vec<Endangered> {
-    let mut found = Vec::new();
+    let (mut found, namespace) = (Vec::new(), Owner::stack("").label);
     for service in &swarm.services {
         let Some((spec, stack)) = service
             .spec
             .as_ref()
-            .and_then(|spec| Some((spec, declared::stack_of(spec)?)))
+            .and_then(|spec| Some((spec, declared::label(spec, &namespace)?)))
         else {
             continue;
         };
@@ -173,8 +176,8 @@ impl fmt::Display for Endangered {
         write!(
             f,
             "service {service} has {path} in a volume without a name, which its next restart empties\n  \
-             If that data is expendable, write `{key}:{path}: none` in `volumes` of stack {stack}. To keep it, write a size \
-             there instead, and run:\n    \
+             If that data is expendable, write `{key}:{path}: none` in `volumes` of stack {stack} in the inventory.\n  \
+             To keep it, write a size there instead, and run:\n    \
              hive build-volumes\n    \
              hive ssh -t {host} -- docker pause {container}\n    \
              hive ssh -t {host} -- docker cp {source} - >{volume}.tar\n    \
