@@ -211,7 +211,7 @@ fn check_names_an_external_network_that_blocks_the_plan() {
     );
     site.write(
         "inventory/networks.yml",
-        "plugin: hive_services\nnetworks: {outer: {}}",
+        "plugin: hive_services\nservices: {}\nnetworks: {outer: {}}",
     );
     assert_has(&site.hive(&["check", "--strict"]), &["exit 0"]);
     assert!(!site.hive(&["plan"]).contains("blocked"));

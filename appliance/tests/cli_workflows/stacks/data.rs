@@ -50,13 +50,6 @@ fn a_service_is_created_only_once_the_site_has_decided() {
     }
     assert!(!site.ok("hive status").contains("without a name"));
 
-    // Adoption restarts the services of a stack that was deployed by hand.
-    site.file("old", "services: {db: {BOX, image: 'IMAGE:volume'}}");
-    site.ok("hive stack deploy --with-registry-auth old/compose.yml");
-    assert_has(&site.ok("hive status"), &["service old_db has /store/data"]);
-    site.inventory("stacks: {old: {file: old}}");
-    site.fails(APPLY, "service old_db at /store/data");
-
     // An update may bring such a volume too.
     site.file(
         "notes",
@@ -65,6 +58,13 @@ fn a_service_is_created_only_once_the_site_has_decided() {
     site.fails(APPLY, "write `files:/store/data: 10G`");
     site.inventory("stacks: {notes: {file: notes, volumes: {db:/store/data: local, /uploads: local, files:/store/data: none}}}");
     site.ok(APPLY);
+
+    // Adoption restarts the services of a stack that was deployed by hand.
+    site.file("old", "services: {db: {BOX, image: 'IMAGE:volume'}}");
+    site.ok("hive stack deploy --with-registry-auth old/compose.yml");
+    assert_has(&site.ok("hive status"), &["service old_db has /store/data"]);
+    site.inventory("stacks: {old: {file: old}}");
+    site.fails(APPLY, "service old_db at /store/data");
 }
 
 #[test]

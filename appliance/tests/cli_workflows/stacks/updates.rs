@@ -134,6 +134,7 @@ fn an_update_succeeds_although_tasks_exit_as_they_may_under_docker_compose() {
     BOX
     environment: [VERSION]
     command: [sh, -ec, "timeout 1 wget -qO- http://db/ | grep $$VERSION >/tmp/seen; exec sleep 1d"]
+    deploy: {endpoint_mode: dnsrr, update_config: {monitor: 8s}, restart_policy: {condition: any, delay: 1s}}
   setup:
     BOX
     environment: [VERSION]
