@@ -4,7 +4,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::backup::{self, RestoreOptions, Selection, apply, restore};
+use crate::backup::restoring::{apply, restore};
+use crate::backup::{self, RestoreOptions, Selection};
 use crate::error::{Context as _, Error, Result, log};
 use crate::host::Host;
 use crate::request::Request;
@@ -17,9 +18,11 @@ const USAGE: &str = "hived repository COMMAND
   check-peers      test the keys of this host and the named ones
   backup           back up or restore (hive-backup.sh)
   freeze           run a program while mirrored volumes are frozen
+  clones           keep the blocks that files share during an undo
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
   receive          write the data of `hive volumes import` from standard input
+  packages         store locked packages for the off-site copy from standard input
   request          serve a request of the CLI from standard input";
 const BACKUP_USAGE: &str = "hive-backup.sh [-r] [-l TARGET,...]
   -r  restore the latest backups, without confirmation
@@ -47,8 +50,9 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["agent"] => agent::serve(host()?),
         ["logs"] => logs::serve(&host()?),
         ["backup", "--scheduled"] => backup::run_scheduled(&host()?),
-        ["freeze", args @ ..] => backup::freeze::command(&host()?, args),
+        ["freeze", args @ ..] => backup::saving::freeze::command(&host()?, args),
         ["backup", args @ ..] => backup_script(&host()?, args),
+        ["clones", args @ ..] => backup::restoring::clones::command(args),
         ["registry"] => crate::registry::serve(root),
         ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),
         ["metrics"] => Ok(io::stdout().write_all(metrics::collect(&host()?).as_bytes())?),
@@ -56,6 +60,9 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["dsh", args @ ..] => task_tools::dsh(&host()?, args),
         ["dcp", args @ ..] => task_tools::dcp(&host()?, args),
         ["receive", id, args @ ..] => backup::transfer::receiver::exec(&host()?, id, args),
+        ["packages"] => {
+            backup::storage::rebuild::receive_packages(&host()?, &mut io::stdin().lock())
+        }
         ["request"] => {
             let request = serde_json::from_str::<Request>(&io::read_to_string(io::stdin())?);
             request.context("reading the request")?.serve(&host()?)

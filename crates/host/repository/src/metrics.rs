@@ -6,6 +6,7 @@ use hive_access::jobs::PRE_DEPLOY;
 use hive_inventory::follow::AddressState;
 use hive_inventory::usage::HostUsage;
 use hive_inventory::volumes::{PoolReport, VolumesReport};
+use hive_volumes::freshness::Replicas;
 
 use crate::host::{Host, short_name};
 use crate::https::Certificate;
@@ -63,6 +64,7 @@ metrics! {
     BACKUP_OVERDUE "hive_backup_overdue" ["backup"] "Whether the backup has missed its schedule";
     BACKUP_FAILED "hive_backup_failed" ["backup"] "Whether the last backup failed";
     BACKUP_WARNING "hive_backup_warning" ["backup"] "Whether the last backup has a warning";
+    BACKUP_CUT_SHORT "hive_backup_retention_cut" ["backup"] "Whether files that the retention keeps were removed to make space";
     RESTORE_UNFINISHED "hive_restore_unfinished" ["target"] "Whether a restore failed or was interrupted";
     QUORUM_AT_RISK "hive_swarm_quorum_at_risk" [] "Whether a manager is unreachable and another failure would cost quorum";
     DISK_USED "hive_disk_used_ratio" ["host"] "Usage of /var";
@@ -196,14 +198,9 @@ impl Samples {
                     .iter()
                     .flat_map(|resource| resource.peers.values())
             };
-            let usable = volume.resource.as_ref().is_some_and(|resource| {
-                !resource.suspended && (resource.disk == "UpToDate" || volume.part == "diskless")
-            });
-            let connected =
-                peers().all(|peer| matches!(peer.connection.as_str(), "Connected" | "Verifying"));
-            let differ = peers().any(|peer| {
-                peer.connection == "Connected" && peer.disk == "UpToDate" && peer.out_of_sync > 0
-            });
+            let replicas = Replicas::from_iter([(host, volume)]);
+            let usable = replicas.is_current(host) || volume.part == "diskless";
+            let (connected, differ) = (replicas.is_fully_connected(host), replicas.differs(host));
             *self.at(REPLICAS_DIFFER, &[name, host]) = (usable && differ).into();
             *self.at(DRBD_HEALTHY, &[name, host]) =
                 (usable && connected && !differ && volume.trouble.is_none()).into();
@@ -318,6 +315,7 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         for backup in &report.backups {
             *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
             *samples.at(BACKUP_WARNING, &[&backup.name]) = backup.warning.is_some().into();
+            *samples.at(BACKUP_CUT_SHORT, &[&backup.name]) = backup.cut_short.is_some().into();
             *samples.at(BACKUP_OVERDUE, &[&backup.name]) = backup.is_overdue(now).into();
             if let Some(time) = backup.last_success.or(backup.since) {
                 *samples.at(BACKUP_AGE, &[&backup.name]) =

@@ -6,8 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::RestoreOptions;
+use crate::backup::restoring::{apply, restore, retrieve};
 use crate::backup::sets::Scope;
-use crate::backup::{RestoreOptions, apply, offsite};
+use crate::backup::storage::offsite;
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Result};
 use crate::host::{CONFIG, Host};
@@ -15,6 +17,8 @@ use crate::{alerts, backup, files, logs, zabbix};
 
 /// The command that serves a request on a host.
 pub const COMMAND: [&str; 5] = ["sudo", "-n", "hived", "repository", "request"];
+/// The command that reads the packages which [`Request::ExpectPackages`] named: a line with the SHA-256, then the file.
+pub const STORE_PACKAGES: [&str; 5] = ["sudo", "-n", "hived", "repository", "packages"];
 /// The exit status of a `hived` that predates [`COMMAND`].
 pub const UNSUPPORTED_STATUS: i32 = 2;
 /// Part of the message of a `hived` that predates a request.
@@ -77,6 +81,12 @@ pub enum Request {
     Transfer(backup::transfer::Transfer),
     /// Plan a restore without the other volumes of a set. It needs [`Capabilities::sets`].
     Only(Box<Request>),
+    /// Like [`Self::PlanOffsite`], and can select a file, by default from the newest snapshot that has it.
+    PlanOffsiteFile(backup::Selection, Option<String>),
+    /// Print a [`backup::OffsiteFile`] for each off-site backup of these targets, or of all.
+    ListOffsite(Vec<String>),
+    /// Record the locked packages for the off-site copy, and print those that the host lacks.
+    ExpectPackages(backup::Packages),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -90,6 +100,8 @@ pub struct Capabilities {
     pub sets: bool,
     /// Whether it follows [`Policy::schedule`] and [`Policy::retention`].
     pub schedule: bool,
+    /// Whether it runs [`backup::transfer::Receiver::stripping_command`].
+    pub strip_components: bool,
 }
 
 impl Request {
@@ -127,7 +139,7 @@ impl Request {
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
-            Self::PlanRestore(selection) => print(&backup::restore::plan(host, &selection, scope)?),
+            Self::PlanRestore(selection) => print(&restore::plan(host, &selection, scope)?),
             Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
                 logs::history::print(host, &query, &mut io::BufWriter::new(io::stdout().lock()))
@@ -141,19 +153,28 @@ impl Request {
                 kit: offsite::kit_digest(host)?,
                 sets: true,
                 schedule: true,
+                strip_components: true,
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {
                 offsite::store_kit(host, &kit, &STANDARD.decode(content).context("decoding")?)
             }
+            Self::ExpectPackages(locked) => {
+                print(&backup::storage::rebuild::expect_packages(host, locked)?)
+            }
             Self::RestoreWith(steps, options) => apply::apply(host, &steps, options),
-            Self::PlanOffsite(targets, id) => print(&backup::retrieve::plan(
-                host,
-                &targets,
-                id.as_deref(),
-                scope,
-            )?),
-            Self::PlanUndo(targets) => print(&backup::restore::plan_undo(host, &targets, scope)?),
+            Self::PlanOffsite(targets, id) => {
+                let selection = backup::Selection {
+                    targets,
+                    file: None,
+                };
+                Self::PlanOffsiteFile(selection, id).serve_with(host, scope)
+            }
+            Self::PlanOffsiteFile(selection, id) => {
+                print(&retrieve::plan(host, &selection, id.as_deref(), scope)?)
+            }
+            Self::ListOffsite(targets) => print(&backup::list_offsite(host, &targets)?),
+            Self::PlanUndo(targets) => print(&restore::plan_undo(host, &targets, scope)?),
             Self::AbortRestore(targets) => apply::abort(host, &targets),
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),

@@ -212,12 +212,16 @@ pub(crate) fn is_selected(context: &Context<'_>, host: &Host) -> bool {
             .any(|named| named.name == host.name)
 }
 
-/// Brings the off-site copy's site directory up to date, if the stage has one.
+/// Brings the off-site copy's site directory and packages up to date, if the stage has one.
 /// Warns of a failure, and returns false unless the cause is an older image.
 pub fn update_kit(context: &Context<'_>) -> bool {
+    update_offsite(context, kit::deliver)
+}
+
+fn update_offsite(context: &Context<'_>, send: fn(&Context<'_>, &Remote) -> Result<()>) -> bool {
     let deliver = || match own_repository(context.stage) {
         Some(host) if config::deployed(context)?.is_some_and(|config| config.restic.is_some()) => {
-            kit::deliver(context, &Remote::new(&context.private, host))
+            send(context, &Remote::new(&context.private, host))
         }
         _ => Ok(()),
     };
@@ -227,9 +231,6 @@ pub fn update_kit(context: &Context<'_>) -> bool {
     let is_too_old = error
         .downcast_ref()
         .is_some_and(RequestError::is_unsupported);
-    let text = error
-        .about("adding the site directory to the off-site copy")
-        .text();
-    output::warn(text.trim_end().trim_start_matches("error: "));
+    kit::warn(error.about("adding the site directory to the off-site copy"));
     is_too_old
 }
