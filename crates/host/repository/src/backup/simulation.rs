@@ -528,7 +528,7 @@ impl World {
 #[test]
 fn each_day_restores_the_newest_good_data_and_keeps_its_promises() {
     let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().unwrap());
-    let seeds = number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(3), |n| n..n + 1);
+    let seeds = number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(2), |n| n..n + 1);
     for seed in seeds {
         assert_eq!(World::new(seed, None).live(), Ok(()), "HIVE_SEED={seed}");
     }

@@ -125,7 +125,7 @@ pub(crate) fn health(root: &Path) -> Vec<Health> {
     let cut_short = |job: &job::Job| match history.missing(&job.script) {
         0 => None,
         count => Some(format!(
-            "its retention was cut short: {count} of its files were removed to make space; raise hive_backup_max_megabytes or keep fewer, then run `hive backup accept -l {}`",
+            "its retention was cut short: making space removed {count} of its files; raise hive_backup_max_megabytes or keep fewer, then run `hive backup accept -l {}`",
             job.target()
         )),
     };

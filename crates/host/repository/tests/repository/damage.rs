@@ -44,7 +44,9 @@ fn damage_is_repaired_from_local_backups_or_reported_until_it_is_given_up() {
         "[]"
     );
 
-    // The repository host has neither the first content of `a`, nor any of `large`.
+    // The repository host has neither this content of `a`, nor any of `large`.
+    fill(&stage, "a/file", 2);
+    host.sh(BACKUP);
     policy(
         &stage,
         json!({"max_megabytes": 20, "retention": {"last": 1}}),

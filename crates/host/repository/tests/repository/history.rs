@@ -80,7 +80,7 @@ fn space_comes_from_the_registry_first_and_a_shorter_history_is_reported() {
     assert_eq!((files(&stage, "a").len(), archives().as_str()), (4, "2"));
     assert_has(
         status(&stage),
-        "backup hive-registry: its retention was cut short: 3 of",
+        "backup hive-registry: its retention was cut short: making space removed 3 of",
     );
     host.sh("head -c 1M /dev/urandom >>/var/lib/docker-registry/layer");
     assert_has(

@@ -406,7 +406,9 @@ impl Store {
         if let Some(expected) = self.checksum(file)?
             && stream::copy_hashed(&mut File::open(&path)?, &mut |_| Ok(()))? != expected
         {
-            fail!("its SHA-256 differs from {file}.sha256");
+            fail!(
+                "its SHA-256 differs from {file}.sha256; choose another backup with --file, or its off-site copy with --offsite"
+            );
         }
         archive::verify(script, file, &path)
     }
