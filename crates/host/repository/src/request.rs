@@ -100,6 +100,8 @@ pub struct Capabilities {
     pub sets: bool,
     /// Whether it follows [`Policy::schedule`] and [`Policy::retention`].
     pub schedule: bool,
+    /// Whether it runs [`backup::transfer::Receiver::stripping_command`].
+    pub strip_components: bool,
 }
 
 impl Request {
@@ -151,6 +153,7 @@ impl Request {
                 kit: offsite::kit_digest(host)?,
                 sets: true,
                 schedule: true,
+                strip_components: true,
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {

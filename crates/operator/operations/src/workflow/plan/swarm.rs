@@ -332,10 +332,8 @@ fn add_services(
         ));
     }
     add_steps(plan, wanted, state, &Request::networks(), options)?;
-    let backup = repository::config::differences(
-        context,
-        &repository::config::of(context, &wanted.services)?,
-    )?;
+    let settings = repository::config::of(context, &wanted.services)?;
+    let backup = repository::config::differences(context, &settings)?;
     if !backup.is_empty() {
         plan.changes.push(
             Change::new(
@@ -343,7 +341,7 @@ fn add_services(
                 Kind::BackupSettings,
                 context.stage.name.name(),
             )
-            .with(backup),
+            .with(repository::policy::detailed(backup, &settings)),
         );
     }
     let needs = Needs::of(&Vec::from_iter(&wanted.desired.services));
