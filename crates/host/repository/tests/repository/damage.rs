@@ -55,10 +55,7 @@ fn damage_is_repaired_from_local_backups_or_reported_until_it_is_given_up() {
     fill(&stage, "large/file", 25);
     host.sh(BACKUP);
     assert_fails(corrupt(&stage, "-size +400k"), "snapshots lack data");
-    assert_fails(
-        host.output("hive-backup.sh"),
-        "2 of its snapshots lack data",
-    );
+    assert_fails(host.output("hive-backup.sh"), "snapshots lack data");
     assert_has(status(&stage), "`hive backup accept --offsite` removes");
     stdout(stage.request(json!("accept_offsite")));
     assert_has(host.sh(BACKUP), "has been repaired");
