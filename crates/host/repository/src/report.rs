@@ -12,10 +12,12 @@ use hive_inventory::usage::{self, HostUsage};
 use hive_inventory::volumes::PoolReport;
 use hive_system::{docker_http, heartbeat};
 use hive_volumes::health::findings::{self, Findings};
+use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
+use crate::backup::declared;
 use crate::error::{Result, fail};
 use crate::host::{DOCKER_SOCKET, Host, is_repository, short_name};
 use crate::machine::Machine;
@@ -60,6 +62,8 @@ pub struct Report {
     pub sessions: bool,
     /// Whether an undo can keep the blocks that files share.
     pub clones: bool,
+    /// `None` unless the host is a manager with quorum.
+    pub volume_records: Option<Vec<declared::Spec>>,
 }
 
 /// A running container of a service.
@@ -102,6 +106,7 @@ impl Report {
             report.tasks = tasks(host).unwrap_or_default();
             report.services = services(host).ok();
             if report.services.is_some() {
+                report.volume_records = volume_records(host).ok();
                 report.jobs =
                     jobs::overview(&Engine(host.path(DOCKER_SOCKET)), jiff::Timestamp::now()).ok();
             }
@@ -145,11 +150,8 @@ fn usage(host: &Host) -> Option<HostUsage> {
     measured.ok()
 }
 
-/// The report of every host, or the reason why there is none, and the records that [`backup::declared::gather`] adds.
-pub struct Stage(
-    pub Vec<(Peer, Result<Report>)>,
-    pub backup::declared::Volumes,
-);
+/// The report of every host, or the reason why there is none, and the records that [`declared::gather`] adds.
+pub struct Stage(pub Vec<(Peer, Result<Report>)>, pub declared::Volumes);
 
 impl Stage {
     pub fn gather(host: &Host) -> Self {
@@ -300,6 +302,18 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
     Ok(long_running
         .map(|service| (service.spec.name, service.service_status))
         .collect())
+}
+
+fn volume_records(host: &Host) -> Result<Vec<declared::Spec>> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Config {
+        spec: declared::Spec,
+    }
+    let path = format!("/configs?filters=%7B%22name%22:%5B%22{CONFIG_PREFIX}%22%5D%7D");
+    let configs: Vec<Config> = docker_get(host, &path)?;
+    let specs = configs.into_iter().map(|config| config.spec);
+    Ok(specs.filter(declared::Spec::is_record).collect())
 }
 
 fn images(host: &Host) -> Result<Vec<String>> {

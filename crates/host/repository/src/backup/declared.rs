@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::services::Swarm;
 use crate::agent::may_control;
 use crate::config::validate_volume;
-use crate::error::{Context as _, Result, log};
+use crate::error::{Result, log};
 use crate::files;
 use crate::host::{Host, short_name};
 use crate::report::{Report, Stage};
@@ -61,9 +61,10 @@ fn load(host: &Host, stage: &Stage) -> Volumes {
         .ok()
         .flatten()
         .unwrap_or_default();
-    let read = Swarm::manager(host, stage)
-        .ok()
-        .and_then(|docker| query(&docker).map_err(log).ok());
+    let mut trusted = stage.reports().filter(|(peer, _)| may_control(peer));
+    let configs = trusted.find_map(|(_, report)| report.volume_records.clone());
+    let configs = configs.or_else(|| query(&Swarm::manager(host, stage).ok()?).map_err(log).ok());
+    let read = configs.map(|configs| configs.iter().filter_map(Spec::read).collect::<Volumes>());
     let Some(volumes) = read else {
         return serde_json::from_str(&cached).unwrap_or_default();
     };
@@ -76,39 +77,50 @@ fn load(host: &Host, stage: &Stage) -> Volumes {
     volumes
 }
 
-fn query(docker: &hive_system::Program) -> Result<Volumes> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Spec {
-        name: String,
-        labels: Option<BTreeMap<String, String>>,
-        #[serde(default)]
-        data: String,
-    }
+/// For managers of earlier releases, whose reports lack the records.
+fn query(docker: &hive_system::Program) -> Result<Vec<Spec>> {
     let config = docker.clone().arg("config");
     let filter = format!("--filter=name={CONFIG_PREFIX}");
     let ids = config.clone().args(["ls", "--quiet", &filter]).text()?;
     if ids.trim().is_empty() {
-        return Ok(Volumes::new());
+        return Ok(Vec::new());
     }
     let inspect = config.args(["inspect", "--format={{json .Spec}}"]);
-    let mut volumes = Volumes::new();
-    for line in inspect.args(ids.lines()).text()?.lines() {
-        let spec: Spec = serde_json::from_str(line)?;
+    let specs = inspect.args(ids.lines()).text()?;
+    specs
+        .lines()
+        .map(|line| Ok(serde_json::from_str(line)?))
+        .collect()
+}
+
+/// The specification of a Docker config.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Spec {
+    name: String,
+    labels: Option<BTreeMap<String, String>>,
+    #[serde(default)]
+    data: String,
+}
+
+impl Spec {
+    /// Docker's filter also matches other configs, whose content must not be passed on.
+    pub fn is_record(&self) -> bool {
+        self.name.starts_with(CONFIG_PREFIX)
+    }
+
+    /// hived reports a record that cannot be read, and does not act on it.
+    fn read(&self) -> Option<(String, Declared)> {
         let record = document::read(document::Config {
             id: "",
             version: 0,
-            name: &spec.name,
-            data: &STANDARD.decode(&spec.data).context(&spec.name)?,
-            labels: &spec.labels.unwrap_or_default(),
+            name: &self.name,
+            data: &STANDARD.decode(&self.data).ok()?,
+            labels: self.labels.as_ref()?,
         });
-        // hived reports a record that cannot be read, and does not act on it.
-        let Ok(hive_volumes::Record {
+        let hive_volumes::Record {
             identity, state, ..
-        }) = record
-        else {
-            continue;
-        };
+        } = record.ok()?;
         let declared = Declared {
             size: state.size,
             group: identity.group,
@@ -117,9 +129,8 @@ fn query(docker: &hive_system::Program) -> Result<Volumes> {
             replicas: state.copies().map(str::to_owned).collect(),
             lease: Some(state.lease),
         };
-        volumes.insert(identity.name.to_string(), declared);
+        Some((identity.name.to_string(), declared))
     }
-    Ok(volumes)
 }
 
 fn restrict(peer: &Peer, report: &mut Report, records: &Volumes) {

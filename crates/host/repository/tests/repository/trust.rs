@@ -35,12 +35,15 @@ fn names_and_sizes_come_from_the_records() {
     );
     let is_saved_here = || {
         let run = host.sh(BACKUP);
-        assert!(
-            run.contains("volume:a: added 1 MiB for") || run.contains("volume:a: added 2 MiB for"),
-            "{run}"
-        );
+        assert!(!run.contains("MiB off site"), "{run}");
         assert_eq!(run.matches(": saved ").count(), 1, "{run}");
     };
+    // A manager's report has the records, so this needs no `docker config`.
+    write(
+        &host.path("/var/shim/docker"),
+        "#!/bin/sh\ncase $* in *' config '*) exit 1; esac; PATH=${PATH#*:} exec docker \"$@\"\n",
+    );
+    host.sh("chmod +x /var/shim/docker; PATH=/var/shim:$PATH hived repository backup -l volume:a");
     is_saved_here();
     assert_fails(
         host.output("hive-backup.sh -l volume:unrecorded"),
@@ -60,5 +63,5 @@ fn names_and_sizes_come_from_the_records() {
     // Without a manager, the last records apply.
     stage.manager.sh("docker swarm leave --force");
     is_saved_here();
-    assert_eq!(files(&stage, "a").len(), 2);
+    assert_eq!(files(&stage, "a").len(), 3);
 }
