@@ -92,7 +92,10 @@ fn constraints_are_evaluated_for_each_host() {
         ("node.labels.repository == true", Some("if p-hive2 fails")),
         ("node.hostname != p-hive0, node.ip != 10.9.0.5", Some(stuck)),
         ("node.id == abc", Some(stuck)),
-        ("node.hostname == hive1", Some(nowhere)),
+        (
+            "node.hostname == p-hive1, node.ip != 10.9.0.5",
+            Some(nowhere),
+        ),
         ("node.role == worker", Some(nowhere)),
         ("node.platform.os == windows", Some(nowhere)),
         ("node.labels.hives != true", Some(nowhere)),
