@@ -175,7 +175,7 @@ pub const SUITES: &[Suite] = &[
             "crates/operator/operations/src/workloads/deployment"]),
     suite("pins", "daemons in namespaces with a registry: locked images, confirmed plans, and a model of both", &[
         all("appliance cli_workflows").only("pins::"),
-    ])
+    ]).minutes(27)
         .covers(&["crates/operator/operations/src/workloads/pins", "crates/operator/operations/src/workloads/deployment",
             "crates/operator/operations/src/workflow", "crates/operator/deploy", "crates/operator/roles/src/image",
             "builder/src/lock/images.rs", "appliance/tests/cli_workflows/pins"]),
