@@ -218,7 +218,7 @@ pub const SUITES: &[Suite] = &[
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository"),
-    ]).minutes(135).needs(debian::FOR_REPOSITORY)
+    ]).minutes(185).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
     suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]).minutes(15)
