@@ -92,10 +92,6 @@ fn constraints_are_evaluated_for_each_host() {
         ("node.labels.repository == true", Some("if p-hive2 fails")),
         ("node.hostname != p-hive0, node.ip != 10.9.0.5", Some(stuck)),
         ("node.id == abc", Some(stuck)),
-        (
-            "node.hostname == p-hive1, node.ip != 10.9.0.5",
-            Some(nowhere),
-        ),
         ("node.role == worker", Some(nowhere)),
         ("node.platform.os == windows", Some(nowhere)),
         ("node.labels.hives != true", Some(nowhere)),
@@ -106,6 +102,10 @@ fn constraints_are_evaluated_for_each_host() {
             check(THREE, &service, expected.as_slice());
         }
     }
+    // With a mirrored volume, this is an error of the volume's placement.
+    let contradiction = "[node.hostname == p-hive1, node.ip != 10.9.0.5]";
+    let service = format!("db: {{IMAGE, placement: {{constraints: {contradiction}}}}}");
+    check(THREE, &service, &[nowhere]);
     let witness = format!("{THREE}, witness: p-hive2, repository_host: p-hive0");
     let pinned = "db: {IMAGE, placement: {constraints: [node.hostname == p-hive2]}}";
     check(THREE, pinned, &[]);
