@@ -132,10 +132,17 @@ pub fn change(
     actual: &Actual,
     images: &Images,
 ) -> Step {
-    let postponed = found.and_then(|found| stacks::postponed(service, &found.spec));
-    let step = postponed.map(|service| exact_change(&service, found, actual, images));
-    step.filter(stacks::keeps_tasks)
-        .unwrap_or_else(|| exact_change(service, found, actual, images))
+    let change = |service: &DesiredService| exact_change(service, found, actual, images);
+    let Some(found) = found else {
+        return change(service);
+    };
+    // New defaults wait until the tasks are replaced for another reason.
+    let postponed = stacks::postponed(service, &found.spec);
+    let nearest = postponed.as_ref().unwrap_or(service);
+    let released = || failover::with_released_defaults(nearest).map(|service| change(&service));
+    (Some(change(nearest)).filter(stacks::keeps_tasks))
+        .or_else(|| released().filter(stacks::keeps_tasks))
+        .unwrap_or_else(|| change(service))
 }
 
 fn exact_change(

@@ -388,6 +388,28 @@ fn an_update_that_docker_stopped_with_goes_on() {
 }
 
 #[test]
+fn the_health_defaults_of_0_4_0_stay_until_the_tasks_are_replaced() {
+    let mut services = site();
+    let service = services.services.values_mut().next().unwrap();
+    service.labels.insert("HIVE_VIP".into(), "192.0.2.9".into());
+    service.healthcheck.as_mut().unwrap().start_period = None;
+    let mut released = services.clone();
+    let service = released.services.values_mut().next().unwrap();
+    // The start period is then the interval, as that release set it.
+    service.set_start_interval(std::time::Duration::from_secs(1));
+    let actual = deployed(&desired(&released));
+    assert!(planned(&desired(&services), &actual, &all_but_volumes()).is_empty());
+
+    services.services.values_mut().next().unwrap().user = Some("1".into());
+    let plan = planned(&desired(&services), &actual, &all_but_volumes());
+    let Action::Update { changes, .. } = &plan.steps.last().unwrap().action else {
+        panic!("{plan:?}");
+    };
+    assert!(changes.contains(&change("healthcheck.start_interval", "1s", "0.5s")));
+    assert!(changes.contains(&change("healthcheck.start_period", "2s", "180s")));
+}
+
+#[test]
 fn the_plan_says_when_a_failover_default_restarts_a_service() {
     let mut services = site();
     let service = services.services.values_mut().next().unwrap();
@@ -400,9 +422,12 @@ fn the_plan_says_when_a_failover_default_restarts_a_service() {
     let Action::Update { changes, .. } = &plan.steps.last().unwrap().action else {
         panic!("{plan:?}");
     };
-    for path in ["restart.delay", "healthcheck.start_interval"] {
-        let new = "1s (default for fast failover; restarts the service)";
-        assert!(changes.contains(&change(path, "", new)), "{changes:?}");
+    for (path, new) in [
+        ("restart.delay", "1s"),
+        ("healthcheck.start_interval", "0.5s"),
+    ] {
+        let new = format!("{new} (default for fast failover; restarts the service)");
+        assert!(changes.contains(&change(path, "", &new)), "{changes:?}");
     }
     let constraint = "node.labels.hive.volume._node!=unreachable";
     assert!(format!("{changes:?}").replace(' ', "").contains(constraint));

@@ -171,7 +171,7 @@ healthcheck:
   timeout: [string, Time limit of one check]
   retries: [integer, Consecutive failures before the container is unhealthy]
   start_period: [string, Startup time during which failures are ignored]
-  start_interval: [string, "Time between checks during start_period; default 1s with a mirrored volume or a virtual IP"]
+  start_interval: [string, "Time between checks during start_period; default 500ms with a mirrored volume or a virtual IP"]
 
 restart:
   condition: ["'none' or 'on-failure' or 'any'", When to restart a task]
