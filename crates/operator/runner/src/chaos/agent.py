@@ -58,7 +58,7 @@ def watch(address: str) -> None:
 
 
 def follow() -> None:
-    command = "journalctl -qf -n0 -o cat -t hived -t follow-swarm-service -t hive-guard".split()
+    command = "journalctl -qf -n0 -o cat -t hived -t follow-swarm-service -t hive-guard -t hive-chaos".split()
     for line in subprocess.Popen(command, stdout=subprocess.PIPE, errors="replace").stdout or []:
         if "EVENT=" in line and "EVENT=vote" not in line:
             report(logged=line.strip()[:500])

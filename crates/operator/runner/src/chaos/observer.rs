@@ -118,13 +118,16 @@ impl Observer<'_> {
                 )
                 .await
             {
-                let is_ready = |host: &String| snapshot.nodes.get(host) == Some(&NodeState::READY);
                 for (name, service) in &snapshot.services {
-                    if service.tasks.iter().any(|task| {
-                        task.state == TaskState::RUNNING && task.host.as_ref().is_some_and(is_ready)
-                    }) {
-                        self.now().succeed(&format!("service {name}"));
-                    }
+                    let running = (service.tasks.iter()).filter(|t| t.state == TaskState::RUNNING);
+                    let nodes = running.filter_map(|task| snapshot.nodes.get(task.host.as_ref()?));
+                    let nodes = Vec::from_iter(nodes.copied());
+                    // A new leader does not know the state of a node until it has registered.
+                    let is_running = match nodes.contains(&NodeState::READY) {
+                        false if nodes.contains(&NodeState::UNKNOWN) => None,
+                        is_ready => Some(is_ready),
+                    };
+                    self.now().observe_service(name, is_running);
                 }
             }
             sleep(self.duration(POLL)).await;

@@ -1,5 +1,6 @@
 # Ordinary work on a test copy: `SCENARIO PRIMARY LEADER`. It runs on the operator's machine.
-# Status 77 means that the stage has nothing to which it applies. A line `restarts SERVICE` announces an intended restart.
+# Status 77 means that the stage has nothing to which it applies. A line `restarts SERVICE VOLUME...` announces an
+# intended restart. The events `pause` and `restart` in a host's journal delimit when Docker may fail requests.
 set -eu -o pipefail
 scenario=$1 primary=$2 leader=$3
 id=hive-chaos
@@ -49,7 +50,9 @@ busy)
 pause-docker)
     for host in $HIVE_TEST_HOSTS; do
         on "$host" 'pid=$(systemctl show -P MainPID docker)
+            systemd-cat -t hive-chaos echo dockerd is paused EVENT=pause STEP=start
             systemd-run -q --wait --collect -p "ExecStopPost=kill -CONT $pid" sh -c "kill -STOP $pid; sleep 8"
+            systemd-cat -t hive-chaos echo dockerd continues EVENT=pause STEP=end
             sleep 10'
     done
     ;;
@@ -87,8 +90,10 @@ verify)
         drbdadm verify $volume"
     trap 'everywhere "! drbdadm role $volume >/dev/null 2>&1 || drbdadm adjust $volume"' EXIT
     for service in $services; do
-        echo "restarts $service"
-        on "$leader" "docker service update --quiet --force $service"
+        on "$leader" "docker service inspect -f 'restarts $service{{range .Spec.TaskTemplate.ContainerSpec.Mounts}} {{.Source}}{{end}}' $service
+            systemd-cat -t hive-chaos echo $service is redeployed EVENT=restart STEP=start
+            docker service update --quiet --force $service
+            systemd-cat -t hive-chaos echo $service has converged EVENT=restart STEP=end"
     done
     on "$primary" "sleep 20; drbdsetup status $volume | grep Verify"
     on "$leader" "docker node ls -q | xargs docker node inspect -f '{{index .Spec.Labels \"hive.volume.$volume\"}}'" |

@@ -11,7 +11,7 @@ pub fn render(seed: u32, rounds: &[Timeline]) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\n\
          <title>Chaos test, seed {seed}</title><style>{}</style>\n<h1>Chaos test, seed {seed}</h1>\n\
-         <p>{failed} of {} rounds failed. Times are on the hosts' clock, and red marks an outage. A service is also red while the swarm has no leader to report it.</p>\n{}</html>\n",
+         <p>{failed} of {} rounds failed. Times are on the hosts' clock, and red marks an outage. A service is blank while the swarm has no leader to report it.</p>\n{}</html>\n",
         include_str!("page.css"),
         rounds.len(),
         String::from_iter(rounds.iter().map(section))
@@ -51,7 +51,7 @@ fn section(round: &Timeline) -> String {
     }
     for (name, spans) in &round.probes {
         let down = round
-            .outages(spans)
+            .outages(name)
             .into_iter()
             .map(|gap| bar("down", gap, "down", &format!("{:.0} s", gap.to - gap.from)));
         lanes += &lane(

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::observer::Observer;
 use super::scenario::{Faults, Plan};
 use super::schedule::{self, Roles};
-use super::timeline::{Source, Timeline};
+use super::timeline::{SERVICE, Source, Timeline};
 use super::{ordinary, status};
 use crate::failover::probe::{self, Attempts, Probe};
 use crate::failover::{self, Snapshot};
@@ -133,7 +133,7 @@ pub async fn execute(
         .probes
         .iter()
         .map(Probe::to_string)
-        .chain(services.map(|(name, _)| format!("service {name}")));
+        .chain(services.map(|(name, _)| format!("{SERVICE}{name}")));
     observer
         .now()
         .probes
@@ -158,7 +158,7 @@ pub async fn execute(
     let act = async {
         round.start_probes().await?;
         match &plan {
-            Plan::Ordinary(arguments) => round.ordinary(arguments, &snapshot).await,
+            Plan::Ordinary(arguments) => round.ordinary(arguments, &snapshot, &statuses).await,
             Plan::Faults(faults) => round.faults(faults).await,
             Plan::Inapplicable(_) => Ok(Vec::new()),
         }
@@ -192,7 +192,12 @@ impl Round<'_> {
     }
 
     /// Runs `ordinary.sh`, and records everything that it disturbed.
-    async fn ordinary(&self, arguments: &[String], before: &Snapshot) -> Result<Vec<String>> {
+    async fn ordinary(
+        &self,
+        arguments: &[String],
+        before: &Snapshot,
+        statuses: &[NodeStatus],
+    ) -> Result<Vec<String>> {
         self.observer
             .now()
             .note(Source::Step, format!("{}, without a fault", arguments[0]));
@@ -224,7 +229,10 @@ impl Round<'_> {
         let limit = self.observer.duration(self.run.timeout.as_secs_f64());
         let (_, after, _) =
             failover::stable(&self.run.copy.context(), self.run.stage, limit).await?;
-        let restarted = ordinary::restarted(&output);
+        let reports = statuses.iter().flat_map(|status| &status.follow);
+        let addresses = reports.flat_map(|report| &report.addresses);
+        let addresses = Vec::from_iter(addresses.map(|held| (held.service.as_str(), held.address)));
+        let restarted = ordinary::Restarts::parse(&output, &addresses);
         let violations = ordinary::violations(&self.observer.now(), before, &after, &restarted);
         for text in violations {
             self.observer.now().note(Source::Violation, text);

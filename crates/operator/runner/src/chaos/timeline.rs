@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 const SILENCE: f64 = 8.0;
 /// Reports arrive late, and a resumed VM keeps an address until its next renewal.
 const TOLERATED_OVERLAP: f64 = 3.0;
+/// The prefix of the probes that come from the swarm's state, and not from requests.
+pub const SERVICE: &str = "service ";
 /// For a host that logs in a loop.
 const MAX_ACTIONS: usize = 500;
 
@@ -50,6 +52,16 @@ pub struct Span {
     pub to: f64,
 }
 
+impl Span {
+    pub fn seconds(self) -> f64 {
+        self.to - self.from
+    }
+
+    pub fn contains(self, time: f64) -> bool {
+        (self.from..=self.to).contains(&time)
+    }
+}
+
 #[derive(Debug, Default, Serialize)]
 pub struct Timeline {
     pub name: String,
@@ -59,7 +71,13 @@ pub struct Timeline {
     pub probes: BTreeMap<String, Vec<Span>>,
     /// When each probe failed after the first step. Only scripts report failures.
     #[serde(skip)]
-    failures: BTreeMap<String, Vec<f64>>,
+    pub failures: BTreeMap<String, Vec<f64>>,
+    /// The longest time between two successes of each probe, after the first step.
+    #[serde(skip)]
+    pub longest_gaps: BTreeMap<String, Span>,
+    /// When the swarm reported a service without a running task.
+    #[serde(skip)]
+    absences: BTreeMap<String, Vec<f64>>,
     /// The host that acknowledged each value, by volume and value.
     #[serde(skip)]
     writes: BTreeMap<(String, u64), String>,
@@ -102,9 +120,20 @@ impl Timeline {
 
     /// Ignores a probe that is not in [`Self::probes`].
     pub fn succeed(&mut self, probe: &str) {
+        let has_started = self.texts(Source::Step).next().is_some();
         let (Some(spans), now) = (self.probes.get_mut(probe), self.seconds) else {
             return;
         };
+        if let Some(last) = spans.last().filter(|_| has_started) {
+            let gap = Span {
+                from: last.to,
+                to: now,
+            };
+            let longest = self.longest_gaps.entry(probe.into()).or_insert(gap);
+            if gap.seconds() > longest.seconds() {
+                *longest = gap;
+            }
+        }
         match spans.last_mut() {
             Some(span) if now - span.to < SILENCE => span.to = now,
             _ => spans.push(Span { from: now, to: now }),
@@ -119,13 +148,14 @@ impl Timeline {
         }
     }
 
-    /// Describes the failed attempts of a probe, if there were any.
-    pub fn failure_text(&self, probe: &str) -> Option<String> {
-        let times = self.failures.get(probe)?;
-        let (first, count) = (times.first()?, times.len());
-        Some(format!(
-            "{probe} failed at {first:.0} s ({count} in all); see probes.log"
-        ))
+    /// Records what the swarm reports. `is_running` is `None` while that depends on a node whose state is unknown.
+    pub fn observe_service(&mut self, name: &str, is_running: Option<bool>) {
+        let probe = format!("{SERVICE}{name}");
+        match is_running {
+            Some(true) => self.succeed(&probe),
+            Some(false) => self.absences.entry(probe).or_default().push(self.seconds),
+            None => {}
+        }
     }
 
     pub fn receive(&mut self, host: &str, message: Message) {
@@ -198,8 +228,14 @@ impl Timeline {
         unsteady.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The times after its first success in which a probe was down.
-    pub fn outages(&self, spans: &[Span]) -> Vec<Span> {
+    /// The times after its first success in which a probe was down. A swarm that did not respond shows no outage of a
+    /// service.
+    pub fn outages(&self, probe: &str) -> Vec<Span> {
+        let spans = self.probes.get(probe).map_or(&[][..], Vec::as_slice);
+        let was_observed = |gap: &Span| {
+            let mut absences = self.absences.get(probe).into_iter().flatten();
+            !probe.starts_with(SERVICE) || absences.any(|time| gap.contains(*time))
+        };
         let ends = spans
             .iter()
             .skip(1)
@@ -209,7 +245,7 @@ impl Timeline {
             .iter()
             .zip(ends)
             .map(|(span, to)| Span { from: span.to, to })
-            .filter(|gap| gap.to - gap.from >= SILENCE)
+            .filter(|gap| gap.seconds() >= SILENCE && was_observed(gap))
             .collect()
     }
 
@@ -222,19 +258,25 @@ impl Timeline {
         let mut text = String::from_iter(
             events.map(|event| format!("{:5.0} s  {}\n", event.seconds, event.text)),
         );
-        for (name, spans) in &self.probes {
-            let longest = self
-                .outages(spans)
-                .iter()
-                .map(|gap| gap.to - gap.from)
-                .reduce(f64::max);
+        for name in self.probes.keys() {
+            let outages = self.outages(name).into_iter();
+            let longest = outages.map(Span::seconds).reduce(f64::max);
             text.extend(longest.map(|seconds| format!("{name} was down for {seconds:.0} s\n")));
-            if let Some(failures) = self.failure_text(name).filter(|line| !text.contains(line)) {
+            let failures = (self.failures.get(name)).and_then(|times| failure_text(name, times));
+            if let Some(failures) = failures.filter(|line| !text.contains(line)) {
                 text += &(failures + "\n");
             }
         }
         text
     }
+}
+
+/// Describes the failed attempts of a probe at these times, if there are any.
+pub fn failure_text(probe: &str, times: &[f64]) -> Option<String> {
+    let (first, count) = (times.first()?, times.len());
+    Some(format!(
+        "{probe} failed at {first:.0} s ({count} in all); see probes.log"
+    ))
 }
 
 #[cfg(test)]
@@ -281,6 +323,19 @@ mod tests {
             timeline.unsteady().is_empty()
         };
         assert_eq!((0..40).find(is_steady), Some(28));
+    }
+
+    #[test]
+    fn a_service_is_down_only_if_the_swarm_has_reported_that() {
+        for (reported, text) in [(None, ""), (Some(false), "service db was down for 20 s\n")] {
+            let mut timeline = Timeline::default();
+            timeline.probes.insert("service db".into(), Vec::new());
+            for is_running in [Some(true), reported, Some(true)] {
+                timeline.seconds += 10.0;
+                timeline.observe_service("db", is_running);
+            }
+            assert_eq!(timeline.text(), text);
+        }
     }
 
     #[test]
