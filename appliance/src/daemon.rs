@@ -89,8 +89,7 @@ async fn work(paths: Paths) -> io::Result<()> {
     }
     let mut questions = Questions::new();
     if let (Place::Hive(hive), Some(host)) = (place(known), &host) {
-        let silences = eviction::start(host, &hive).map_err(io::Error::other)?;
-        questions.insert(eviction::PATH, silences);
+        questions.extend(eviction::start(host, &hive).map_err(io::Error::other)?);
         questions.insert(reservations::PATH, reservations::answers(&paths));
         let peers = Questioner::of(&hive).map_err(io::Error::other)?;
         tokio::spawn(reservations::run(paths.clone(), peers));
@@ -121,7 +120,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         );
         tokio::spawn(crate::peers::key_list::run(paths.clone(), seed.clone()));
     }
-    crate::network::idle_connections::start(&paths);
+    crate::network::load_balancers::start(&paths);
     if paths.etc(hive_inventory::options::ETC_PHYSICAL).exists() {
         crate::network::hung_cards::start();
         if let Some(seed) = known {

@@ -11,36 +11,42 @@ use crate::swarm::{GOSSIP_PORT, MANAGER_PORT};
 /// Docker has dropped a dead member well before this. It also ends a rejection that `hived` could not remove.
 const TIMEOUT: &str = "60s";
 
-/// A transaction that does not depend on the current state.
-fn rules(address: IpAddr, is_silent: bool) -> String {
+/// A transaction that does not depend on the current state. Only the ports in `rejected` are rejected afterwards.
+fn rules(address: IpAddr, rejected: &[u16]) -> String {
     let (family, kind) = match address {
         IpAddr::V4(_) => ("ip", "ipv4_addr"),
         IpAddr::V6(_) => ("ip6", "ipv6_addr"),
     };
-    let element = format!("element inet hive_gossip silent_{family} {{ {address} }}\n");
+    let set = format!("silent_ports_{family}");
+    let element = |port: u16| format!("element inet hive_gossip {set} {{ {address} . {port} }}\n");
     let mut rules = format!(
         "add table inet hive_gossip
-add set inet hive_gossip silent_{family} {{ type {kind}; timeout {TIMEOUT}; }}
+add set inet hive_gossip {set} {{ type {kind} . inet_service; timeout {TIMEOUT}; }}
 add chain inet hive_gossip output_{family} {{ type filter hook output priority filter; }}
 flush chain inet hive_gossip output_{family}
-add rule inet hive_gossip output_{family} tcp dport {GOSSIP_PORT} tcp flags == syn {family} daddr @silent_{family} reject with tcp reset
-add {element}delete {element}"
+add rule inet hive_gossip output_{family} tcp flags == syn {family} daddr . tcp dport @{set} reject with tcp reset
+"
     );
-    if is_silent {
-        rules += &format!("add {element}");
+    for element in [GOSSIP_PORT, MANAGER_PORT].map(element) {
+        rules += &format!("add {element}delete {element}");
     }
+    rules.extend(
+        rejected
+            .iter()
+            .map(|port| format!("add {}", element(*port))),
+    );
     rules
 }
 
-/// Starts or stops rejecting new gossip connections. A failure only slows a failover, so it is logged.
+/// Rejects new connections to these ports of a host, and no others. A failure only slows a failover, so it is logged.
 ///
 /// A host that starts its first task in an overlay network synchronizes with every member of that network first, and
-/// waits 10 s for a dead one and 30 s for a hung one.
-pub(super) async fn reject_gossip(address: IpAddr, is_silent: bool) {
+/// waits 10 s for a dead one and 30 s for a hung one. A worker's agent waits 5 s for a dead manager.
+pub(super) async fn reject(address: IpAddr, ports: &[u16]) {
     let nft = Program::new("nft").args(["--file", "-"]);
-    let nft = nft.stdin(rules(address, is_silent));
+    let nft = nft.stdin(rules(address, ports));
     if let Ok(Err(error)) = spawn_blocking(move || nft.output()).await {
-        warn!("changing the rule for gossip with {address}: {error}");
+        warn!("changing the rule for connections to {address}: {error}");
     }
 }
 

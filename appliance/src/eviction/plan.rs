@@ -1,11 +1,11 @@
 //! The node labels that evict a host. A service that could not run elsewhere is left alone. No I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hive_inventory::follow::EVICTION_LABEL;
-use hive_volumes::Module;
 use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::sets::{Availability, Cluster, Node, Service, eviction};
+use hive_volumes::{Module, replicas};
 
 /// A replicated service with a virtual IP and a task on the silent host.
 #[derive(Debug, Clone)]
@@ -50,6 +50,26 @@ pub(super) fn labels(
         labels.insert(EVICTION_LABEL.into());
     }
     labels
+}
+
+/// The volumes that a service will need once `labels` are withdrawn from `host`, by their other replica's host.
+pub(super) fn standbys(
+    cluster: &Cluster,
+    host: &str,
+    labels: &BTreeSet<String>,
+) -> BTreeMap<String, BTreeSet<String>> {
+    let mut standbys = BTreeMap::<_, BTreeSet<_>>::new();
+    let services = cluster.services.iter().filter(|s| !s.is_stopped);
+    for volume in services.flat_map(|service| &service.volumes) {
+        let standby = (cluster.records.get(volume))
+            .filter(|_| labels.contains(&format!("{CONFIG_PREFIX}{volume}")))
+            .and_then(|record| replicas::peer(&record.state, host));
+        if let Some(standby) = standby {
+            let volumes = standbys.entry(standby.to_owned()).or_default();
+            volumes.insert(volume.clone());
+        }
+    }
+    standbys
 }
 
 #[cfg(test)]

@@ -22,17 +22,22 @@ pub(crate) struct Timers {
     pub standby_term: Duration,
     /// How long a host's kernel must be silent before the host is evicted.
     pub eviction: Duration,
+    /// How long the leader's kernel must be silent before another manager campaigns.
+    pub election: Duration,
 }
 
 impl Timers {
-    const FAST: Self = Self {
+    pub(super) const FAST: Self = Self {
         standby_term: SHORT_TERM,
         eviction: Duration::from_secs(5),
+        election: Duration::from_secs(3),
     };
-    /// No host gets less time than the 16.5 s that Swarm's heartbeats allow.
+    /// No host gets less time than the 16.5 s that Swarm's heartbeats allow, and no leader less than the 8 s after
+    /// which Raft's own timer can expire.
     pub const SLOW: Self = Self {
         standby_term: LONG_TERM,
         eviction: Duration::from_secs(17),
+        election: Duration::from_secs(8),
     };
 
     pub fn read(paths: &Paths) -> Self {

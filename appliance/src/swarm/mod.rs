@@ -12,6 +12,7 @@ mod network_agent;
 mod networks;
 mod nodes;
 mod observe;
+pub(crate) mod raft;
 mod standing;
 mod volumes;
 

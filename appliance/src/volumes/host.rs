@@ -45,6 +45,8 @@ pub struct Host {
     pub(super) report: watch::Sender<Option<VolumesReport>>,
     /// The hosts that are being evicted, whose labels are not reconciled.
     pub(super) evicted: Mutex<BTreeSet<String>>,
+    /// The volumes that the driver is to mount before Docker asks.
+    pub(super) early_mounts: watch::Sender<BTreeSet<String>>,
     pub(super) labeler: Labeler,
     pub(super) disk_failures: DiskFailures,
     pub(super) checksums: Checksums,
@@ -96,6 +98,7 @@ impl Host {
             executor,
             report: watch::channel(None).0,
             evicted: Mutex::default(),
+            early_mounts: watch::Sender::default(),
             labeler: Labeler::default(),
             disk_failures,
             checksums: Checksums::default(),

@@ -13,14 +13,15 @@ use super::status::PROC_DRBD;
 /// The states between the loss of a connection and the end of DRBD's cleanup.
 const CLOSING: [&str; 4] = ["NetworkFailure", "BrokenPipe", "Timeout", "TearDown"];
 
-/// Resets the two sockets of a resource. DRBD treats that as a network failure.
-pub(in crate::volumes) fn close(peer: IpAddr, port: u16) -> Program {
-    list(peer, port).arg("--kill")
+/// Resets the two sockets of each resource, of which there must be one. DRBD treats that as a network failure.
+pub(in crate::volumes) fn close(peer: IpAddr, ports: &[u16]) -> Program {
+    list(peer, ports).arg("--kill")
 }
 
 /// Each host opens one of the sockets, so the port can be at either end.
-fn list(peer: IpAddr, port: u16) -> Program {
-    let filter = format!("dst [{peer}] and ( sport = :{port} or dport = :{port} )");
+fn list(peer: IpAddr, ports: &[u16]) -> Program {
+    let ends = (ports.iter()).map(|port| format!("sport = :{port} or dport = :{port}"));
+    let filter = format!("dst [{peer}] and ( {} )", Vec::from_iter(ends).join(" or "));
     let ss = Program::new("ss").args(["--no-header", "--tcp", "--numeric"]);
     ss.args(["state", "established", &filter])
 }
@@ -52,7 +53,9 @@ mod tests {
         };
         let ((_accepted, client), _other_port) = (connect(), connect());
         let port = client.peer_addr().unwrap().port();
-        let count = |peer: IpAddr| list(peer, port).text().unwrap().lines().count();
+        // As many resources as a stage can have.
+        let ports = Vec::from_iter((1..255).chain([port]));
+        let count = |peer: IpAddr| list(peer, &ports).text().unwrap().lines().count();
         assert_eq!(count(server), 1, "the outgoing socket");
         let source = client.local_addr().unwrap().ip();
         assert_eq!(count(source), 1, "the accepted socket");

@@ -35,7 +35,7 @@ const RETRY: Duration = Duration::from_secs(3);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// For the read that shows a peer that this disk works.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Watches this host's DRBD 8.4 replicas until the process exits.
 pub(in crate::volumes) async fn run(host: Arc<Host>) {
@@ -176,7 +176,7 @@ async fn close_if_hung(host: &Host, record: &Record) -> bool {
     }
     let peer = replicas::peer(&record.state, host.me());
     let found = (host.access().addresses()).find(|(name, _)| Some(*name) == peer);
-    let Some(close) = found.map(|(_, address)| sockets::close(address, identity.port())) else {
+    let Some(close) = found.map(|(_, address)| sockets::close(address, &[identity.port()])) else {
         return false;
     };
     if let Err(error) = host.executor.run(close, CLOSE_TIMEOUT).await {

@@ -57,6 +57,10 @@ pub trait Hands: Send + Sync + 'static {
     fn folder(&self, record: &Record) -> PathBuf;
     /// Requests a reconcile pass.
     fn look_again(&self, name: &str);
+    /// Waits for a volume whose tasks are moving to this host.
+    fn next_early_mount(&self) -> impl Future<Output = String> + Send {
+        std::future::pending()
+    }
 }
 
 impl Hands for Host {
@@ -161,5 +165,20 @@ impl Hands for Host {
 
     fn look_again(&self, name: &str) {
         self.look_again(name);
+    }
+
+    async fn next_early_mount(&self) -> String {
+        let (mut requests, mut next) = (self.early_mounts.subscribe(), None);
+        loop {
+            self.early_mounts.send_if_modified(|names| {
+                next = names.pop_first();
+                false
+            });
+            match next.take() {
+                Some(name) => return name,
+                // The sender is in `self`.
+                None => drop(requests.changed().await),
+            }
+        }
     }
 }

@@ -8,6 +8,7 @@
 //! [process](process) has exited *and* [no mount namespace](containers_have) has the volume.
 
 mod backend;
+mod early;
 mod linger;
 mod mounting;
 mod process;
@@ -40,7 +41,7 @@ struct Times {
     unmount: Duration,
     /// How long a mount that finished too late is kept for the next attempt, which Swarm makes after 5 s by default.
     keep: Duration,
-    /// How long a volume waits for a created container to start. Swarm's default restart delay is 5 s.
+    /// How long a volume waits for a container that is created or scheduled. Swarm's default restart delay is 5 s.
     linger: Duration,
     /// Between background attempts, and between sweeps.
     later: Duration,

@@ -9,11 +9,13 @@ use hive_volumes::driver::{Next, Step};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::info;
 
-use super::Driver;
 use super::backend::Hands;
+use super::{Driver, early};
 
 /// Between attempts that wait for another host.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The first pause of a mount, which doubles up to [`PAUSE`]. DRBD may be about to drop its peer.
+const FIRST_PAUSE: Duration = Duration::from_millis(60);
 
 impl<H: Hands> Driver<H> {
     /// Mounts a volume for Docker's mount `id`. `daemon` identifies the dockerd process. The error appears in
@@ -24,9 +26,13 @@ impl<H: Hands> Driver<H> {
         id: &str,
         daemon: &str,
     ) -> Result<PathBuf, String> {
-        let was_idle = self.host.users(name)?.count() == 0;
         // Counted first, so that reconciliation does not demote the volume meanwhile.
-        self.count(name, |users| users.mounts(id, daemon))?;
+        let was_idle = self.count(name, |users| {
+            users.gives_up(early::USER);
+            let was_idle = users.count() == 0;
+            users.mounts(id, daemon);
+            was_idle
+        })?;
         let mut result = self.acquire(name, id).await;
         self.count(name, |users| match &result {
             Ok(_) if users.is_mounted(id) => {}
@@ -43,8 +49,8 @@ impl<H: Hands> Driver<H> {
         result
     }
 
-    async fn acquire(&self, name: &str, id: &str) -> Result<PathBuf, String> {
-        let host = &self.host;
+    pub(super) async fn acquire(&self, name: &str, id: &str) -> Result<PathBuf, String> {
+        let (host, mut pause) = (&self.host, FIRST_PAUSE);
         let limit = self.times.acquire;
         let until = Instant::now() + limit;
         loop {
@@ -75,7 +81,8 @@ impl<H: Hands> Driver<H> {
             if Instant::now() >= until {
                 return Err(format!("{why} (waited {} s for it)", limit.as_secs()));
             }
-            sleep(PAUSE).await;
+            sleep(pause).await;
+            pause = PAUSE.min(2 * pause);
         }
     }
 

@@ -52,6 +52,7 @@ pub fn serve<H: Hands>(socket: &Path, host: Arc<H>) -> io::Result<()> {
 pub(super) fn serve_driver<H: Hands>(socket: &Path, driver: Arc<Driver<H>>) -> io::Result<()> {
     driver.forget_unfinished();
     tokio::spawn(Arc::clone(&driver).sweep());
+    tokio::spawn(Arc::clone(&driver).serve_early_mounts());
     unix_socket::serve(socket, move |request, who| {
         let driver = Arc::clone(&driver);
         let run = process::run_of(who);

@@ -49,6 +49,8 @@ pub struct Access {
     last_manager: Mutex<Option<String>>,
     /// The start of the local manager's failures.
     failing_since: Mutex<Option<Instant>>,
+    /// The short names of the hosts that do not respond to this host's probes.
+    silent: watch::Sender<BTreeSet<String>>,
 }
 
 /// The first label of a host name.
@@ -65,15 +67,17 @@ impl Access {
         view: watch::Receiver<View>,
         paths: &Paths,
     ) -> Self {
+        let silent = watch::Sender::default();
         Self {
             me: me.to_owned(),
             hosts: hosts.iter().map(|h| (h.host.clone(), h.address)).collect(),
-            raft: Raft::new(Arc::clone(engine)),
+            raft: Raft::new(Arc::clone(engine), silent.subscribe()),
             peers,
             view,
             membership: paths.record.clone(),
             last_manager: Mutex::default(),
             failing_since: Mutex::default(),
+            silent,
         }
     }
 
@@ -102,6 +106,19 @@ impl Access {
     pub(crate) fn is_raft_member(&self) -> bool {
         let role = self.view.borrow().swarm.as_ref().map(|swarm| swarm.role);
         matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost))
+    }
+
+    pub(crate) fn is_worker(&self) -> bool {
+        let view = self.view.borrow();
+        (view.swarm.as_ref()).is_some_and(|swarm| swarm.role == SwarmRole::Worker)
+    }
+
+    /// No request for records waits for a silent manager, and no cached state calls a silent host live.
+    pub(crate) fn set_silent(&self, host: &str, is_silent: bool) {
+        self.silent.send_if_modified(|hosts| match is_silent {
+            true => hosts.insert(host.to_owned()),
+            false => hosts.remove(host),
+        });
     }
 
     /// The short names of the other hosts whose daemon has not responded lately.
@@ -302,7 +319,13 @@ impl Access {
         let others = managers.iter().filter(|host| Some(*host) != first.as_ref());
         let mut errors = Vec::new();
         for host in first.iter().chain(others) {
-            match self.send(host, body.clone()).await {
+            let mut silent = self.silent.subscribe();
+            let response = tokio::select! {
+                biased;
+                _ = silent.wait_for(|hosts| hosts.contains(short(host))) => Err(Error::PeerTimeout),
+                response = self.send(host, body.clone()) => response,
+            };
+            match response {
                 Ok(Response::Refused(error)) => errors.push(format!("{} {error}", short(host))),
                 Err(error) => errors.push(format!("{} {error}", short(host))),
                 Ok(response) => {

@@ -8,13 +8,14 @@ use hive_inventory::follow::EVICTED;
 use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::relocation::Policy;
 use hive_volumes::{Module, Record, State};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::error::{Error, Result};
 use crate::swarm::{Engine, NodeEntry, Records, Written};
 use crate::volumes::locks::locked;
 
-/// Swarm takes far longer to mark a node down, and the lease decides what follows from that.
+/// While every live host responds. Only a silent one can be evicted, and Swarm takes far longer to mark a node down.
 const NODES_MAX_AGE: Duration = Duration::from_secs(2);
 /// `hive keys rotate drbd` replaces the config of a secret.
 const SECRET_MAX_AGE: Duration = Duration::from_secs(30);
@@ -36,14 +37,16 @@ pub struct Raft {
     engine: Arc<Engine>,
     secrets: Mutex<BTreeMap<String, (Instant, String)>>,
     live: Mutex<Option<(Instant, BTreeSet<String>)>>,
+    silent: watch::Receiver<BTreeSet<String>>,
 }
 
 impl Raft {
-    pub(super) fn new(engine: Arc<Engine>) -> Self {
+    pub(super) fn new(engine: Arc<Engine>, silent: watch::Receiver<BTreeSet<String>>) -> Self {
         Self {
             engine,
             secrets: Mutex::default(),
             live: Mutex::default(),
+            silent,
         }
     }
 
@@ -72,7 +75,10 @@ impl Raft {
     async fn live(&self) -> Result<BTreeSet<String>> {
         let now = Instant::now();
         let cached = locked(&self.live).clone();
-        if let Some((_, live)) = cached.filter(|(time, _)| now - *time < NODES_MAX_AGE) {
+        if let Some((time, live)) = cached
+            && now - time < NODES_MAX_AGE
+            && live.is_disjoint(&self.silent.borrow())
+        {
             return Ok(live);
         }
         let live = live_hosts(&self.engine.nodes().await.map_err(Error::Docker)?);

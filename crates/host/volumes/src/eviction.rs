@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::record::State;
+
 /// The interval and the timeout of a probe. Silence is counted in probes, so a pause of the probing host adds none.
 pub const PROBE: Duration = Duration::from_millis(500);
 
@@ -57,6 +59,26 @@ impl Witness {
             Self::OlderRelease => own >= swarm_timeout,
         }
     }
+}
+
+/// Whether `me` mounts a volume of the evicted `peer` before a task asks for it. The lease applies as for any mount.
+///
+/// `silence` is that of the peer's kernel, by this host's own probes. A peer that still responds may be serving
+/// clients, and keeps the volume until a task needs it.
+pub fn may_mount_early(
+    state: &State,
+    me: &str,
+    peer: &str,
+    silence: Duration,
+    threshold: Duration,
+) -> bool {
+    Witness::Silence(silence).agrees(silence, threshold, threshold)
+        && state
+            .lease
+            .holder
+            .as_ref()
+            .is_none_or(|holder| holder == peer)
+        && state.lease.current.contains(me)
 }
 
 #[cfg(test)]

@@ -158,6 +158,43 @@ async fn a_lingering_volume_is_released_if_no_container_starts() {
 }
 
 #[tokio::test]
+async fn an_early_mount_serves_the_first_container_or_is_released() {
+    let steps = [Step::Promote, Step::Check, Step::Mount];
+    let start = |linger| {
+        let bench = Bench::with(&[sample::pair("db", 2)]);
+        let driver = Driver::new(Arc::clone(&bench), Times { linger, ..WELL });
+        let early = Arc::clone(&driver);
+        let task = tokio::spawn(async move { early.mount_early("db").await });
+        (bench, driver, task)
+    };
+    // Docker mounts for the container's creation and for its start, before or after the early mount has finished.
+    for is_finished in [true, false] {
+        let (bench, driver, _task) = start(LONG);
+        *bench.checking.lock().unwrap() = Duration::from_millis(100);
+        match is_finished {
+            true => bench.gets_mounted().await,
+            false => bench.counts(1).await,
+        }
+        driver.mount("db", "create", "dockerd").await.unwrap();
+        driver.unmount("db", "create").await.unwrap();
+        driver.mount("db", "start", "dockerd").await.unwrap();
+        driver.mount_early("db").await.unwrap();
+        assert_eq!((bench.story(), bench.count()), (steps.to_vec(), 1));
+    }
+
+    let (bench, _, task) = start(Duration::from_secs(2));
+    bench.gets_mounted().await;
+    task.await.unwrap().unwrap();
+    bench.is_let_go().await;
+
+    // The former primary returns and keeps the volume.
+    let (bench, _, task) = start(Duration::from_millis(200));
+    *bench.elsewhere.lock().unwrap() = true;
+    task.await.unwrap().unwrap();
+    assert_eq!((bench.story(), bench.count()), (Vec::new(), 0));
+}
+
+#[tokio::test]
 async fn a_restore_excludes_other_containers_until_it_removes_its_marker() {
     let (bench, mounts) = (
         Bench::with(&[sample::pair("db", 2)]),

@@ -1,6 +1,9 @@
 //! One host's side of a DRBD 8.4 resource, as far as it matters who has which writes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::lease::eviction::EarlyMount;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -57,6 +60,9 @@ pub struct Host {
     pub reaches_raft: bool,
     /// The service shall run here.
     pub wanted: bool,
+    /// For how long the peer's kernel has not responded.
+    pub silence: Duration,
+    pub early: Option<EarlyMount>,
     pub role: Role,
     /// The connection that this side believes in.
     pub session: Option<u64>,
@@ -99,6 +105,8 @@ impl Host {
             up: true,
             reaches_raft: true,
             wanted: false,
+            silence: Duration::ZERO,
+            early: None,
             role: Role::Secondary,
             session: None,
             connects: 0,

@@ -50,7 +50,7 @@ impl World {
 
     fn idle(&mut self, host: usize) -> Task {
         let me = &self.hosts[host];
-        let (wanted, role, frozen) = (me.wanted, me.role, me.frozen);
+        let (wanted, role, frozen) = (me.wanted || me.early.is_some(), me.role, me.frozen);
         if me.handler.is_some_and(|handler| handler.promotes) {
             return Task::Idle;
         }
@@ -107,7 +107,7 @@ impl World {
         match next {
             Ok(next) => {
                 if state.lease.holder.as_deref() == Some(NAMES[1 - host]) {
-                    self.takeovers += 1;
+                    self.check_takeover(host);
                 }
                 self.note(|| format!("h{host} asks for the volume at {index}"));
                 Task::Acquiring(self.ask(host, index, next, false))

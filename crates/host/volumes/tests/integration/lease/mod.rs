@@ -6,6 +6,7 @@
 
 mod copy;
 mod drbd;
+mod eviction;
 mod file_system;
 mod freshness;
 mod hived;
@@ -118,7 +119,7 @@ fn no_acknowledged_write_is_lost_over_many_seeds() {
     }
     let seeds = number("HIVE_SEEDS").unwrap_or(2000);
     let start = Instant::now();
-    let (mut writes, mut promotions, mut takeovers, mut manual) = (0, 0, 0, 0);
+    let (mut writes, mut promotions, mut takeovers, mut early, mut manual) = (0, 0, 0, 0, 0);
     for seed in 0..seeds {
         let world = run(seed, None, false);
         if world.violation.is_some() {
@@ -127,15 +128,16 @@ fn no_acknowledged_write_is_lost_over_many_seeds() {
         writes += world.acked.len();
         promotions += world.promotions;
         takeovers += world.takeovers;
+        early += world.early_takeovers;
         manual += u64::from(!world.lasting);
     }
     println!(
-        "{seeds} seeds, {writes} acknowledged writes, {promotions} promotions, {takeovers} takeovers, {manual} need the operator, {:.1} s",
+        "{seeds} seeds, {writes} acknowledged writes, {promotions} promotions, {takeovers} takeovers ({early} early), {manual} need the operator, {:.1} s",
         start.elapsed().as_secs_f64()
     );
     // A simulation in which nothing happens proves nothing.
     assert!(promotions > 2 * seeds && takeovers > seeds / 10 && writes > 0);
-    assert!(manual <= seeds / 10);
+    assert!(manual <= seeds / 10 && early > seeds / 20);
 }
 
 fn caught(fault: Fault) {
@@ -198,6 +200,13 @@ fn the_removal_of_a_safeguard_against_a_sick_host_is_noticed() {
         caught_as(fault, sick::NO_SERVICE);
     }
     caught_as(Fault::EndlessRemounts, file_system::REMOUNT_LOOP);
+}
+
+#[test]
+fn the_removal_of_a_safeguard_of_early_mounts_is_noticed() {
+    caught(Fault::EarlyMountWithoutLease);
+    caught_as(Fault::EarlyMountWithoutProbe, eviction::NEEDLESS_TAKEOVER);
+    caught_as(Fault::EndlessEarlyMount, "not well");
 }
 
 /// Too rare for a random search: the swarm forgets a fence before the peer has noticed the lost connection.

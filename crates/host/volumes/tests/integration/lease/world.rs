@@ -44,6 +44,12 @@ pub enum Fault {
     NoRemount,
     /// It is remounted however often it dies.
     EndlessRemounts,
+    /// A standby promotes on the leader's notice, without writing the lease.
+    EarlyMountWithoutLease,
+    /// It mounts early although the primary's kernel responds.
+    EarlyMountWithoutProbe,
+    /// It keeps the volume although no task comes.
+    EndlessEarlyMount,
 }
 
 pub const NAMES: [&str; 2] = ["h0", "h1"];
@@ -81,6 +87,7 @@ pub struct World {
     pub trace: Option<Vec<String>>,
     pub promotions: u64,
     pub takeovers: u64,
+    pub early_takeovers: u64,
     /// The time in seconds, which advances only between the phases of a run.
     pub now: u64,
 }
@@ -113,6 +120,7 @@ impl World {
             trace: trace.then(Vec::new),
             promotions: 0,
             takeovers: 0,
+            early_takeovers: 0,
             now: 0,
         }
     }
@@ -199,7 +207,10 @@ impl World {
             4 => self.deliver(host),
             5 => self.raft_step(),
             6 => self.handler_step(host),
-            7 => self.health_step(host),
+            7 => {
+                self.health_step(host);
+                self.eviction_step(host);
+            }
             _ => self.hived_step(host),
         }
     }
