@@ -40,6 +40,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(200);
 const ROLE_LIFETIME: Duration = Duration::from_secs(60);
 /// The pause before a stream of events is opened again.
 const RETRY: Duration = Duration::from_secs(1);
+/// How long a worker waits for its usual manager before it asks the others too.
+const HEDGE: Duration = Duration::from_secs(1);
 /// A later reply is too old for a proof.
 const PEER_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -94,15 +96,15 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Waits until the next poll is due or `trigger` requests one.
-    async fn pause(&self, trigger: &Notify, idle_interval: Duration) {
+    /// Waits until the next poll is due or `trigger` requests one. Returns whether it was requested.
+    async fn pause(&self, trigger: &Notify, idle_interval: Duration) -> bool {
         let mut idle = self.is_idle.subscribe();
         let is_idle = *idle.borrow_and_update();
         sleep(MIN_INTERVAL).await;
         tokio::select! {
-            () = sleep(if is_idle { idle_interval } else { INTERVAL }) => {}
-            () = trigger.notified() => {}
-            _ = idle.wait_for(|is_idle| !is_idle), if is_idle => {}
+            () = sleep(if is_idle { idle_interval } else { INTERVAL }) => false,
+            () = trigger.notified() => true,
+            _ = idle.wait_for(|is_idle| !is_idle), if is_idle => false,
         }
     }
 }
@@ -176,6 +178,7 @@ impl Observer {
 
     async fn poll_swarm(self) {
         let (mut log, mut source) = (FailureLog::default(), SwarmSource::default());
+        let mut was_requested = false;
         loop {
             let result = self.query_swarm(&mut source).await;
             if matches!(result, Err(Error::Docker(_) | Error::Ping(_))) {
@@ -189,7 +192,12 @@ impl Observer {
                 Some(_) => IDLE_INTERVAL,
                 None => IDLE_WORKER_INTERVAL,
             };
-            self.shared.pause(&self.shared.swarm, idle_interval).await;
+            // Docker's event for a healthy container precedes its task's new state, for which there is no event.
+            if std::mem::take(&mut was_requested) && !*self.shared.is_idle.borrow() {
+                sleep(MIN_INTERVAL).await;
+            } else {
+                was_requested = self.shared.pause(&self.shared.swarm, idle_interval).await;
+            }
         }
     }
 
@@ -226,7 +234,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Reads the swarm through the manager that responded last, or else through another one.
+    /// Reads the swarm through the manager that responded last. If that one is slow or fails, any other may respond.
     async fn query_managers(
         &self,
         node: &str,
@@ -234,16 +242,23 @@ impl Observer {
     ) -> Result<(Duration, SwarmView)> {
         let peers = &self.peers.as_ref().ok_or(Error::NoCertificate)?.swarm;
         let first = relay.take();
-        let others = peers.hives().filter(|peer| Some(*peer) != first.as_ref());
-        for peer in first.iter().chain(others) {
-            let asked = now();
-            let response = request(peers, peer, Some(node.to_owned()), true).await;
-            if let Some(view) = response.ok().and_then(|response| response.view) {
-                *relay = Some(peer.clone());
-                return Ok((asked, view));
+        let query = async |peer: &String| {
+            if first.as_ref().is_some_and(|first| first != peer) {
+                sleep(HEDGE).await;
             }
+            let asked = now();
+            let response = request(peers, peer, Some(node.to_owned()), true).await?;
+            let view = response.view.ok_or(Error::NoManager)?;
+            Ok::<_, Error>((peer.clone(), asked, view))
+        };
+        let queries = Vec::from_iter(peers.hives().map(|peer| Box::pin(query(peer))));
+        if queries.is_empty() {
+            return Err(Error::NoManager);
         }
-        Err(Error::NoManager)
+        let response = select_ok(queries).await.map(|(response, _)| response);
+        let (peer, asked, view) = response.map_err(|_| Error::NoManager)?;
+        *relay = Some(peer);
+        Ok((asked, view))
     }
 
     /// Reads the swarm through whichever manager responds first. Only failed polls cause this, which bounds its load.
@@ -278,7 +293,7 @@ impl Observer {
             log.record(result);
             match is_urgent {
                 true => sleep(URGENT_INTERVAL).await,
-                false => self.shared.pause(&Notify::new(), IDLE_INTERVAL).await,
+                false => _ = self.shared.pause(&Notify::new(), IDLE_INTERVAL).await,
             }
         }
     }
