@@ -149,6 +149,13 @@ pub const FOR_PREPARED: &[Need] = &[
 /// For `cargo xtask bench proxy`.
 pub const FOR_PROXY_BENCHMARK: &[Need] = &[program_of("wrk", "wrk", "sends the requests")];
 
+/// For `cargo xtask bench failover native`.
+pub const FOR_FAILOVER_BENCHMARK: &[Need] = &[program_of(
+    "pg_ctlcluster",
+    "postgresql",
+    "the database that fails over",
+)];
+
 /// For `cargo xtask bench import`.
 pub const FOR_IMPORT_BENCHMARK: &[Need] = &[RSYNC];
 const RSYNC: Need = program_of("rsync", "rsync", "imports volumes");
@@ -331,8 +338,8 @@ pub fn security_source() -> Result<String> {
     source("Debian-Security", &format!("{IMAGE_SUITE}-security"))
 }
 
-/// `label` is that of the archive's Release file.
-fn source(label: &str, suite: &str) -> Result<String> {
+/// An apt source for `suite`. `label` is that of the archive's Release file.
+pub fn source(label: &str, suite: &str) -> Result<String> {
     let mirrors = || {
         let mut targets = program("apt-get", &["indextargets", "--format", "$(REPO_URI)"]);
         read(targets.arg(format!("Label: {label}")))

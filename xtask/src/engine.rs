@@ -18,7 +18,7 @@ const UNPACK: &str = r#"work=$(mktemp -d "$0.XXXXXX"); trap 'rm -r "$work"' EXIT
             -o Dir::State::Lists="$work/lists" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root "$@"
     }
     apt update --error-on=any
-    apt download docker.io docker-cli docker-buildx containerd restic
+    apt download docker.io containerd "$@"
     for package in *.deb; do dpkg-deb --extract "$package" root; done
     root/usr/sbin/dockerd --version
     rm -rf "$0"; mv -T root "$0""#;
@@ -28,7 +28,29 @@ pub fn install() -> Result {
     if Path::new(DIRECTORY).join("usr/bin/restic").exists() {
         return Ok(());
     }
-    run(program("sh", &["-ec", UNPACK, DIRECTORY]).env("APT_SOURCE", debian::image_source()?))
+    unpack(
+        DIRECTORY,
+        debian::IMAGE_SUITE,
+        &["docker-cli", "docker-buildx", "restic"],
+    )
+}
+
+/// Downloads the other engines of the support matrix, into `/opt/hive-test-engine-SUITE`.
+pub fn install_others() -> Result {
+    for suite in ["bookworm", "testing"] {
+        let directory = format!("{DIRECTORY}-{suite}");
+        if !Path::new(&directory).exists() {
+            unpack(&directory, suite, &[])?;
+        }
+    }
+    Ok(())
+}
+
+fn unpack(directory: &str, suite: &str, more_packages: &[&str]) -> Result {
+    let mut shell = program("sh", &["-ec", UNPACK, directory]);
+    run(shell
+        .args(more_packages)
+        .env("APT_SOURCE", debian::source("Debian", suite)?))
 }
 
 /// The directories to put first in `PATH`.

@@ -6,6 +6,9 @@ use crate::debian::{self, Need};
 use crate::slow_motion::CLUSTER_CORES;
 use crate::step::Result;
 
+/// The cores that three emulated VMs need while they are busy.
+pub const LOADED_CLUSTER_CORES: f64 = 10.0;
+
 /// Tests of one program, ignored ones included.
 #[derive(Debug, Clone, Copy)]
 pub struct Selection {
@@ -46,7 +49,7 @@ impl Selection {
     /// For probes of examples/https. At a third of real time, that site saturates two 2 GHz cores while it is idle.
     const fn loaded_cluster(self) -> Self {
         Self {
-            cores: Some(10.0),
+            cores: Some(LOADED_CLUSTER_CORES),
             ..self
         }
     }
@@ -69,7 +72,12 @@ impl Selection {
 /// The program with the three-host checklists and benchmarks.
 pub const SERVICES: Selection = all("tests services").cluster();
 /// The measurement of `cargo xtask bench proxy`.
-pub const PROXY_BENCHMARK: Selection = all("appliance cli_workflows").only("proxy_benchmark::");
+pub const PROXY_BENCHMARK: &[Selection] = &[
+    all("appliance cli_workflows").only("proxy_benchmark::"),
+    all("tests failover").only("connections::").cluster(),
+];
+/// The measurement of `cargo xtask bench failover native`.
+pub const NATIVE_FAILOVER: Selection = all("appliance service_failover").only("benchmark::");
 /// The program that needs a CLI with the node binaries of both architectures.
 pub const ARM64: Selection = all("tests arm64");
 const SMOKE: Selection = SERVICES.only("smoke_test");

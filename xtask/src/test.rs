@@ -66,6 +66,9 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite.name == "arm64" {
         build::static_hive(Architecture::Arm64, "quick")?;
     }
+    if suite.name == "failover" && debian::is_root()? {
+        engine::install_others()?;
+    }
     run_selections(suite.tests, filter)
 }
 
@@ -245,6 +248,12 @@ pub fn benchmark_of(program: &str, name: &str) -> Result {
     step::run(&mut slow_motion::fitting(command, CLUSTER_CORES, None))
 }
 
+/// Prints the outage of PostgreSQL at native speed, beside release 0.4.0 and plain Swarm.
+pub fn native_failover_benchmark() -> Result {
+    debian::install(&[debian::FOR_FAILOVER_BENCHMARK])?;
+    run_selections(&[suites::NATIVE_FAILOVER], "")
+}
+
 /// Prints the outage of PostgreSQL for each fault, and compares power failures with the hosts of `HIVE_BASELINE`.
 pub fn failover_benchmark() -> Result {
     let faults = Selection {
@@ -261,7 +270,7 @@ pub fn failover_benchmark() -> Result {
     if env::var_os("HIVE_BASELINE").is_some() {
         let power_failures = Selection {
             filter: "postgresql::",
-            cores: Some(CLUSTER_CORES),
+            cores: Some(suites::LOADED_CLUSTER_CORES),
             environment: &[("HIVE_ROUNDS", "3")],
             ..faults
         };

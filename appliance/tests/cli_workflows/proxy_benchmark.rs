@@ -2,7 +2,7 @@
 
 use crate::domains::{LOCAL, Site};
 
-const SECONDS: u32 = 120;
+const SECONDS: u32 = 300;
 const CONNECTIONS: u32 = 32;
 const SERVICES: &str = r#"  default: &nginx
     image: "{{ hive_registry }}/image_acme:latest"

@@ -31,6 +31,7 @@ use tokio::runtime::Runtime;
 
 /// What a machine runs: its engine, then hived as its first process.
 const MACHINE: &str = r#"
+[ -z "$6" ] || PATH=$6/usr/sbin:$6/usr/bin:$PATH
 # As systemd would: both are started again half a second after they end. On a busy machine Docker gives its containerd up.
 while :; do
     (exec_dockerd "$1" "$1/run")
@@ -60,6 +61,10 @@ pub struct Machine {
     power: Option<Namespace>,
     /// Whether `follow-swarm-service` runs on it.
     pub follows: bool,
+    /// The directory with hive's daemons.
+    pub daemons: PathBuf,
+    /// The root of another Docker than the one in `PATH`, or else empty.
+    pub engine: String,
 }
 
 impl Machine {
@@ -72,6 +77,8 @@ impl Machine {
             port: format!("v{}", address.octets()[3]),
             power: None,
             follows: false,
+            daemons: Path::new(env!("CARGO_BIN_EXE_hived")).with_file_name(""),
+            engine: String::new(),
         }
     }
 
@@ -82,18 +89,16 @@ impl Machine {
         fs::create_dir_all(paths.seed.parent().unwrap()).unwrap();
         fs::write(&paths.seed, serde_json::to_vec(seed).unwrap()).unwrap();
         File::create(self.folder.join("dockerd.log")).unwrap();
-        let hived = env!("CARGO_BIN_EXE_hived");
-        let follow = match self.follows {
-            true => env!("CARGO_BIN_EXE_follow-swarm-service"),
-            false => "",
-        };
+        let daemon = |name| self.daemons.join(name).display().to_string();
+        let follow = self.follows.then(|| daemon("follow-swarm-service"));
+        let arguments = [&*daemon("hived"), &follow.unwrap_or_default(), &self.engine];
         let host = HostSpec {
             directory: &self.folder,
             name: seed.short_name(),
             address: &self.address.to_string(),
             port: &self.port,
         };
-        self.power = Some(host.start(switch, MACHINE, &[hived, follow]));
+        self.power = Some(host.start(switch, MACHINE, &arguments));
     }
 
     /// Pulls its cable out of the switch, or puts it back. Neither end sees its link go down.

@@ -5,6 +5,7 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
+mod benchmark;
 #[allow(dead_code)] // membership uses the rest.
 #[path = "../engines/mod.rs"]
 mod engines;
@@ -17,6 +18,7 @@ mod scale;
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -26,6 +28,7 @@ use engines::image::{busybox, import};
 use engines::{Machine, Switch, missing, runtime, wait};
 use hive_appliance::virtual_ips::quorum::PROOF_AGE;
 use hive_inventory::seed::{Member, Peer, SEED_VERSION, Seed, SwarmOptions};
+use hive_testkit::released::released_cli;
 use sample::Authority;
 use serde_json::json;
 use tokio::runtime::Runtime;
@@ -70,9 +73,19 @@ fn seed(authority: &Authority, me: u8, hosts: &[u8]) -> Seed {
     }
 }
 
-/// Three managers that run both daemons and have the image `tiny`.
-struct Site {
-    machines: [Machine; 3],
+/// The directory with the daemons of release 0.4.0: beside its CLI, or where its build has left them.
+fn released_daemons() -> PathBuf {
+    let cli = released_cli("7dc2adb2");
+    let built = format!("../node/{}-unknown-linux-gnu/node", std::env::consts::ARCH);
+    let candidates = ["", &built].map(|name| cli.with_file_name("").join(name));
+    let found = candidates.iter().find(|path| path.join("hived").exists());
+    (found.cloned()).unwrap_or_else(|| panic!("no hived in {candidates:?}"))
+}
+
+/// Three managers and any further workers, which run both daemons and have the image `tiny`.
+struct Site<const N: usize = 3> {
+    machines: [Machine; N],
+    seeds: [Seed; N],
     switch: Switch,
     directory: tempfile::TempDir,
 }
@@ -80,6 +93,23 @@ struct Site {
 impl Site {
     /// `None` if the test has to be skipped.
     fn start() -> Option<Self> {
+        Self::start_with(|_, _| {})
+    }
+}
+
+impl<const N: usize> Site<N> {
+    /// `configure` gets each machine with its index, before it boots.
+    fn start_with(configure: impl Fn(usize, &mut Machine)) -> Option<Self> {
+        let site = Self::boot(configure)?;
+        wait("three managers", &site.machines.each_ref(), || {
+            let managers = |machine: &Machine| machine.status()?.swarm?.managers_reachable;
+            (site.machines[..3].iter()).all(|machine| managers(machine) == Some(3))
+        });
+        site.import_image();
+        Some(site)
+    }
+
+    fn boot(configure: impl Fn(usize, &mut Machine)) -> Option<Self> {
         let no_busybox = || busybox().is_none().then(|| "no static busybox".to_owned());
         if let Some(reason) = hive_testkit::missing(&["dockerd", "docker"]).or_else(no_busybox) {
             hive_testkit::skip(&reason);
@@ -87,26 +117,44 @@ impl Site {
         }
         let directory = tempfile::tempdir().unwrap();
         let (switch, authority) = (Switch::new(), Authority::new("follow CA"));
-        let numbers = [1, 2, 3];
+        let numbers: [u8; N] = std::array::from_fn(|index| index as u8 + 1);
+        let seeds = numbers.map(|number| {
+            let mut seed = seed(&authority, number, &numbers);
+            for peer in &mut seed.peers[3..] {
+                peer.member = Some(Member::Worker);
+            }
+            seed
+        });
         let machines = numbers.map(|number| {
+            let index = usize::from(number - 1);
             let mut machine =
                 Machine::new(directory.path(), &format!("f{number}"), address(number));
             machine.follows = true;
-            machine.on(&switch, &seed(&authority, number, &numbers));
+            configure(index, &mut machine);
+            machine.on(&switch, &seeds[index]);
             machine
         });
-        wait("three managers", &machines.each_ref(), || {
-            let managers = |machine: &Machine| machine.status()?.swarm?.managers_reachable;
-            machines.iter().all(|machine| managers(machine) == Some(3))
-        });
-        for machine in &machines {
-            runtime().block_on(import(&machine.docker(), &[]));
-        }
         Some(Self {
             machines,
+            seeds,
             switch,
             directory,
         })
+    }
+
+    /// Waits until every node is ready.
+    fn import_image(&self) {
+        wait("all nodes", &self.machines.each_ref(), || {
+            self.docker(0, "node ls").matches("Ready").count() == N
+        });
+        for machine in &self.machines {
+            runtime().block_on(import(&machine.docker(), &[]));
+        }
+    }
+
+    fn docker_log(&self, host: usize) -> String {
+        let name = format!("f{}/dockerd.log", host + 1);
+        std::fs::read_to_string(self.directory.path().join(name)).unwrap()
     }
 
     /// Runs Docker's CLI on a host's engine and returns its output. Retries during an election.

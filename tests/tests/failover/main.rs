@@ -3,6 +3,7 @@
 
 mod chaos;
 mod compose;
+mod connections;
 mod https;
 mod postgresql;
 mod scale;

@@ -14,8 +14,7 @@ const PROBES: [&str; 3] = ["script", "address", "volume"];
 /// The longest gap of each of [`PROBES`] in each of [`CUTS`].
 type Gaps = [[f64; 3]; 2];
 
-/// Measures `HIVE_ROUNDS` times on one stage.
-fn median_gaps(options: &[&str]) -> Gaps {
+fn new_site() -> Tested {
     let site = Tested::new();
     if std::env::var_os("HIVE_BASELINE").is_some() {
         // Releases up to 0.3.0 lack this tuning for emulated CPUs, which would distort the comparison.
@@ -28,10 +27,15 @@ fn median_gaps(options: &[&str]) -> Gaps {
     let probe = site.0.path("tests/probes/insert.sh");
     fs::write(probe, include_str!("insert.sh")).unwrap();
     site.script("prepare", include_str!("prepare.sh"));
+    site
+}
+
+/// Measures `HIVE_ROUNDS` times on one stage.
+fn median_gaps(site: &Tested, options: &[&str]) -> Gaps {
     let count = std::env::var("HIVE_ROUNDS").map_or(1, |text| text.parse().unwrap());
     let rounds = Vec::from_iter((0..count).map(|round| {
         let reuse = (round > 0).then_some("--reuse");
-        let gaps = gaps(&site, &[options, reuse.as_slice()].concat());
+        let gaps = gaps(site, &[options, reuse.as_slice()].concat());
         println!("longest gaps of {PROBES:?} when cutting {CUTS:?}: {gaps:.1?}");
         gaps
     }));
@@ -52,13 +56,20 @@ fn gaps(site: &Tested, options: &[&str]) -> Gaps {
 
     let journal = "sudo journalctl -q -o short-precise -t hived -t follow-swarm-service -t kernel | tail -n 120";
     let last_cut = cuts[1]["host"].as_str().unwrap();
+    let mut journals = String::new();
     for host in ["p-hive0", "p-hive1", "p-hive2"] {
         if host != last_cut {
             let output = site.0.hive(&["-r", COPY, "ssh", "-t", host, "--", journal]);
             println!("== {host}\n{}", said(&output));
+            journals += &said(&output);
         }
     }
     no_acknowledged_row_is_lost(site, cuts);
+    if !options.contains(&"--bake-with") {
+        for step in ["STEP=election", "STEP=standby"] {
+            assert!(journals.contains(step), "no {step}");
+        }
+    }
     [0, 1].map(|index| {
         let cut = &cuts[index];
         assert_eq!(cut["leader"], CUTS[index] == "leader");
@@ -92,13 +103,21 @@ fn no_acknowledged_row_is_lost(site: &Tested, cuts: &[Value]) {
 #[test]
 #[ignore = "suite failover"]
 fn postgresql_survives_a_power_cut_of_a_follower_and_of_the_leader() {
-    let ours = median_gaps(&[]);
+    let site = new_site();
+    let ours = median_gaps(&site, &[]);
     println!("medians: {ours:.1?}");
+    // An election that hive starts fails these rounds.
+    let rounds = ["--chaos", "--scenario", "busy,pause-docker", "--reuse"];
+    let report = site.test(&rounds, 0);
+    let cases = report["cases"].as_array().unwrap().iter();
+    let passed = cases.filter(|case| case["group"] == "chaos" && case["result"] == "passed");
+    assert_eq!(passed.count(), 2);
+    drop(site);
     let Ok(program) = std::env::var("HIVE_BASELINE") else {
         println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
         return;
     };
-    let baseline = median_gaps(&["--bake-with", &program]);
+    let baseline = median_gaps(&new_site(), &["--bake-with", &program]);
     for (cut, (ours, baseline)) in CUTS.iter().zip(ours.iter().zip(baseline)) {
         for (probe, (ours, baseline)) in PROBES.iter().zip(ours.iter().zip(baseline)) {
             let ratio = ours / baseline;

@@ -4,6 +4,7 @@
 #[path = "../../../src/volumes/sample.rs"]
 mod volumes;
 
+mod election;
 mod sets;
 
 use std::thread::sleep;
@@ -70,7 +71,12 @@ impl Observer<'_> {
     }
 
     /// Creates a volume record with replicas on two hosts, and returns the constraint of its services.
-    fn create_volume(&self, site: &Site, id: u8, replicas: [usize; 2]) -> String {
+    fn create_volume<const N: usize>(
+        &self,
+        site: &Site<N>,
+        id: u8,
+        replicas: [usize; 2],
+    ) -> String {
         let volume = format!("data{id}");
         let mut record = volumes::pair(&volume, id);
         let hosts = replicas.map(|index| format!("f{}", index + 1));
