@@ -2,7 +2,9 @@
 
 use crate::domains::{LOCAL, Site};
 
-const SECONDS: u32 = 300;
+/// For the default, which has to outlast the two minutes for which a closed connection is tracked.
+const LONG: u32 = 300;
+const SHORT: u32 = 30;
 const CONNECTIONS: u32 = 32;
 const SERVICES: &str = r#"  default: &nginx
     image: "{{ hive_registry }}/image_acme:latest"
@@ -44,17 +46,14 @@ fn requests_per_second() {
     ];
     let results = rows.map(|(_, service, name)| measure(&site, service, name));
     println!(
-        "\n{CONNECTIONS} TLS connections for {SECONDS} s; wrk, Caddy and nginx share the machine"
+        "\n{CONNECTIONS} TLS connections for {SHORT} s, or {LONG} s in the last row; wrk, Caddy and nginx share the machine"
     );
     println!(
         "{:<40}{:>12}{:>8}{:>16}{:>8}",
         "", "requests/s", "ratio", "CPU us/request", "errors"
     );
     for ((title, ..), result) in rows.iter().zip(&results) {
-        let (rate, ratio) = (
-            result.requests / f64::from(SECONDS),
-            result.requests / results[0].requests,
-        );
+        let (rate, ratio) = (result.rate, result.rate / results[0].rate);
         let cpu = result.cpu_seconds * 1e6 / result.requests;
         println!(
             "{title:<40}{rate:>12.0}{ratio:>8.2}{cpu:>16.0}{:>8}",
@@ -65,6 +64,7 @@ fn requests_per_second() {
 
 struct Measurement {
     requests: f64,
+    rate: f64,
     errors: f64,
     /// Of Caddy alone.
     cpu_seconds: f64,
@@ -79,6 +79,7 @@ fn measure(site: &Site, service: &str, name: &str) -> Measurement {
         print("result " .. s.requests .. " " .. e.connect + e.read + e.write + e.status + e.timeout)
     end"#,
     );
+    let seconds = if name == "default" { LONG } else { SHORT };
     let container = site.container(service);
     let output = site.0.stage.sh(0, &format!(
         r#"address=$(docker network inspect docker_gwbridge -f '{{{{range $id, $c := .Containers}}}}{{{{$id}}}} {{{{println $c.IPv4Address}}}}{{{{end}}}}' |
@@ -88,12 +89,13 @@ fn measure(site: &Site, service: &str, name: &str) -> Measurement {
         ticks() {{ awk '{{ print $14 + $15 }}' /proc/$pid/stat; }}
         load() {{ wrk -t 1 -c {CONNECTIONS} -d $1 -s alice/site/summary.lua https://{name}.example.com/ | sed -n 's/^result //p'; }}
         load 3 >/dev/null; start=$(ticks)
-        echo $(load {SECONDS}) $(($(ticks) - start)) $(getconf CLK_TCK)"#
+        echo $(load {seconds}) $(($(ticks) - start)) $(getconf CLK_TCK)"#
     ));
     let numbers = Vec::from_iter(output.split(' ').map(|word| word.parse::<f64>().unwrap()));
     let [requests, errors, ticks, hertz] = numbers.try_into().unwrap();
     Measurement {
         requests,
+        rate: requests / f64::from(seconds),
         errors,
         cpu_seconds: ticks / hertz,
     }
