@@ -20,6 +20,7 @@ mod layers;
 mod node_build;
 mod outcome;
 mod programs;
+mod results;
 mod slow_motion;
 mod step;
 mod suites;

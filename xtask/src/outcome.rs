@@ -87,6 +87,11 @@ impl Outcome {
         passed + failed
     }
 
+    /// The number of tests and cases that did not run, except those left to a suite.
+    pub fn skipped(&self) -> usize {
+        self.skips.len()
+    }
+
     /// Prints every skipped test with its reason, then the totals.
     pub fn print(&self) {
         println!();

@@ -1,8 +1,9 @@
-//! The named suites: their tests, packages and duration, and the code that they cover.
+//! The named suites: their tests and packages, and the code that they cover.
 
 use std::path::Path;
 
 use crate::debian::{self, Need};
+use crate::results::Results;
 use crate::slow_motion::CLUSTER_CORES;
 use crate::step::Result;
 
@@ -96,10 +97,8 @@ pub const SCALE: &[Selection] = &[
 #[derive(Debug, Clone, Copy)]
 pub struct Suite {
     pub name: &'static str,
-    about: &'static str,
+    pub about: &'static str,
     pub tests: &'static [Selection],
-    /// How long it takes on two cores without KVM, where that has been measured. Separate runs of its cases are added up.
-    minutes: Option<u16>,
     /// The packages that only this suite needs.
     pub packages: &'static [Need],
     /// The directories and files after whose change it should run.
@@ -111,20 +110,12 @@ const fn suite(name: &'static str, about: &'static str, tests: &'static [Selecti
         name,
         about,
         tests,
-        minutes: None,
         packages: &[],
         paths: &[],
     }
 }
 
 impl Suite {
-    const fn minutes(self, minutes: u16) -> Self {
-        Self {
-            minutes: Some(minutes),
-            ..self
-        }
-    }
-
     const fn needs(self, packages: &'static [Need]) -> Self {
         Self { packages, ..self }
     }
@@ -144,7 +135,8 @@ impl Suite {
 
     /// Its duration for a list.
     pub fn duration(&self) -> String {
-        self.minutes
+        Results::load()
+            .minutes(self)
             .map_or_else(|| "-".into(), |minutes| format!("{minutes} min"))
     }
 }
@@ -156,43 +148,43 @@ pub const SUITES: &[Suite] = &[
         all("tests bake").only("another_user_elsewhere_without_network").beside_next(),
         all("tests boot").only("altered::in_the_root_file_system"),
         SMOKE,
-    ]).minutes(9),
-    suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")]).minutes(9)
+    ]),
+    suite("bake", "reproducibility, caching, interrupted bakes, invalid input", &[all("tests bake")])
         .covers(&["builder", "images", "crates/shared/fat", "crates/shared/gpt", "tests/tests/bake"]),
-    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")]).minutes(70)
+    suite("boot", "one VM: first boot, tampering, power cuts, seeds, USB", &[all("tests boot")])
         .covers(&["firstboot", "images/node", "appliance/src/boot", "appliance/src/status",
             "crates/operator/seeds/src/seeds", "tests/tests/boot", "qemu"]),
-    suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")]).minutes(32)
+    suite("install", "one VM: install media, CD, USB and network boot, reinstalling", &[all("tests install")])
         .covers(&["firstboot/src/install", "builder/src/media",
             "crates/operator/operations/src/provisioning/install_media.rs", "crates/host/disks", "tests/tests/install"]),
-    suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()]).minutes(13)
+    suite("kickstart", "three VMs: from one ISO to a running service", &[all("tests kickstart").cluster()])
         .covers(&["crates/operator/operations/src/provisioning/install_media.rs", "tests/tests/kickstart"]),
-    suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).minutes(15).needs(debian::FOR_PREPARED)
+    suite("prepared", "one VM: takeover of stock Debian, additional networks, volume groups, NFS", &[all("tests prepared")]).needs(debian::FOR_PREPARED)
         .covers(&["crates/operator/providers/src/prepared", "crates/host/disks", "appliance/src/network/interfaces.rs",
             "tests/tests/prepared"]),
-    suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")]).minutes(6)
+    suite("vagrant", "one VM: a vagrant stage on QEMU, forwarded ports, a bridge", &[all("tests vagrant")])
         .covers(&["crates/operator/providers/src/qemu", "tests/tests/vagrant"]),
-    suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")]).minutes(13)
+    suite("roles", "engines in namespaces: image builds and initialization with two Ansible versions, patterns of existing sites", &[all("cli roles")])
         .covers(&["crates/operator/roles", "crates/operator/templates", "crates/operator/operations/src/workloads/roles",
             "crates/operator/operations/src/workloads/images", "cli/tests/roles"]),
     suite("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
         all("cli roles").only("apply::"),
         all("tests upgrade").only("apply::"),
-    ]).minutes(28)
+    ])
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",
             "crates/operator/operations/src/workloads/deployment"]),
     suite("pins", "daemons in namespaces with a registry: locked images, confirmed plans, and a model of both", &[
         all("appliance cli_workflows").only("pins::"),
-    ]).minutes(27)
+    ])
         .covers(&["crates/operator/operations/src/workloads/pins", "crates/operator/operations/src/workloads/deployment",
             "crates/operator/operations/src/workflow", "crates/operator/deploy", "crates/operator/roles/src/image",
             "builder/src/lock/images.rs", "appliance/tests/cli_workflows/pins"]),
     suite("inputs", "no VM: input files against openstacksdk, botocore, ansible-vault and docker-compose 5 (install it, e.g. from conda-forge)", &[
         all("cli integration").only("inputs::differential::"),
-    ]).minutes(4)
+    ])
         .covers(&["crates/operator/compose", "crates/operator/operations/src/site/vault.rs",
             "crates/operator/operations/src/site/credentials.rs"]),
-    suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")]).minutes(56)
+    suite("addons", "one VM: addon roles, the Docker API, the proxy, a standalone image", &[all("tests addons")])
         .covers(&["crates/host/layers", "appliance/src/boot/layers.rs", "crates/operator/operations/src/workflow/setup",
             "tests/tests/addons"]),
     suite("gslb", "one VM: examples/gslb from `hive all` to a DNS answer", &[all("tests gslb")])
@@ -203,38 +195,38 @@ pub const SUITES: &[Suite] = &[
     suite("used", "one VM: used disks, two ports, a wrong clock, a lost lease, `hive doctor hardware`; then the backported kernel", &[
         all("tests servers").only("used::"),
         all("tests servers").only("backports::"),
-    ]).minutes(35).needs(debian::FOR_USED)
+    ]).needs(debian::FOR_USED)
         .covers(&["crates/host/disks", "appliance/src/network", "appliance/src/boot/clock.rs", "firstboot/src/install/check.rs",
             "crates/operator/operations/src/doctor/hardware", "tests/tests/servers"]),
-    suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()]).minutes(39)
+    suite("rented", "three VMs behind a router: public addresses, a witness and `hive doctor failover`", &[all("tests servers").only("rented::").cluster()])
         .covers(&["crates/operator/operations/src/doctor", "crates/operator/site/src/hive/public_addresses.rs",
             "crates/operator/site/src/hive/witness.rs", "firstboot/src/etc_layer/network", "tests/tests/servers"]),
     suite("arm64", "cross builds and bakes; one VM installs and falls back from an upgrade; three VMs fail over", &[
         ARM64.only("bake::"),
         ARM64.only("install::"),
         ARM64.only("cluster::").cluster(),
-    ]).minutes(55).needs(debian::FOR_ARM64)
+    ]).needs(debian::FOR_ARM64)
         .covers(&["crates/shared/inventory/src/architecture.rs", "builder/node_build.rs", "builder/src/namespace",
             "images/initrd", "qemu/src/arguments.rs", "tests/tests/arm64"]),
     suite("airgap", "one VM with no route out: bundle, ISO, registry, the sample service", &[
         all("tests airgap"),
         all("builder hive_builder").only("over_4_gib"),
-    ]).minutes(35)
+    ])
         .covers(&["builder/src/bundle", "crates/operator/registry", "tests/tests/airgap"]),
     suite("repository", "engines in namespaces and one VM: backups, imports, logs, Zabbix, examples/gslb", &[
         all("repository repository"),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository"),
-    ]).minutes(185).needs(debian::FOR_REPOSITORY)
+    ]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
-    suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")]).minutes(15)
+    suite("runner", "one VM: `hive test` on the sample and on a broken site, Ctrl-C", &[all("tests runner")])
         .covers(&["crates/operator/runner", "cli/src/commands/test", "tests/tests/runner"]),
     suite("failover", "engines in namespaces, then three VMs: `hive test --failover` with PostgreSQL", &[
         all("appliance service_failover").only("eviction::"),
         all("tests failover").only("postgresql::").cluster(),
-    ]).minutes(35)
+    ])
         .covers(&["appliance/src/eviction", "appliance/src/volumes/failover", "crates/operator/runner/src/failover",
             "appliance/tests/service_failover/eviction", "tests/tests/failover/postgresql.rs"]),
     suite("sick", "one VM whose containers exhaust it, then three: daemons, links and disks fail under PostgreSQL", &[
@@ -246,20 +238,20 @@ pub const SUITES: &[Suite] = &[
     suite("chaos", "three VMs: `hive test --chaos` with each fault once under PostgreSQL, then correlated faults", &[
         all("tests failover").only("chaos::a_database_survives_each").cluster(),
         all("tests failover").only("chaos::a_database_survives_correlated").loaded_cluster(),
-    ]).minutes(176)
+    ])
         .covers(&["crates/operator/runner/src/chaos", "crates/operator/runner/src/fault", "tests/tests/failover/chaos.rs"]),
     suite("ordinary", "three VMs with no route out: load, pauses, an election, builds and deployments disturb nothing", &[
         all("tests failover").only("chaos::ordinary").loaded_cluster(),
-    ]).minutes(54)
+    ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
-    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()]).minutes(92)
+    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()])
         .covers(&["examples/https", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "tests/tests/failover/https.rs"]),
-    suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()]).minutes(46)
+    suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()])
         .covers(&["examples/compose", "crates/operator/site/src/stacks", "crates/operator/compose/src/project",
             "crates/operator/operations/src/workloads/deployment/first_mount.rs", "tests/tests/failover/compose.rs"]),
-    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").loaded_cluster()]).minutes(150).needs(debian::FOR_REPOSITORY)
+    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").loaded_cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["examples/https", "tests/tests/tutorial"]),
     suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
         .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/secure_boot",
@@ -267,17 +259,17 @@ pub const SUITES: &[Suite] = &[
     suite("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
         all("tests encryption").only("clock::"),
-    ]).minutes(117).needs(debian::FOR_ENCRYPTION)
+    ]).needs(debian::FOR_ENCRYPTION)
         .covers(&["firstboot/src/encryption", "crates/host/disks", "tests/tests/encryption"]),
     suite("wireguard", "two VMs, then a third: captures with and without WireGuard, a failed tunnel, new keys and hosts", &[
         all("tests encryption").only("network::").cluster(),
-    ]).minutes(35)
+    ])
         .covers(&["appliance/src/network/wireguard.rs", "appliance/src/docker/network.rs", "tests/tests/encryption"]),
     suite("rollout", "three VMs: hosts of the last release are upgraded under a writer", &[
         all("appliance membership").only("hands_over"),
         all("appliance membership").only("overlay_probe"),
         all("tests maintenance").only("released_hosts").cluster(),
-    ]).minutes(45)
+    ])
         .covers(&["crates/host/upgrade/src/rollout", "appliance/src/membership/handover.rs", "crates/shared/inventory",
             "tests/tests/maintenance"]),
     suite("keys", "daemons in namespaces, then three VMs: keys are rotated under a writer", &[
@@ -307,7 +299,7 @@ pub const SUITES: &[Suite] = &[
             "appliance/tests/service_failover/eviction/sets.rs"]),
     suite("jobs", "daemons in namespaces: pre_deploy, one-off and scheduled jobs, and the loss of the leader", &[
         all("appliance cli_workflows").only("jobs::"),
-    ]).minutes(12)
+    ])
         .covers(&["crates/host/access/src/jobs", "crates/operator/operations/src/workloads/jobs",
             "appliance/tests/cli_workflows/jobs"]),
     suite("stacks", "engines in namespaces: the same Compose files under docker-compose 5 (install it, e.g. from conda-forge) and hive", &[
@@ -323,22 +315,22 @@ pub const SUITES: &[Suite] = &[
             "appliance/tests/cli_workflows/domains"]),
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
         all("appliance cli_workflows").only("usage::"),
-    ]).minutes(1)
+    ])
         .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/site_status",
             "appliance/tests/cli_workflows/usage.rs"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance cli_workflows").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
-    ]).minutes(2)
+    ])
         .covers(&["crates/operator/roles/src/image", "appliance/tests/cli_workflows/buildkit.rs"]),
     suite("registry", "daemons in namespaces: garbage collection of the site registry", &[all("appliance cli_workflows").only("registry::")])
         .covers(&["crates/operator/operations/src/workloads/images", "crates/host/repository/src/registry.rs",
             "images/node/tree/usr/lib/hive/registry", "appliance/tests/cli_workflows/registry.rs"]),
     suite("resync", "no VM: a rollout waits for a resync", &[all("upgrade host").only("resync::")])
         .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
-    suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")]).minutes(18)
+    suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
             "crates/host/repository/src/backup/saving/freeze.rs", "tests/tests/services/volumes/one_host"]),
-    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")]).minutes(23)
+    suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[
         all("appliance cli_workflows").only("health::"),
@@ -346,9 +338,9 @@ pub const SUITES: &[Suite] = &[
         .covers(&["appliance/src/network/health.rs", "appliance/tests/cli_workflows/health.rs"]),
     suite("promotion", "engines in namespaces: promotions with a blocked port or a paused dockerd", &[
         all("appliance membership").only("promotion::"),
-    ]).minutes(26)
+    ])
         .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "appliance/tests/membership/promotion"]),
-    suite("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE]).minutes(16)
+    suite("smoke", "three VMs: form a swarm, deploy with a mirrored volume, drain, check the data", &[SMOKE])
         .covers(&["appliance/src", "images/node", "tests/tests/services"]),
     suite("cloud", "one VM per cloud boots what build-infra sent to an emulator", &[all("tests cloud")]).needs(debian::FOR_CLOUD)
         .covers(&["firstboot/src/cloud", "builder/src/vm_image", "tests/tests/cloud"]),
@@ -358,9 +350,9 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/providers/src/aws", "crates/operator/providers/src/azure",
             "crates/operator/providers/src/gcp", "crates/operator/providers/src/openstack",
             "crates/operator/providers/src/cloud", "cli/tests/clouds"]),
-    suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()]).minutes(41)
+    suite("swarm", "three or more VMs: bootstrap, lost quorum, workers", &[all("tests swarm").cluster()])
         .covers(&["crates/host/membership", "appliance/src/membership", "appliance/src/swarm", "tests/tests/swarm"]),
-    suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")]).minutes(97)
+    suite("services", "three VMs: the checklist of swarm features", &[SERVICES.only("every_box_of_the_checklist_holds")])
         .covers(&["crates/operator/deploy", "crates/operator/operations/src/workloads/desired",
             "crates/operator/operations/src/workloads/stack", "tests/tests/services"]),
     suite("vip", "engines in namespaces, then three VMs: virtual IPs", &[
@@ -369,7 +361,7 @@ pub const SUITES: &[Suite] = &[
         SERVICES.only("every_box_of_virtual_ips"),
     ])
         .covers(&["appliance/src/virtual_ips", "crates/host/lease", "crates/host/links", "appliance/tests/service_failover/leases"]),
-    suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")]).minutes(60)
+    suite("volumes", "three VMs: mirrored volumes through failures", &[SERVICES.only("hosts_in_any_order")])
         .covers(&["appliance/src/volumes", "crates/host/volumes", "crates/host/records",
             "crates/operator/operations/src/storage", "crates/operator/storage"]),
     suite("soak", "long simulations, repeated reboots and power cuts; takes most of a day", &[

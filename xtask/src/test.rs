@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::process::ExitStatus;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{env, panic, thread};
 
 use crate::architecture::Architecture;
 use crate::build::NodeBinaries;
 use crate::outcome::Outcome;
 use crate::programs::{self, Program};
+use crate::results::{self, Run};
 use crate::slow_motion::CLUSTER_CORES;
 use crate::step::{self, Parts, Result, cargo};
 use crate::suites::{self, Selection};
@@ -69,13 +70,26 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite.name == "failover" && debian::is_root()? {
         engine::install_others()?;
     }
-    run_selections(suite.tests, filter)
+    let commit = results::commit().filter(|_| filter.is_empty());
+    let mut run = None;
+    let result = run_and_measure(suite.tests, filter, &mut run);
+    if let Some((run, commit)) = run.zip(commit) {
+        let has_passed = result.is_ok();
+        results::record(suite, Run { has_passed, ..run }, commit)?;
+    }
+    result
 }
 
 /// Runs the selected tests whose names contain `filter`.
 pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
+    run_and_measure(selections, filter, &mut None)
+}
+
+/// Sets `run` unless the build fails.
+fn run_and_measure(selections: &[Selection], filter: &str, run: &mut Option<Run>) -> Result {
     let needed = Vec::from_iter(selections.iter().map(|tests| tests.program));
     with_programs(&needed, |parts, outcome, programs, _| {
+        let start = Instant::now();
         let is_empty = |tests| names(programs, tests, filter).is_ok_and(|names| names.is_empty());
         for group in selections.chunk_by(|tests, _| tests.overlaps_next) {
             thread::scope(|scope| {
@@ -91,6 +105,11 @@ pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
                 }
             });
         }
+        *run = Some(Run {
+            has_passed: false,
+            skipped: outcome.skipped(),
+            duration: start.elapsed(),
+        });
     })
 }
 
