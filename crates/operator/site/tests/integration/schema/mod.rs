@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers panic on failure")]
 
+mod variables;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
