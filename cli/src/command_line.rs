@@ -54,7 +54,7 @@ pub struct Args {
 /// The commands; the struct of each lies beside its code.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create a sample site
+    /// Create a site for your servers and Compose file, or a sample
     Init(commands::init::Init),
     /// Validate the site offline
     Check(commands::check::Check),
@@ -167,6 +167,8 @@ pub enum Command {
     Job(commands::job::Job),
     /// Copy files to or from a service's container
     Cp(commands::cp::Cp),
+    /// Open a port of a service's container on this machine
+    Forward(commands::forward::Forward),
     /// Revert a service to its previous definition
     Rollback(commands::rollback::Rollback),
     /// Spread tasks evenly across hosts

@@ -90,6 +90,7 @@ fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode>
         Command::Backup(backup) => backup.run(&global),
         Command::Exec(exec) => exec.run(&global),
         Command::Job(job) => job.run(&global),
+        Command::Forward(forward) => forward.run(&global),
         Command::Cp(cp) => cp.run(&global),
         Command::Rebalance(rebalance) => rebalance.run(&global),
         Command::Stack(stack) => stack.run(&global),

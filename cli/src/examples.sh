@@ -49,6 +49,7 @@ hive exec -it web.2 -- sh
 hive job run web invoices                  # run a scheduled job now
 hive job run web -- bin/reindex all
 hive cp web:/etc/nginx conf
+hive forward db 5432                       # then connect to localhost:5432
 hive rollback web
 hive docker service ls
 hive test web --hosts 1                    # tests/web.sh on one host

@@ -18,7 +18,7 @@ const GROUPS: [(&str, &str); 9] = [
     ),
     (
         "Services",
-        "deploy stack ps top logs exec job cp rollback rebalance volumes vips caddyfile ui docker",
+        "deploy stack ps top logs exec job cp forward rollback rebalance volumes vips caddyfile ui docker",
     ),
     (
         "Recovery",

@@ -68,7 +68,9 @@ impl Subcommand {
                 | C::DeployServices(_)
                 | C::Stack(_)
         );
-        deploys || matches!(command, C::Status(_)) && !self.has("watch")
+        deploys
+            || matches!(command, C::Forward(_))
+            || matches!(command, C::Status(_)) && !self.has("watch")
     }
 
     /// What `command` needs and does, given its options.
@@ -136,6 +138,7 @@ fn policy(command: &Command) -> (Need, Effect) {
         | C::Docker(_)
         | C::Exec(_)
         | C::Cp(_)
+        | C::Forward(_)
         | C::Support(_)
         | C::Doctor(_)
         | C::Found(_)

@@ -5,6 +5,7 @@
 mod buildkit;
 mod domains;
 mod firewall;
+mod forward;
 mod health;
 mod jobs;
 mod keys;

@@ -29,6 +29,7 @@ pub mod doctor_network;
 pub mod exec;
 pub mod fault;
 pub mod flash;
+pub mod forward;
 pub mod history;
 pub mod images;
 pub mod init;

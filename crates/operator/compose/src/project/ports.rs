@@ -11,7 +11,7 @@ use super::{append, text};
 use crate::load::{items, take};
 
 /// The well-known ports of protocols other than plain HTTP, such as SSH, mail, DNS, TLS, LDAP and databases.
-const NOT_HTTP: [u16; 27] = [
+pub(super) const NOT_HTTP: [u16; 27] = [
     21, 22, 25, 53, 110, 143, 389, 443, 465, 587, 636, 993, 995, 1025, 1883, 2222, 3306, 4190,
     5222, 5269, 5432, 5671, 5672, 6379, 8443, 8883, 27017,
 ];
@@ -32,24 +32,32 @@ pub(super) fn rewrite(service: &mut Entry, stack: &Stack, report: &mut Report<'_
         if http_port.is_some() && tcp_target(&port) == http_port {
             continue;
         }
-        let is_any = |address: &String| {
-            let parsed = address.trim_matches(['[', ']']).parse::<IpAddr>();
-            address.is_empty() || parsed.is_ok_and(|ip| ip.is_unspecified())
-        };
+        let forward = tcp_target(&port).map_or_else(String::new, |target| {
+            format!(
+                ", and `hive forward {}_{name} {target}` opens the port on your machine",
+                stack.name
+            )
+        });
         match take_address(&mut port).filter(|address| !is_any(address)) {
             None => append(&mut service.node, "ports", port),
             Some(address) => report.warn(
                 port.place,
                 format!("this port is not published, because Swarm cannot bind it to {address} alone"),
-                format!("under `services`, give `{name}` a `domain`, or list the `ports` to publish on all hosts; `ports: []` is none"),
+                format!("under `services`, give `{name}` a `domain`, or list the `ports` to publish on all hosts; `ports: []` is none{forward}"),
             ),
         }
     }
     http_port
 }
 
+/// Whether a port that is bound to `address` is reachable at every address.
+pub(super) fn is_any(address: &str) -> bool {
+    let parsed = address.trim_matches(['[', ']']).parse::<IpAddr>();
+    address.is_empty() || parsed.is_ok_and(|ip| ip.is_unspecified())
+}
+
 /// The first port that may speak HTTP. It warns unless that is the only one, or the health check uses it too.
-fn guess(service: &Entry, report: &mut Report<'_>) -> u16 {
+pub(super) fn guess(service: &Entry, report: &mut Report<'_>) -> u16 {
     let listed = |key: &str| {
         let list = service.node.get(key).into_iter();
         Vec::from_iter(
@@ -114,7 +122,7 @@ fn checked_ports(service: &Node) -> Vec<u16> {
     words.filter_map(port).collect()
 }
 
-fn tcp_target(port: &Node) -> Option<u16> {
+pub(super) fn tcp_target(port: &Node) -> Option<u16> {
     let target = match port.as_text() {
         Some(short) => short.trim_end_matches("/tcp").rsplit(':').next(),
         None => {
@@ -124,7 +132,7 @@ fn tcp_target(port: &Node) -> Option<u16> {
     target?.parse().ok()
 }
 
-fn take_address(port: &mut Node) -> Option<String> {
+pub(super) fn take_address(port: &mut Node) -> Option<String> {
     let Value::Text(short) = &mut port.value else {
         take(port, "name");
         take(port, "app_protocol");

@@ -6,6 +6,7 @@
 //! that nothing of all this stays behind.
 
 pub mod everyone;
+mod forward;
 pub mod frames;
 mod hijack;
 pub mod json;
