@@ -19,7 +19,8 @@ use crate::output;
     after_help = "Shows the same plan as `hive plan`, asks, and runs the phases that it needs, starting from an \
      empty stage or any later state. If another change turns out to be needed, it asks again, or stops with --yes. \
      Services get the images that hive.lock pins. Only services that it creates are initialized. It deletes no volume or \
-     machine, and reboots no host without --upgrade. After an interruption or a failure, run it again."
+     machine, and reboots no host without --upgrade. After an interruption or a failure, run it again. \
+     On a terminal, the settings of new objects and the details of each phase are shown only with -v."
 )]
 pub struct Apply {
     /// Also bake the host image and install it, rebooting one host at a time
@@ -50,10 +51,18 @@ impl Apply {
             upgrade: self.upgrade,
             reveal: self.reveal,
         };
+        let is_brief = output::is_terminal() && output::is_watched() && !global.verbose;
+        if is_brief {
+            output::make_brief();
+        }
         let global = &zones::for_plan(global)?;
         let folder = SiteFolder::open(global)?;
         let plan = Plan::create(global, options)?;
-        output::data(&plan.to_string())?;
+        output::data(&if is_brief {
+            plan.brief()
+        } else {
+            plan.to_string()
+        })?;
         let run = apply::Apply {
             global,
             folder: &folder,
@@ -63,6 +72,9 @@ impl Apply {
             upgrade: self.upgrade,
         };
         run.ask_and_run(self.yes, self.allow_revert)?;
+        if is_brief {
+            output::data(&plan.outcome(self.upgrade))?;
+        }
         Ok(ExitCode::SUCCESS)
     }
 }

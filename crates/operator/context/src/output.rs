@@ -1,6 +1,8 @@
 //! The one printer: data goes to standard output, everything else to standard error.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write};
+use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
 
@@ -55,7 +57,42 @@ pub fn json_members<const N: usize>(members: [(&str, serde_json::Value); N]) -> 
 
 /// Tells a person something that is not data. Work goes on when nobody hears it any more.
 pub fn say(text: &str) {
-    let _ = writeln!(io::stderr(), "{text}");
+    let mut warnings = BRIEF.lock().unwrap_or_else(PoisonError::into_inner);
+    let printed = warnings.as_mut().filter(|_| text.starts_with("warning"));
+    if printed.is_none_or(|printed| printed.insert(text.to_owned())) {
+        let _ = writeln!(io::stderr(), "{text}");
+    }
+}
+
+/// The warnings that were printed, while the output is brief.
+static BRIEF: Mutex<Option<BTreeSet<String>>> = Mutex::new(None);
+
+/// Prints each warning only once from now on, and omits details.
+pub fn make_brief() {
+    *BRIEF.lock().unwrap_or_else(PoisonError::into_inner) = Some(BTreeSet::new());
+}
+
+/// Whether [`make_brief`] was called.
+pub fn is_brief() -> bool {
+    BRIEF
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .is_some()
+}
+
+/// [`say`], unless the output is brief.
+pub fn say_detail(text: &str) {
+    if !is_brief() {
+        say(text);
+    }
+}
+
+/// [`data`], unless the output is brief.
+///
+/// # Errors
+/// Standard output cannot be written.
+pub fn data_detail(text: &str) -> Result<()> {
+    if is_brief() { Ok(()) } else { data(text) }
 }
 
 /// Warns of something that stops nothing.

@@ -51,10 +51,13 @@ pub fn run_in(
     } else {
         crate::swarm::claim::require_not_lost()?;
     }
-    output::say(&format!(
-        "=== PHASE {name} START at {} ===",
-        calendar::now()
-    ));
+    match output::is_brief() {
+        true => output::say(heading(name)),
+        false => output::say(&format!(
+            "=== PHASE {name} START at {} ===",
+            calendar::now()
+        )),
+    }
     if context.variables.is_true("verbose") {
         for (name, value) in context.variables.injected() {
             output::say(&format!("{name}: {}", without_password(&value)));
@@ -64,7 +67,7 @@ pub fn run_in(
     let current = || Inputs::current(global, folder, name);
     let before = (name == Phase::SetupHosts).then(current);
     if let Err(error) = work(&context) {
-        output::say(&format!(
+        output::say_detail(&format!(
             "=== PHASE {name} FAILED at {} ===",
             calendar::now()
         ));
@@ -88,8 +91,20 @@ pub fn run_in(
     if matches!(name, Phase::BuildVolumes | Phase::DeployServices) && !context.options.check {
         crate::repository::update_kit(&context);
     }
-    output::say(&format!("=== PHASE {name} END at {} ===", calendar::now()));
+    output::say_detail(&format!("=== PHASE {name} END at {} ===", calendar::now()));
     Ok(())
+}
+
+const fn heading(phase: Phase) -> &'static str {
+    match phase {
+        Phase::BuildInfra => "Creating machines",
+        Phase::SetupHosts => "Setting up hosts",
+        Phase::BuildImages => "Building container images",
+        Phase::BuildVolumes => "Updating volumes",
+        Phase::BuildNetworks => "Updating networks",
+        Phase::DeployServices => "Deploying services",
+        Phase::InitializeServices => "Initializing services",
+    }
 }
 
 /// The phase to go on with after this one.

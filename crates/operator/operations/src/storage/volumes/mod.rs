@@ -77,7 +77,7 @@ pub fn build(context: &Context<'_>, how: &How) -> Result<()> {
         wanted.limit_volumes(|name| only.contains(name));
     }
     if wanted.services.volumes.is_empty() {
-        output::say("No volumes to create: nothing to do.");
+        output::say_detail("No volumes to create: nothing to do.");
         return match how.json {
             true => output::json("plan", &as_json(&Plan::default(), &[], &[])?),
             false => Ok(()),
@@ -213,7 +213,7 @@ fn show(plan: &Plan, mirrored: &mirrored::Mirrored, moves: &Convergence, how: &H
     text.push_str(&mirrored_text::text(&mirrored.plan, plan.is_empty()));
     text.push_str(&mirrored_text::moves_text(moves));
     text.push_str(&mirrored_text::leftovers_text(&mirrored.leftovers));
-    output::data(&text)
+    output::data_detail(&text)
 }
 
 fn as_json(plan: &Plan, mirrored: &[Line], moves: &[Step]) -> Result<Value> {

@@ -1,5 +1,6 @@
 //! Compares the site with the running stage. Changes nothing.
 
+mod brief;
 mod change;
 mod hosts;
 mod operators;
@@ -72,6 +73,8 @@ pub(crate) struct Facts {
     pub unrecorded: Unrecorded,
     /// For each service whose update would undo a rollback, a release or a newer image, a description.
     pub reverts: BTreeMap<String, String>,
+    /// The names and paths that the HTTPS proxy serves.
+    pub routes: BTreeSet<String>,
 }
 
 impl Plan {

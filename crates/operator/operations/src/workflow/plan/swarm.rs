@@ -331,6 +331,17 @@ fn add_services(
             context.stage,
         ));
     }
+    let labels = wanted
+        .services
+        .services
+        .values()
+        .map(|service| &service.labels);
+    let routes = labels.filter_map(|labels| labels.get(https::DOMAIN_LABEL));
+    (plan.facts.routes).extend(
+        routes
+            .flat_map(|routes| routes.split(' '))
+            .map(str::to_owned),
+    );
     add_steps(plan, wanted, state, &Request::networks(), options)?;
     let settings = repository::config::of(context, &wanted.services)?;
     let backup = repository::config::differences(context, &settings)?;

@@ -73,7 +73,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
             pull_images(context, &hosts);
             return match json {
                 true => output::json("hosts", &site_status::reports(&hosts)),
-                false => output::data(&site_status::text(&hosts)),
+                false => output::data_detail(&site_status::text(&hosts)),
             };
         }
         if context.options.check || since.elapsed() > Duration::from_secs(timeout) {

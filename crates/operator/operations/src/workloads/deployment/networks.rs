@@ -43,7 +43,7 @@ async fn in_swarm(
         .map_err(|error| Usage(error.to_string()))?;
     match json {
         true => output::json("plan", &Reveal::default().plan(&plan))?,
-        false => output::data(&plan_text::text(&plan))?,
+        false => output::data_detail(&plan_text::text(&plan))?,
     }
     carrying_out::refuse_blocked(&plan)?;
     if context.options.check {

@@ -50,7 +50,7 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
         .collect();
     if builds.is_empty() {
         if published.is_empty() {
-            output::say("No image is built by roles: nothing to do.");
+            output::say_detail("No image is built by roles: nothing to do.");
         }
         return Ok(());
     }
