@@ -156,6 +156,12 @@ pub const FOR_FAILOVER_BENCHMARK: &[Need] = &[program_of(
     "the database that fails over",
 )];
 
+/// For the suite `newcomer`.
+pub const FOR_DUMPS: &[Need] = &[
+    program_of("pg_ctlcluster", "postgresql", "a database to dump"),
+    program_of("mariadbd", "mariadb-server", "a database to dump"),
+];
+
 /// For `cargo xtask bench import`.
 pub const FOR_IMPORT_BENCHMARK: &[Need] = &[RSYNC];
 const RSYNC: Need = program_of("rsync", "rsync", "imports volumes");

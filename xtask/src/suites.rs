@@ -318,6 +318,12 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/status/usage.rs", "crates/operator/operations/src/site_status",
             "appliance/tests/cli_workflows/usage.rs"]),
+    suite("forward", "daemons in namespaces: `hive forward`", &[all("appliance cli_workflows").only("forward::")])
+        .covers(&["cli/src/commands/forward.rs", "crates/operator/ssh/src/cluster", "appliance/tests/cli_workflows/forward.rs"]),
+    suite("newcomer", "no VM: the dumps that `hive init` proposes, with PostgreSQL and MariaDB", &[
+        all("operations hive_operations").only("new_site::dumps::"),
+    ]).needs(debian::FOR_DUMPS)
+        .covers(&["crates/operator/operations/src/workflow/new_site"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance cli_workflows").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
     ])

@@ -32,7 +32,7 @@ fn mounts(service: &Entry) -> &[Node] {
 }
 
 /// The target of a volume without a name.
-fn anonymous(item: &Node) -> Option<&Path> {
+pub(super) fn anonymous(item: &Node) -> Option<&Path> {
     let target = match item.as_text() {
         Some(short) => Some(short).filter(|short| !short.contains(':')),
         None => text(item, "target")

@@ -26,7 +26,7 @@ const IRRELEVANT: [&str; 7] = [
     "pull_refresh_after",
 ];
 /// Keys that only tune or describe a container. It may depend on any other key of [`ignored::SERVICE`].
-const DISPENSABLE: [&str; 19] = [
+pub(super) const DISPENSABLE: [&str; 19] = [
     "annotations",
     "blkio_config",
     "cgroup_parent",

@@ -17,6 +17,7 @@ mod mounts;
 mod names;
 mod overlay;
 mod ports;
+pub mod proposal;
 mod rewrite;
 mod shipped;
 

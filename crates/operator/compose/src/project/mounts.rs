@@ -17,7 +17,7 @@ use crate::stack::scoped;
 /// Options for SELinux and Docker Desktop.
 const IRRELEVANT: [&str; 5] = ["z", "Z", "cached", "delegated", "consistent"];
 /// The parts of a host that belong to its system.
-const ON_HOSTS: [&str; 11] = [
+pub(super) const ON_HOSTS: [&str; 11] = [
     "/dev",
     "/etc",
     "/lib",

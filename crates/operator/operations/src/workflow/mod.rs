@@ -3,6 +3,7 @@
 pub mod apply;
 pub mod check;
 pub mod image_updates;
+pub mod new_site;
 pub mod phase_inputs;
 pub mod phases;
 pub mod plan;

@@ -58,6 +58,21 @@ pub struct Stack {
 }
 
 impl Stack {
+    /// A stack with only its file.
+    pub fn new(name: &str, file: &str) -> Self {
+        Self {
+            name: name.into(),
+            files: vec![file.into()],
+            env_files: None,
+            profiles: None,
+            variables: BTreeMap::new(),
+            one_shot: Vec::new(),
+            ignore: Vec::new(),
+            storage: BTreeMap::new(),
+            overrides: BTreeMap::new(),
+        }
+    }
+
     /// Whether the site sets this attribute of a service.
     pub fn sets(&self, service: &str, attribute: &str) -> bool {
         let overrides = self.overrides.get(service);
