@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use hive_system::Program;
 use hive_system::drbd::{self, MetaData};
 use hive_volumes::seen::history::History;
 use hive_volumes::seen::{DiskState, Resource};
-use hive_volumes::{Identity, Module, PartKind, Record};
+use hive_volumes::{Identity, Module, PartKind, Record, replicas};
 use tokio::time::Instant;
 use tracing::info;
 
@@ -115,13 +115,16 @@ impl Drbd {
         self.query(command).await.map(drop)
     }
 
-    pub async fn create_metadata(&self, identity: &Identity) -> Result<()> {
-        let peers = identity.peers;
+    pub async fn create_metadata(&self, record: &Record) -> Result<()> {
+        let (identity, peers) = (&record.identity, record.identity.peers);
         let format = match identity.module {
             Module::Drbd84 => MetaData::V84,
             Module::Drbd9 => MetaData::V9 { peers },
         };
-        let create = drbd::create_meta_data(identity.name.as_str(), format);
+        let create = match has_no_peer(record) {
+            true => drbd::create_single_meta_data(identity.name.as_str()),
+            false => drbd::create_meta_data(identity.name.as_str(), format),
+        };
         self.executor.run(create, METADATA_TIMEOUT).await?;
         Ok(())
     }
@@ -133,8 +136,22 @@ impl Drbd {
         if record.identity.module == Module::Drbd84 {
             self.attach(record).await?;
         }
+        if has_no_peer(record) {
+            return self.run(drbd::resource_options(name)).await;
+        }
         self.run(drbd::adjust(name)).await?;
         self.forget_removed_peers(record).await
+    }
+
+    /// Marks a detached DRBD 8.4 replica as up to date, with a UUID that is unrelated to that of any other.
+    pub async fn declare_up_to_date(&self, identity: &Identity) -> Result<()> {
+        let uuid = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64;
+        self.run(drbd::declare_up_to_date(
+            identity.id,
+            &identity.backing(),
+            uuid,
+        ))
+        .await
     }
 
     /// Attaches the disk of a DRBD 8.4 replica unless it is attached, without connecting.
@@ -162,6 +179,11 @@ impl Drbd {
         }
         Ok(())
     }
+}
+
+/// Whether this is a DRBD 8.4 resource whose file names no peer. `drbdadm` then refuses all that concerns the connection.
+pub(super) fn has_no_peer(record: &Record) -> bool {
+    record.identity.module == Module::Drbd84 && replicas::is_single(&record.state)
 }
 
 pub(super) fn node_id(record: &Record, host: &str) -> Result<u8> {

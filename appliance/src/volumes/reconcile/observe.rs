@@ -122,6 +122,9 @@ pub(in crate::volumes) async fn context(
         Some(LeaseQuery::Replication(peer)) => {
             is_peer_idle = is_in_sync(host, record, seen, peer).await;
         }
+        None if peers::needs_own_confirmation(record, epoch) => {
+            peer_confirms = !is_forgotten(host, record, epoch).await;
+        }
         None => {}
     }
     let cached = host.store.cached();

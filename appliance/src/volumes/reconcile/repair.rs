@@ -1,7 +1,5 @@
 //! Executes the actions of [`hive_volumes::repair`].
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use hive_system::{drbd, lvm};
 use hive_volumes::Record;
 use hive_volumes::health::findings::DIVERGED_TAG;
@@ -51,12 +49,7 @@ pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()
             change(lvm::snapshot(group, &origin, name, &[&tag, BLANK], true)).await?;
             change(lvm::activate(group, name)).await?;
         }
-        Action::Declare => {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH);
-            let uuid = now.unwrap_or_default().as_nanos() as u64;
-            let declare = drbd::declare_up_to_date(identity.id, &identity.backing(), uuid);
-            host.drbd.run(declare).await?;
-        }
+        Action::Declare => host.drbd.declare_up_to_date(identity).await?,
         other => return Err(Error::Unsupported(other.to_string())),
     }
     Ok(())

@@ -8,7 +8,7 @@ use hive_volumes::{Part, Record};
 use tokio::time::{sleep, timeout};
 
 use super::{format, recovery, role};
-use crate::volumes::drbd::node_id;
+use crate::volumes::drbd::{has_no_peer, node_id};
 use crate::volumes::error::{Error, Result};
 use crate::volumes::host::Host;
 use crate::volumes::storage::{self, mounts};
@@ -38,7 +38,7 @@ pub(super) async fn execute(
         Step::Activate => run_lvm(lvm::activate(group, name)).await?,
         Step::ExtendBacking { bytes } => run_lvm(lvm::extend(group, name, *bytes)).await?,
         Step::CreateMetaData => {
-            host.drbd.create_metadata(identity).await?;
+            host.drbd.create_metadata(record).await?;
             if let Some(tag) = record.state.part(host.me()).and_then(Part::tag) {
                 run_lvm(lvm::tag(group, name, &tag)).await?;
             }
@@ -69,6 +69,11 @@ pub(super) async fn execute(
             // First, so that the replica is never trusted again after an interruption.
             run_lvm(lvm::tag(group, name, BLANK)).await?;
             run_drbd(drbd::down(name)).await?;
+        }
+        Step::Mint if has_no_peer(record) => {
+            // DRBD skips the initial sync only between two hosts. The next step brings the resource up again.
+            run_drbd(drbd::down(name)).await?;
+            host.drbd.declare_up_to_date(identity).await?;
         }
         Step::Mint => run_drbd(drbd::mint(name)).await?,
         Step::Promote => role::promote(host, record, seen).await?,
@@ -102,6 +107,10 @@ pub(super) async fn execute(
 /// Writes the resource file, and applies it if the resource is up and is not about to get new metadata.
 async fn configure(host: &Host, record: &Record, seen: &Seen, file: &str) -> Result<()> {
     let (name, files) = (&record.identity.name, &host.drbd.files);
+    if has_no_peer(record) && seen.resource.as_ref().is_some_and(|r| !r.peers.is_empty()) {
+        // The swarm has forgotten the peer. Only the old file can end the connection.
+        host.drbd.run(drbd::force_disconnect(name.as_str())).await?;
+    }
     let is_blank = |backing: &Backing| backing.tags.iter().any(|tag| tag == BLANK);
     if seen.resource.is_some() && !seen.backing.as_ref().is_some_and(is_blank) {
         // After an interruption the comment makes the file differ from the wanted one, so the step is repeated.
@@ -119,7 +128,10 @@ async fn configure(host: &Host, record: &Record, seen: &Seen, file: &str) -> Res
 async fn resize(host: &Host, record: &Record, seen: &Seen) -> Result<()> {
     let identity = &record.identity;
     let before = (seen.device).ok_or_else(|| storage::Error::NoDeviceSize(identity.device()))?;
-    let resize = drbd::resize_assuming_clean(identity.name.as_str());
+    let resize = match has_no_peer(record) {
+        true => drbd::resize_single(identity.name.as_str()),
+        false => drbd::resize_assuming_clean(identity.name.as_str()),
+    };
     host.drbd.run(resize).await?;
     // `drbdadm` 8.4 returns before the peer has reported its size.
     let grown = async {

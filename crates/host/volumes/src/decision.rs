@@ -7,9 +7,9 @@ use crate::health::recovery::{self, Facts};
 use crate::health::stall;
 use crate::inspection::Replica;
 use crate::record::{Record, State};
-use crate::repair;
 use crate::storage::Group;
 use crate::upkeep::{self, Here, Next, Seen};
+use crate::{repair, replicas};
 
 /// What a host knows about a volume. The fields must have been observed in this order.
 #[derive(Debug, Clone, Copy)]
@@ -64,7 +64,11 @@ pub fn decide(input: &Input<'_>) -> Decision {
     {
         return Decision::Recover(recovery::Action::ClearFailure);
     }
+    let generation = input.group.generation(&record.identity);
     match recovery::next(record, here.me, here.epoch, seen, input.facts) {
+        // A record from before the volume got its peer would show no reason for the flag.
+        Some(recovery::Next::Do(recovery::Action::ClearFailure))
+            if replicas::predates(&record.state, here.epoch, generation) => {}
         Some(recovery::Next::Do(action)) => return Decision::Recover(action),
         Some(recovery::Next::Blocked(message)) => return stuck(message),
         None => {}

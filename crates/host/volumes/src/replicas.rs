@@ -71,6 +71,14 @@ pub fn predates(state: &State, epoch: u64, generation: u64) -> bool {
         && self::generation(state) < generation
 }
 
+/// Whether the record shows that the volume never had a peer. A member stays in the record after it has left, so a
+/// volume that lost its peer is never single, whatever the inventory says.
+///
+/// After `hive recover`, the record may have forgotten the peer; see [`is_forgotten`](crate::repair::is_forgotten).
+pub fn is_single(state: &State) -> bool {
+    state.hosts.len() == 1
+}
+
 /// The other host of the pair.
 pub fn peer<'a>(state: &'a State, host: &str) -> Option<&'a str> {
     state.copies().find(|other| *other != host)

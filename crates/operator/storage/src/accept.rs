@@ -246,7 +246,10 @@ fn accept(
         true => "will be missing",
         false => "may exist, and would be missing",
     };
-    let names = others.join(" or ");
+    let names = match others.is_empty() {
+        true => "any other host".to_owned(),
+        false => others.join(" or "),
+    };
     summary.push(format!("  writes that only {names} acknowledged {loss}"));
     let operation = if observation.inspections.contains_key(host) {
         summary.push(format!(

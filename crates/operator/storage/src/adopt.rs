@@ -184,6 +184,12 @@ fn adopt(
             "volume {name} is adopted with the replicas on {} and {}",
             a.host, b.host
         )
+    } else if site.hosts.len() == 1 {
+        state.lease.epoch = observation.epoch;
+        format!(
+            "volume {name} is adopted with its replica on {}; if it ever had a second one, writes that only that had will be missing",
+            first.host
+        )
     } else {
         let fit = site.hosts.iter().filter(|(host, hive)| {
             hive.disk.is_some() && *host != first.host && !want.diskless.contains(*host)

@@ -135,6 +135,66 @@ pub fn places_replicas(plan: &plan::Plan) -> bool {
     })
 }
 
+/// Checks that each single replica that gets a peer is known to have every write. The new generation would hide that the
+/// swarm has forgotten an earlier peer.
+///
+/// # Errors
+/// Its host does not respond, or has not confirmed the record since `hive recover`.
+pub fn check_first_peers(plan: &plan::Plan, hosts: &Inspections) -> Result<(), Error> {
+    for line in &plan.lines {
+        if let Action::Change { record, state, .. } = &line.action
+            && replicas::require_pair(record).is_ok()
+            && replicas::is_single(&record.state)
+            && !replicas::is_single(state)
+            && let Some(host) = record.state.copies().next()
+        {
+            let cause = match hosts.get(host) {
+                Some(inspection) if inspection.epoch == record.state.lease.epoch => continue,
+                Some(_) => format!(
+                    "{}; see `hive doctor volumes`",
+                    replicas::Error::Unconfirmed
+                ),
+                None => {
+                    format!("{host} has its only replica, and does not respond; see `hive status`")
+                }
+            };
+            return Err(Error::refused(
+                record,
+                format!("it cannot get a second replica: {cause}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The host of a new replica that has yet to become current.
+pub fn new_replica(record: &Record) -> Option<&str> {
+    replicas::require_pair(record).ok()?;
+    let state = &record.state;
+    let is_new = |host: &&str| {
+        let part = state.part(host);
+        part.is_some_and(|part| replicas::is_generation(part.back))
+            && !state.lease.current.contains(*host)
+    };
+    state.copies().find(is_new)
+}
+
+/// The resyncs to [new replicas](new_replica) that will end without the operator.
+pub fn resyncs(observation: &Observation) -> Vec<Goal> {
+    let will_end = |record: &&Record| {
+        let works = |host| {
+            (observation.report(record, host)).is_some_and(|report| report.trouble.is_none())
+        };
+        new_replica(record).is_some()
+            && observation.usable_on(record).is_some()
+            && record.state.copies().all(works)
+    };
+    let records = observation.pairs().filter(will_end);
+    records
+        .map(|record| Goal::Redundant(record.identity.name.clone()))
+        .collect()
+}
+
 /// Gives each changed pair a new generation, which locks the former host out, if both hosts support that.
 pub fn add_generations(plan: &mut plan::Plan, hosts: &Inspections) {
     for line in &mut plan.lines {

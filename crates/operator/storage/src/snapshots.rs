@@ -316,7 +316,12 @@ fn restore_one(observation: &Observation, record: &Record, entry: &Entry) -> Res
                 time(created)
             ),
             "  its present content is kept as a former replica until you delete that".to_owned(),
-            format!("  it has one replica, on {host}, until the other has resynced in full"),
+            match replicas::is_single(&record.state) {
+                true => format!("  both are on {host}, which has its only replica"),
+                false => {
+                    format!("  it has one replica, on {host}, until the other has resynced in full")
+                }
+            },
         ],
         operations: vec![Operation::Request(host, request)],
         goals,

@@ -28,6 +28,16 @@ pub fn create_meta_data(resource: &str, kind: MetaData) -> Program {
     }
 }
 
+/// [`create_meta_data`] for a DRBD 8.4 replica without a peer. Until it has met one, DRBD would split all I/O into 4 KiB.
+pub fn create_single_meta_data(resource: &str) -> Program {
+    drbdadm().args(["create-md", "--force", "--peer-max-bio-size=1M", resource])
+}
+
+/// Applies the `options` section, which [`adjust`] cannot do for a DRBD 8.4 resource without a peer.
+pub fn resource_options(resource: &str) -> Program {
+    drbdadm().args(["resource-options", resource])
+}
+
 /// Makes the kernel's resource what its file says: up, attached, connected.
 pub fn adjust(resource: &str) -> Program {
     drbdadm().args(["adjust", resource])
@@ -153,6 +163,11 @@ pub fn mint(resource: &str) -> Program {
 /// Takes what the logical volumes grew by, which is zero on all hosts, without a resync.
 pub fn resize_assuming_clean(resource: &str) -> Program {
     drbdadm().args(["--", "--assume-clean", "resize", resource])
+}
+
+/// Grows a DRBD 8.4 device that has no peer to the size of its disk.
+pub fn resize_single(resource: &str) -> Program {
+    drbdadm().args(["--", "--assume-peer-has-space", "resize", resource])
 }
 
 /// Prints a line for each change of any resource, until it is ended.

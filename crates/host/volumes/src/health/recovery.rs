@@ -18,7 +18,7 @@ use hive_inventory::volumes::Cause;
 use super::Limit;
 use crate::inspection::Replica;
 use crate::lease;
-use crate::record::Record;
+use crate::record::{Birth, Record};
 use crate::seen::DiskState;
 use crate::upkeep::{BLANK, Seen, is_made};
 
@@ -204,6 +204,10 @@ fn failed_disk(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts
     let Some(resource) = resource.filter(|resource| resource.disk != DiskState::Diskless) else {
         return Some(Next::Do(Action::Attach));
     };
+    if state.birth == Birth::Unborn && resource.disk == DiskState::Inconsistent {
+        // It never had data, and no peer will become its source.
+        return Some(Next::Do(Action::ClearFailure));
+    }
     blocked(if !Replica::from(resource).is_consistent() {
         Blocker::Inconsistent { peer }
     } else if is_last_current(record, me, epoch) {

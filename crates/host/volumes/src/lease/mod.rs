@@ -35,12 +35,16 @@
 //! a replica to be discarded. DRBD notices a lost peer late, and that peer's fence may be what was forgotten, so the
 //! peer itself must confirm the connection after the record was read. Versions cannot be compared between epochs, so
 //! `hived` abandons its pending changes when the epoch changes.
+//!
+//! A [single](crate::replicas::is_single) replica has no peer to confirm it, so its own disk does: a host tags its
+//! replica with the generation of a new peer before it admits that peer.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::record::State;
+use crate::replicas;
 use crate::seen::{DiskState, Peer};
 
 /// Which host may write, and which replicas have every acknowledged write.
@@ -67,7 +71,7 @@ pub struct View<'a> {
     /// Whether this host's replica is `UpToDate`.
     pub up_to_date: bool,
     /// Whether the peer confirmed that it is a connected, `UpToDate` secondary. It is queried only after `hive
-    /// recover`.
+    /// recover`. For a single replica, whether its disk confirmed that it never had a peer.
     pub peer_agrees: bool,
     /// Whether the peer confirmed that it is connected and `UpToDate`, in either role. It is queried while one replica
     /// is not current, and before a promotion.
@@ -177,7 +181,8 @@ pub fn acquire(state: &State, view: &View<'_>) -> Result<State, Refusal> {
         });
     }
     if lease.epoch != view.epoch {
-        if !both || !view.peer_agrees {
+        let is_single = replicas::is_single(state) && view.link == Link::Cut;
+        if !(both || is_single) || !view.peer_agrees {
             return Err(Refusal::Forgotten);
         }
         // The replicas are identical, so both have every write that exists.

@@ -92,6 +92,13 @@ pub fn lease_query<'a>(
     (may_admit || needs_lease).then_some(LeaseQuery::Replication(peer))
 }
 
+/// Whether a single replica must be confirmed by its own disk, in place of a [`LeaseQuery::Confirmation`].
+pub fn needs_own_confirmation(record: &Record, epoch: u64) -> bool {
+    record.identity.module == Module::Drbd84
+        && replicas::is_single(&record.state)
+        && record.state.lease.epoch != epoch
+}
+
 /// The other host of a pair, if DRBD is connected to an `UpToDate` disk. That may still be a replaced host's disk.
 pub fn up_to_date_peer<'a>(record: &'a Record, me: &str, seen: &Seen) -> Option<&'a str> {
     let name = replicas::peer(&record.state, me)?;

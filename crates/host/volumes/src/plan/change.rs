@@ -51,6 +51,7 @@ pub(super) fn change(
             changes.push(format!("{host} is added"));
         }
     }
+    let mut joined = None;
     let is_current = |host: &String| state.lease.current.contains(host);
     let mut left = BTreeMap::new();
     for (host, part) in &mut hosts {
@@ -66,6 +67,7 @@ pub(super) fn change(
         if let Some(second) = second(want, site, placer, record, told, stays)? {
             join(&second, PartKind::Copy, known, &mut hosts)?;
             changes.push(format!("{second} gets a replica"));
+            joined = Some(second.clone());
             placer.add(&second, want.size);
         } else if !left.is_empty() {
             // A pair is two hosts to DRBD 8.4: who left keeps the place until another one takes it.
@@ -87,6 +89,8 @@ pub(super) fn change(
         room(identity, want.size, &kinds, site)?;
         let (before, after) = (Bytes(state.size), Bytes(want.size));
         changes.insert(0, format!("grows from {before} to {after}"));
+    } else if let Some(host) = joined {
+        room(identity, want.size, &[(host, PartKind::Copy)].into(), site)?;
     }
     if site.on_no_quorum != state.on_no_quorum {
         changes.push("changes its behavior on quorum loss".to_owned());
@@ -238,9 +242,11 @@ fn join(
         }
     };
     let state = &known.record.state;
-    // Once a volume has generations, every change of its pair needs a new one.
+    // Once a volume has generations, every change of its pair needs a new one. So does its first peer, since the
+    // generation on the disk is the only evidence of that peer if the swarm forgets it.
+    let is_first_peer = identity.module == Module::Drbd84 && replicas::is_single(state);
     let part = match replicas::generation(state) {
-        0 => part,
+        0 if !is_first_peer => part,
         _ => Part {
             back: replicas::next_generation(state, 0),
             ..part

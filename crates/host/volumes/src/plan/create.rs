@@ -50,6 +50,10 @@ pub(super) fn create(
             let hosts = site.hosts.keys();
             hosts.map(|host| (host.clone(), kind(host))).collect()
         }
+        Module::Drbd84 if site.hosts.len() == 1 => {
+            let hosts = site.hosts.keys();
+            hosts.map(|host| (host.clone(), PartKind::Copy)).collect()
+        }
         Module::Drbd84 => placer
             .pair(&want.name, fit.keys().copied())
             .into_iter()
@@ -58,7 +62,7 @@ pub(super) fn create(
     };
     let copies = kinds.values().filter(|kind| **kind == PartKind::Copy);
     let copies = copies.count();
-    if site.module == Module::Drbd84 && copies < 2 {
+    if site.module == Module::Drbd84 && copies < site.hosts.len().min(2) {
         return Err(Refusal::OneDisk { name: name.clone() });
     }
     let others = u8::try_from(copies.saturating_sub(1)).unwrap_or(u8::MAX);

@@ -75,7 +75,7 @@ pub struct Disk {
 pub struct There {
     /// The records of the swarm.
     pub records: BTreeMap<VolumeName, Record>,
-    /// Docker's volumes of other drivers, by host and name, with the driver.
+    /// Docker's volumes of other drivers, by host and name, with the driver. Each responding host has an entry.
     pub others: BTreeMap<String, BTreeMap<String, String>>,
     /// What uses a volume, in words: `service web`, `container x on p-hive0`.
     pub users: BTreeMap<String, BTreeSet<String>>,

@@ -51,6 +51,11 @@ impl<'a> Placer<'a> {
     /// The host among those that `fit` that joins `stays`, whose peer has left.
     pub fn second(&mut self, volume: &str, mut fit: Vec<&str>, stays: &str) -> Option<String> {
         fit.retain(|host| *host != stays);
+        // A new host that is lost again must not keep the volume waiting while another one is there.
+        let responds = |host: &&str| self.there.others.contains_key(*host);
+        if fit.iter().any(responds) {
+            fit.retain(responds);
+        }
         let mut of_set = self.pair_of_set(volume).into_iter().flatten();
         of_set
             .find(|host| fit.contains(&host.as_str()))

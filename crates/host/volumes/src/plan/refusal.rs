@@ -213,7 +213,7 @@ pub enum Refusal {
     },
     /// Docker has another volume of that name.
     #[error(
-        "volume {name} can't be mirrored, since docker on {host} has a volume of driver {driver} under this name; to keep its data, choose another name (`name` in a stack), and the deployment shows how to import it; otherwise remove it with `docker volume rm {name}` there"
+        "volume {name} can't be mirrored, since docker on {host} has a volume of driver {driver} under this name; to keep its data, run `hive volumes convert {name}` if the swarm has one node, or else choose another name (`name` in a stack), and the deployment shows how to import it; otherwise remove it with `docker volume rm {name}` there"
     )]
     Clash {
         /// The volume.

@@ -122,7 +122,7 @@ impl Placement {
     pub fn check(&self, set: &Set, nodes: &[Node], module: Module) -> Result<(), Conflict> {
         let volumes = set.names();
         let is_pair = module == Module::Drbd84;
-        if is_pair && self.storage.len() < 2 {
+        if is_pair && self.storage.len() < nodes.len().min(2) {
             let hosts = match self.storage.first() {
                 _ if set.volumes.len() == 1 => return Ok(()),
                 Some(host) => format!("only {host}"),

@@ -130,6 +130,12 @@ impl fmt::Display for Readiness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.usable.first() {
             _ if self.can_fail_over() => return f.write_str("can fail over"),
+            Some(host) if self.obstacles.is_empty() => {
+                write!(
+                    f,
+                    "cannot fail over from {host}: no other host has a replica"
+                )?;
+            }
             Some(host) => write!(f, "cannot fail over from {host}")?,
             None => f.write_str("has no usable host")?,
         }
@@ -165,10 +171,17 @@ pub fn of(cluster: &Cluster) -> Vec<Readiness> {
     all
 }
 
-/// Like [`of`], but leaves out the services in `single_host` while they have a usable host.
+/// Like [`of`], but leaves out the services that are not expected to fail over, while they have a usable host: those in
+/// `single_host`, and on a swarm of one host those whose volumes never had a peer.
 pub fn reported(cluster: &Cluster, single_host: &BTreeSet<String>) -> Vec<Readiness> {
     let mut all = of(cluster);
-    all.retain(|one| one.usable.is_empty() || !single_host.contains(&one.service));
+    let is_one_host = (cluster.nodes.windows(2)).all(|pair| pair[0].host == pair[1].host);
+    // A former peer shows as an obstacle, since it keeps its place until another host takes it.
+    let is_single =
+        |one: &Readiness| is_one_host && one.obstacles.is_empty() && one.usable.len() == 1;
+    all.retain(|one| {
+        one.usable.is_empty() || !(single_host.contains(&one.service) || is_single(one))
+    });
     all
 }
 

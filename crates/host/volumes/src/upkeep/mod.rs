@@ -151,7 +151,7 @@ pub enum Step {
     },
     /// Tag the logical volume [`BLANK`], then `drbdadm down`. The replica gets new metadata and a full resync.
     MakeAnew,
-    /// `drbdadm new-current-uuid --clear-bitmap NAME/0`.
+    /// `drbdadm new-current-uuid --clear-bitmap NAME/0`. A single DRBD 8.4 replica is marked up to date instead.
     Mint,
     /// `drbdadm primary`. With DRBD 8.4, first write [`lease::acquire`] at a version read just now.
     Promote,
@@ -275,8 +275,12 @@ fn docker(record: &Record, _: &Here<'_>, seen: &Seen) -> Option<Next> {
         DockerVolume::Absent => Some(Next::Do(Step::CreateDockerVolume)),
         DockerVolume::Foreign(driver) => {
             let name = &record.identity.name;
+            let keep = match crate::replicas::is_single(&record.state) {
+                true => format!("move its data there with `hive volumes convert {name}`, or "),
+                false => String::new(),
+            };
             Some(Next::Stuck(format!(
-                "docker has a volume {name} of driver {driver} on this host, so containers would not get the mirrored one; remove it with `docker volume rm {name}` when its data are not needed"
+                "docker has a volume {name} of driver {driver} on this host, so containers would not get the mirrored one; {keep}remove it with `docker volume rm {name}` when its data are not needed"
             )))
         }
     }

@@ -37,6 +37,13 @@ fn missing_replica(record: &Record, here: &Here<'_>, seen: &Seen) -> Option<Next
         });
         return Some(Next::Do(Step::Write(Box::new(left))));
     }
+    if crate::replicas::is_single(state) {
+        return Some(Next::Stuck(format!(
+            "the only replica of volume {name} is missing on {}. Put its disk back. If that is permanently lost, \
+             `hive doctor volumes` shows how to restore the backup",
+            here.me
+        )));
+    }
     let others = state.copies().filter(|host| *host != here.me);
     let others: Vec<&str> = others.collect();
     let (me, others) = (here.me, others.join(" and "));

@@ -39,6 +39,12 @@ fn explain(
         failed.any(|f| f.volume.as_ref() == Some(volume) && f.hosts.contains(host))
     };
     let (mut steps, mut advice) = (Vec::new(), Vec::new());
+    if service.obstacles.is_empty() {
+        steps.push(Step::here(&["hive", "apply"]));
+        advice.push(
+            "add the second replica; another host needs a disk for mirrored volumes".to_owned(),
+        );
+    }
     for (host, obstacle) in &service.obstacles {
         let apply = || Some(Step::here(&["hive", "apply"]));
         let (step, text) = match obstacle {

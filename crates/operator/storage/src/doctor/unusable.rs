@@ -93,8 +93,11 @@ pub(super) fn pair(case: &Case<'_>) -> Option<Finding> {
     let candidates = accept::candidates(observation, record);
     let Some((best, others)) = candidates.split_first() else {
         return Some(finding.steps(recreate(case, record)).advice(format!(
-            "{first} recreate the volume and restore its backup, since no responding host has consistent data. \
-             That needs two hosts with a disk for mirrored volumes"
+            "{first} recreate the volume and restore its backup, since no responding host has consistent data{}",
+            match replicas::is_single(&record.state) {
+                true => "",
+                false => ". That needs two hosts with a disk for mirrored volumes",
+            }
         )));
     };
     let others = others.iter().map(|other| {

@@ -89,13 +89,14 @@ impl World {
             out_of_sync: 0,
             carried: 0,
         };
-        let name = replicas::peer(&record.state, NAMES[host])?;
+        let stranger = (drbd.link != Link::StandAlone).then_some("another host");
+        let name = replicas::peer(&record.state, NAMES[host]).or(stranger);
         Some(Resource {
             primary: drbd.is_primary,
             disk: self.disk(host),
             suspended: drbd.is_suspended,
             quorum: true,
-            peers: BTreeMap::from([(name.to_owned(), peer)]),
+            peers: BTreeMap::from_iter(name.map(|name| (name.to_owned(), peer))),
         })
     }
 
@@ -132,8 +133,10 @@ impl World {
         if self.hosts[host].is_disk_failed || self.hosts[host].replica().is_none() {
             return Err("cannot open the backing device".into());
         }
+        let is_unmet = self.hosts[host].replica_mut().is_unmet;
         let drbd = self.hosts[host].drbd.get_or_insert_with(|| Drbd {
             link: Link::StandAlone,
+            is_peer_outdated: is_unmet,
             ..Drbd::default()
         });
         if !std::mem::replace(&mut drbd.is_attached, true) {
@@ -157,7 +160,9 @@ impl World {
         }
         let drbd = self.drbd(host);
         drbd.config = config;
-        if drbd.link == Link::StandAlone {
+        if drbd.config.matches("\ton ").count() == 1 {
+            drbd.link = Link::StandAlone;
+        } else if drbd.link == Link::StandAlone {
             (drbd.link, drbd.discards) = (Link::Trying, false);
         }
         Ok(())
@@ -203,6 +208,11 @@ impl World {
         }
         self.note(a, format!("dials {}: source {source:?}", NAMES[b]));
         let Ok(source) = source else { return };
+        for side in [a, b] {
+            if self.attached(side).is_some() {
+                self.hosts[side].replica_mut().is_unmet = false;
+            }
+        }
         if is_stranger {
             self.violate(format!("{} took {} for its peer", NAMES[b], NAMES[a]));
         }

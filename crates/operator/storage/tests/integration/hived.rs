@@ -14,7 +14,7 @@ use hive_volumes::repair::{self, Action};
 use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{self, Group, Kind, LogicalVolume, SnapshotName};
 use hive_volumes::upkeep::{self, BLANK, Backing, DockerVolume, Here, Mount, Next, Seen, Step};
-use hive_volumes::{Part, Record, lease, resource};
+use hive_volumes::{Birth, Part, Record, lease, replicas, resource};
 
 use crate::drbd::Link;
 use crate::world::{Fault, NAMES, VOLUME, Volume, World, index};
@@ -106,7 +106,9 @@ impl World {
             epoch: self.epoch,
             file,
             stranger: None,
-            peer_agrees: matches!(query, Some(LeaseQuery::Confirmation(peer)) if confirms(peer)),
+            peer_agrees: matches!(query, Some(LeaseQuery::Confirmation(peer)) if confirms(peer))
+                || peers::needs_own_confirmation(record, self.epoch)
+                    && (!is_forgotten(host) || self.fault == Some(Fault::ForgottenPeer)),
             peer_is_met: matches!(query, Some(LeaseQuery::Replication(peer)) if is_idle(peer))
                 || is_promoting && peers::up_to_date_peer(record, me, &seen).is_some_and(is_idle),
             holder_down: peers::is_holder_down(record, me, Some(&live)),
@@ -268,6 +270,14 @@ impl World {
             Step::RemoveFile => me.file = None,
             Step::CreateDockerVolume => me.has_docker_volume = true,
             Step::RemoveDockerVolume => me.has_docker_volume = false,
+            Step::Mint => self.mint(host, record)?,
+            Step::Promote => self.promote(host, record).then_some(()).ok_or("refused")?,
+            Step::Format => {
+                if !self.kept.is_empty() {
+                    self.violate(format!("{} formats a volume with data", NAMES[host]));
+                }
+                self.write_record(record.state.changed(|next| next.birth = Birth::Formatted));
+            }
             Step::Write(state) => self.write_record((**state).clone()),
             other => panic!("{other:?} is not simulated"),
         }
@@ -292,13 +302,30 @@ impl World {
         }
     }
 
-    /// The volume driver mounts the volume. Returns whether it did.
-    pub fn start(&mut self, host: usize) -> bool {
-        let Some(record) = self.read_record(host).filter(|r| self.is_made(host, r)) else {
-            return false;
-        };
-        let (seen, file) = (self.seen(host, &record), file(&record));
-        let view = upkeep::view(&record, &self.here(host, &record, &file, true), &seen);
+    /// Creates the first data generation.
+    fn mint(&mut self, host: usize, record: &Record) -> Result<(), String> {
+        let (uuid, is_single) = (self.tick(), replicas::is_single(&record.state));
+        if self.hosts[host].is_disk_failed {
+            return Err("Input/output error".into());
+        }
+        if is_single {
+            self.step(host, record, &Step::Down)?;
+        }
+        for side in [host].into_iter().chain(self.peer(host)) {
+            let replica = self.hosts[side].replica_mut();
+            (replica.disk, replica.uuids) = (DiskState::UpToDate, vec![uuid]);
+            replica.is_unmet = is_single;
+            if let Some(drbd) = &mut self.hosts[side].drbd {
+                drbd.is_only_consistent = false;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the host is primary afterwards.
+    fn promote(&mut self, host: usize, record: &Record) -> bool {
+        let (seen, file) = (self.seen(host, record), file(record));
+        let view = upkeep::view(record, &self.here(host, record, &file, true), &seen);
         let Some(Ok(state)) = view.map(|view| lease::acquire(&record.state, &view)) else {
             return false;
         };
@@ -306,11 +333,21 @@ impl World {
         if self.is_damaged || me.is_flagged || me.is_disk_hung || self.drbd(host).is_suspended {
             return false;
         }
-        self.note(host, "mounts");
         self.write_record(state);
         self.drbd(host).is_primary = true;
         self.drbd(host).is_suspended = self.peer(host).is_none();
         self.fence(host);
+        true
+    }
+
+    /// The volume driver mounts the volume. Returns whether it did.
+    pub fn start(&mut self, host: usize) -> bool {
+        let is_ready = |r: &Record| r.state.birth == Birth::Formatted && self.is_made(host, r);
+        let record = self.read_record(host).filter(is_ready);
+        if !record.is_some_and(|record| self.promote(host, &record)) {
+            return false;
+        }
+        self.note(host, "mounts");
         self.hosts[host].is_mounted = true;
         self.hosts[host].replica_mut().is_superseded = false;
         self.check_complete(host);

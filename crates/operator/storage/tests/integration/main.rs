@@ -10,6 +10,7 @@ mod commands;
 mod disk_failures;
 mod drbd;
 mod failure_table;
+mod growth;
 mod hived;
 mod operator;
 mod random;

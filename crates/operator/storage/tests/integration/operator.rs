@@ -243,7 +243,7 @@ impl World {
         Ok(())
     }
 
-    fn apply(&mut self, operations: &[Operation], limit: usize) -> Result<(), String> {
+    pub fn apply(&mut self, operations: &[Operation], limit: usize) -> Result<(), String> {
         for operation in operations {
             match operation.clone() {
                 Operation::Request(host, request) => self.request(index(&host), &request, limit)?,
@@ -298,7 +298,8 @@ impl World {
         }
     }
 
-    fn plan_adoption(&self, observation: &Observation) -> Result<Plan, hive_storage::Error> {
+    /// The inventory's volume and hosts.
+    pub fn inventory(&self) -> (Wanted, Site) {
         let wanted = Wanted {
             name: VOLUME.into(),
             declared: String::new(),
@@ -323,6 +324,11 @@ impl World {
             secret: "hive.volume-secret".into(),
             hosts: BTreeMap::from_iter(self.all().map(|h| (NAMES[h].to_owned(), hive.clone()))),
         };
+        (wanted, site)
+    }
+
+    fn plan_adoption(&self, observation: &Observation) -> Result<Plan, hive_storage::Error> {
+        let (wanted, site) = self.inventory();
         adopt::plan(
             observation,
             &[wanted],

@@ -9,7 +9,7 @@ use crate::world::{Fault, NAMES, VOLUME, World, index};
 
 const STEPS: u64 = 300;
 
-fn hash(value: (u64, u64)) -> usize {
+pub fn hash(value: (u64, u64)) -> usize {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish() as usize
@@ -22,7 +22,7 @@ fn fail_disks(world: &mut World, host: usize, choice: usize) {
     match choice / 2 % 6 {
         0..3 => world.fail_disk(host),
         3 => world.fail_disks(&pair, &[]),
-        4 => world.fail_disks(&pair, &pair[host % 2..][..1]),
+        4 => world.fail_disks(&pair, &pair[host % pair.len()..][..1]),
         _ => world.fail_disks(&pair, &pair),
     }
 }
@@ -58,13 +58,13 @@ fn operate(world: &mut World, host: usize, choice: usize) {
     }
 }
 
-fn step(world: &mut World, random: usize) {
+pub fn step(world: &mut World, random: usize) {
     let count = world.hosts.len();
     let (host, choice) = (random / 100 % count, random / 1000);
     match random % 100 {
         0..3 if world.hosts[host].is_on => world.power_off(host),
         3 => world.isolate(host),
-        4 => world.cut_link(host, (host + 1 + choice % (count - 1)) % count),
+        4 if count > 1 => world.cut_link(host, (host + 1 + choice % (count - 1)) % count),
         5 => fail_disks(world, host, choice),
         6..9 => world.mend_network(),
         9..16 => world.power_on(host),
@@ -146,14 +146,18 @@ fn run(seed: u64, fault: Option<Fault>) -> World {
     world
 }
 
-#[test]
-fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
+pub fn seeds() -> std::ops::Range<u64> {
     let number = |name| {
         std::env::var(name)
             .ok()
             .map(|text| text.parse::<u64>().unwrap())
     };
-    let seeds = number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(60), |n| n..n + 1);
+    number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(60), |n| n..n + 1)
+}
+
+#[test]
+fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
+    let seeds = seeds();
     let mut events = [
         ("is replaced by", 0),
         ("$ hive recover", 0),

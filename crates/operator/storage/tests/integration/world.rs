@@ -42,6 +42,14 @@ pub enum Fault {
     BlindReboot,
     /// A hung disk is handed over to a peer whose disk has not been checked.
     BlindHandover,
+    /// A recovered record of one replica is trusted although the disk has seen a peer.
+    ForgottenPeer,
+    /// The first peer starts no generation, so no disk shows it.
+    UntaggedPeer,
+    /// A single replica gets a peer before it is confirmed.
+    UnconfirmedGrowth,
+    /// A volume counts as single because the inventory has one host.
+    SingleByInventory,
 }
 
 /// A logical volume with its content and DRBD metadata.
@@ -54,6 +62,8 @@ pub struct Volume {
     pub uuids: Vec<u64>,
     /// The operator has accepted other data, so its writes are no longer the volume's.
     pub is_superseded: bool,
+    /// It was initialized alone and has not met a peer, so its metadata calls the peer outdated.
+    pub is_unmet: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -394,6 +404,7 @@ impl Volume {
             disk: DiskState::Inconsistent,
             uuids: Vec::new(),
             is_superseded: false,
+            is_unmet: false,
         }
     }
 }

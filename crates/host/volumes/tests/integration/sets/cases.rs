@@ -76,6 +76,37 @@ fn a_public_site_is_created_with_failover_and_survives_the_loss_of_any_host() {
 }
 
 #[test]
+fn a_site_on_one_host_is_not_reported_and_each_set_grows_to_one_pair() {
+    let (sizes, services) = admin_gate();
+    let mut world = World::new(1, 0);
+    let reported = |world: &World| readiness::reported(&world.cluster, &BTreeSet::new()).len();
+    world.create(&sizes, &services);
+    world.deploy(&services);
+    assert_eq!(
+        (world.running().len(), reported(&world)),
+        (services.len(), 0)
+    );
+
+    let added = World::new(3, 0);
+    world
+        .cluster
+        .nodes
+        .extend_from_slice(&added.cluster.nodes[1..]);
+    world.pool_bytes = added.pool_bytes;
+    assert_eq!(reported(&world), services.len());
+    let before = world.running();
+    world.create(&sizes, &services);
+    world.resync(1000);
+    world.deploy(&services);
+    assert_eq!((world.running(), reported(&world)), (before, 0));
+    let pairs = world.pairs(&world.cluster.records.keys().cloned().collect());
+    assert_eq!(Vec::from_iter(pairs), ["h0+h1", "h0+h2"]);
+
+    world.cluster.nodes.truncate(1);
+    assert_eq!(reported(&world), services.len(), "the peers are missed");
+}
+
+#[test]
 fn the_same_site_placed_volume_by_volume_is_reported_and_converges() {
     let (sizes, services) = admin_gate();
     let mut world = World::new(3, 0);

@@ -79,7 +79,7 @@ impl World {
             declared: String::new(),
             size: *size,
             file_system: "ext4".into(),
-            id,
+            id: (self.cluster.records.get(name)).map_or(id, |record| record.identity.id.into()),
             diskless: policy.diskless.get(name).cloned().unwrap_or_default(),
             group: None,
         }));
@@ -108,6 +108,14 @@ impl World {
         let request = Request::default();
         let plan = plan::plan_sets(&wanted, &placements, &site, &there, &request, String::new);
         for line in plan.unwrap().lines {
+            if let Action::Change { state, .. } = line.action {
+                self.cluster
+                    .records
+                    .get_mut(line.name.as_str())
+                    .unwrap()
+                    .state = *state;
+                continue;
+            }
             let Action::Create(new) = line.action else {
                 panic!("{line:?}");
             };
