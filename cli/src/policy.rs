@@ -207,6 +207,7 @@ fn policy(command: &Command) -> (Need, Effect) {
                     ),
                 ) => (ADMIN, Unlocked),
                 Some(V::Move(_)) => (ADMIN, Change),
+                Some(V::Convert(_)) => (Keys, Change),
                 Some(V::Import(_)) => (Keys, Recovery),
                 Some(V::Accept(_) | V::Adopt(_) | V::Snapshot(Snapshot::Restore(_))) => {
                     (ADMIN, Recovery)

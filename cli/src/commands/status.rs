@@ -111,6 +111,12 @@ fn overview(
             .witness()
             .map(|host| format!("{} is the witness\n", host.name)),
     );
+    if let [node] = Vec::from_iter(stage.service_nodes())[..] {
+        let name = &node.name;
+        text.push_str(&format!(
+            "only {name} runs services, so the stage has no failover\n"
+        ));
+    }
     let vips = site_status::vips_text(&site_status::vips(hosts));
     if !vips.is_empty() {
         text.push_str(&format!("\n{vips}"));

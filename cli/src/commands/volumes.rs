@@ -15,6 +15,7 @@ use hive_operations::cluster::{Cluster, session};
 use hive_operations::deployment::connected::Connected;
 use hive_operations::mirrored::reports::Asker;
 use hive_operations::mirrored::there;
+use hive_operations::storage::conversion::Convert;
 use hive_operations::storage::transfer::{Export, Import};
 use hive_site::Stage;
 
@@ -45,6 +46,8 @@ pub enum VolumesCommand {
     Adopt(Adopt),
     /// Replace a volume's data with a directory or Docker volume on another host, or with an archive
     Import(Import),
+    /// Move the data of a local volume to a mirrored volume of the same name
+    Convert(Convert),
     /// Copy a volume's data to an archive or another host
     Export(Export),
     /// Create, list, restore and delete snapshots
@@ -70,6 +73,7 @@ impl Volumes {
             Some(VolumesCommand::Accept(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Adopt(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Import(command)) => open(global, |c| command.run(c)),
+            Some(VolumesCommand::Convert(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Export(command)) => open(global, |c| command.run(c)),
             Some(VolumesCommand::Snapshot(command)) => open(global, |c| command.run(c, false)),
         }

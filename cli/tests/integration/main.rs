@@ -22,6 +22,7 @@ mod preflight;
 mod reference;
 mod secret;
 mod seed;
+mod single_node;
 mod site;
 mod site_stacks;
 mod ssh;

@@ -249,3 +249,22 @@ fn the_copy_gets_placeholders_for_supplied_secrets() {
     let output = run(&site, "hive plan || true", &["-v"]);
     assert_has(&output, &["+ create secret token-"]);
 }
+
+#[test]
+fn one_host_stands_for_a_larger_stage() {
+    let site = Site::sample();
+    site.edit(
+        "number_of_hosts: 3",
+        "number_of_hosts: 5\n    witness: p-hive4\n    repository_host: p-hive1",
+    );
+    site.services(
+        "services:
+  db:
+    image: db
+    placement: {constraints: [node.hostname != p-hive0, node.hostname != p-hive3]}
+    volumes: [{source: data, target: /data, type: volume, drbd: {fstype: xfs, size: 1G, diskless: [p-hive0, p-hive3]}}]
+",
+    );
+    let script = "hive check >checked 2>&1 && ! grep -E 'not mirrored|no host' checked || { cat checked; exit 1; }";
+    assert_has(&run(&site, script, &["--hosts", "1"]), &["exit status: 9"]);
+}

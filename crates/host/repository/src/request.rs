@@ -102,6 +102,8 @@ pub struct Capabilities {
     pub schedule: bool,
     /// Whether it runs [`backup::transfer::Receiver::stripping_command`].
     pub strip_components: bool,
+    /// Whether it can initialize a DRBD 8.4 volume with a single replica.
+    pub single_replica: bool,
 }
 
 impl Request {
@@ -154,6 +156,7 @@ impl Request {
                 sets: true,
                 schedule: true,
                 strip_components: true,
+                single_replica: host.path("/proc/drbd").exists(),
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),
             Self::StoreKit(kit, content) => {

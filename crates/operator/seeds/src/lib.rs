@@ -3,6 +3,7 @@
 
 pub mod admin_key;
 pub mod first_keys;
+pub mod growth;
 pub mod host_key;
 pub mod known_swarm;
 pub mod machines;

@@ -18,8 +18,7 @@ use crate::error::Error as DockerError;
 use crate::managers::{Managers, Swarm};
 use crate::plan::{self, Action, Images, Kind, Plan, Request, Step};
 
-pub use write::service_spec;
-pub(crate) use write::version_number;
+pub use write::{service_spec, version_number};
 
 /// What the plan was made from, and what its writes need.
 pub struct Inputs<'a> {

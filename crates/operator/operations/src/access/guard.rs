@@ -18,7 +18,7 @@ use crate::swarm::manager::Manager;
 use crate::swarm::policy::local_user;
 pub use crate::swarm::policy::{Effect, Options};
 use crate::swarm::stage_lock::{Acquired, Keeper};
-use crate::swarm::{checkout, numbers};
+use crate::swarm::{checkout, numbers, single_node};
 use crate::workloads::desired::{self, Purpose};
 use crate::{Phase, output, ssh_files};
 
@@ -93,10 +93,13 @@ impl Guard<'_> {
         let has_hosts = !ssh_files::hosts(&context.private)?.is_empty();
         if has_hosts {
             self.validate(&folder)?;
+        } else {
+            single_node::forget(&context);
         }
         if self.effect == Effect::Preview {
             if has_hosts {
                 numbers::adopt(&context, &mut manager, true)?;
+                single_node::observe(&context, &mut manager, true)?;
             }
             drop(manager);
             return work();

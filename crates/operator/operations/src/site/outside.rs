@@ -3,11 +3,21 @@
 use std::sync::Arc;
 
 use hive_runner::copy::Settings;
-use hive_site::service::Kept;
+use hive_site::service::{Kept, SingleNode};
 use hive_site::{Evaluation, Injected, OnDisk, Outside, Site};
 
+use crate::context_folder::ContextFolder;
 use crate::error::Result;
 use crate::invocation::variables::Variables;
+
+/// In the stage directory: the [`SingleNode`] that was last seen.
+pub(crate) const SINGLE_NODE: &str = "single-node.json";
+
+/// Reads that. Each command that applies the site renews it first, so a damaged one counts as missing.
+pub(crate) fn single_node(private: &ContextFolder) -> SingleNode {
+    let json = std::fs::read(private.path(SINGLE_NODE)).unwrap_or_default();
+    serde_json::from_slice(&json).unwrap_or_default()
+}
 
 /// What reading the inventory may use, for the stage that the command works on.
 ///
@@ -32,6 +42,7 @@ pub fn of(variables: &Variables) -> Result<Outside> {
         },
         injected: injected
             .with_kept(kept)
+            .with_single_node(single_node(&super::site_folder::context(variables)))
             .with_first_hive(first_hive(variables)),
     })
 }

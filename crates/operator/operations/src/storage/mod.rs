@@ -1,5 +1,6 @@
 //! Volumes.
 
+pub mod conversion;
 pub mod mirrored;
 pub mod transfer;
 pub mod volumes;

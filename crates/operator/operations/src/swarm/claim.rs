@@ -13,7 +13,7 @@ use hive_seeds::roster::Roster;
 use super::edits::Edits;
 use super::manager::Manager;
 use super::stage_lock::{self, Acquired, uptime};
-use super::{checkout, numbers};
+use super::{checkout, numbers, single_node};
 use crate::error::{Bug, CommandError, Result};
 use crate::site::phase_context::Context;
 use crate::swarm::policy::{Effect, Options, local_user};
@@ -197,6 +197,7 @@ impl Claim {
             self.check_checkout()?;
             if self.effect == Effect::Apply {
                 numbers::adopt(context, &mut self.manager, false)?;
+                single_node::observe(context, &mut self.manager, false)?;
             }
             self.is_complete = true;
         }

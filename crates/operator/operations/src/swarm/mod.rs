@@ -9,4 +9,5 @@ pub mod history;
 pub(crate) mod manager;
 pub(crate) mod numbers;
 pub(crate) mod policy;
+pub(crate) mod single_node;
 pub(crate) mod stage_lock;

@@ -39,6 +39,7 @@ impl<'a> Seeder<'a> {
     /// # Errors
     /// A key is damaged or only half there, or the folder can't be written.
     pub fn open(context: &'a ContextFolder, stage: &'a Stage, machines: Machines) -> Result<Self> {
+        crate::growth::require_repository_host(context, stage)?;
         let comment = format!("{}@{}", stage.settings.admin, stage.site);
         // Machines on this computer that stand in for others are a swarm of their own.
         let stand_in = machines == Machines::Here && stage.provider != Provider::Qemu;

@@ -13,7 +13,7 @@ use crate::error::Result;
 const MAX_BYTES: u64 = 1 << 20;
 /// Top-level entries that can be built again or describe this machine. Everything else is shared, because roles and
 /// lookups keep passwords and certificates here under names of their own.
-const LOCAL: [&str; 22] = [
+const LOCAL: [&str; 23] = [
     "ansible",
     "bundle",
     "clock.json",
@@ -35,6 +35,7 @@ const LOCAL: [&str; 22] = [
     "run",
     "seeds",
     "shared.json",
+    "single-node.json",
     "venv",
 ];
 /// File names, at any depth.

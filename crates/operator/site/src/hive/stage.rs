@@ -138,6 +138,8 @@ pub struct Stage {
     pub(crate) retired: Vec<Host>,
     /// The index of the witness.
     pub(crate) witness: Option<usize>,
+    /// Whether `repository_host` is set.
+    pub(crate) names_repository: bool,
     pub(super) links: super::links::Links,
     /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
     pub replace_after: Option<std::time::Duration>,

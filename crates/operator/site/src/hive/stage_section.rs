@@ -238,6 +238,7 @@ pub(crate) fn read(
         hosts,
         retired,
         witness: layout.witness,
+        names_repository: fields.entry("repository_host").is_some(),
         links,
         replace_after,
         verify,

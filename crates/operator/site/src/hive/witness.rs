@@ -70,6 +70,11 @@ impl Stage {
             .find(|host| Some(host.index) == self.witness)
     }
 
+    /// Whether the definition names the repository host, which is otherwise the last one.
+    pub fn names_repository(&self) -> bool {
+        self.names_repository
+    }
+
     /// The swarm nodes other than the witness.
     pub fn service_nodes(&self) -> impl Iterator<Item = &Host> + Clone {
         self.hosts

@@ -46,7 +46,8 @@ pub(crate) fn read(
     };
     let device_id = fields.whole("device_id", 1..=255, report);
     let mut diskless = Vec::new();
-    if let Some(entry) = fields.entry("diskless") {
+    // All hosts of a resized copy are alike.
+    if let Some(entry) = fields.entry("diskless").filter(|_| !around.is_resized) {
         for item in values::items(&entry.node, "diskless", report) {
             let Some(name) = fields::text(item, "diskless", report) else {
                 continue;

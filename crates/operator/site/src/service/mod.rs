@@ -48,6 +48,7 @@ mod published;
 pub(crate) mod quantity;
 mod resources;
 mod shell_syntax;
+mod single_node;
 mod standalone;
 mod surroundings;
 mod ulimits;
@@ -62,6 +63,7 @@ pub use image::built_name;
 pub use image_base::ImageBase;
 pub use mounts::volume_host;
 pub use networks::DEFAULT_NETWORK;
+pub use single_node::SingleNode;
 pub(crate) use surroundings::Surroundings;
 pub use surroundings::{HiveWide, Kept, TlsLogging};
 
@@ -112,6 +114,8 @@ impl Site {
             stage,
             hive,
             kept,
+            single_node: &SingleNode::default(),
+            is_resized: false,
         };
         let (services, kept, materials) = read(&trees, &around, &AsWritten, &mut report);
         Some(report.finish().map(|warnings| Reading {

@@ -366,16 +366,10 @@ fn declare(
             if key == "drbd" {
                 let stage = around.stage.name;
                 if available_on.contains(&stage)
-                    && let Some(host) = around.lone_hive()
+                    && let Some(local) = around.local(source)
                 {
                     available_on.retain(|other| *other != stage);
-                    report.warn(
-                        maker.place,
-                        format!(
-                            "volume `{source}` is not mirrored on stage `{stage}`: {host} is its only swarm node"
-                        ),
-                        "",
-                    );
+                    local.warn(source, maker.place, around, report);
                 }
                 let is_made = available_on.contains(&stage);
                 mirrored::read(source, place, is_made, &inner, around, report)?

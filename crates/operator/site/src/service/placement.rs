@@ -50,7 +50,11 @@ pub(crate) fn read(entry: &Entry, around: &Surroundings<'_>, report: &mut Report
             placement.max_replicas_per_node = (most > 0).then_some(most);
         }
     }
-    placement
+    // The only host of a test copy stands for all of the stage.
+    match around.is_resized && around.stage.hosts().len() == 1 {
+        true => Placement::default(),
+        false => placement,
+    }
 }
 
 /// Judges one constraint as the swarm does, and what the swarm would only say by never starting a task.
@@ -100,7 +104,7 @@ fn constraint(text: &str, node: &Node, around: &Surroundings<'_>, report: &mut R
             "a node is `manager` or `worker`".into(),
         );
     }
-    if folded == "node.hostname" {
+    if folded == "node.hostname" && !around.is_resized {
         host_name(value, node, around, report);
     }
 }

@@ -103,6 +103,9 @@ pub(crate) struct Surroundings<'s> {
     pub stage: &'s Stage,
     pub hive: &'s HiveWide,
     pub kept: &'s Kept,
+    pub single_node: &'s super::SingleNode,
+    /// The definitions may name hosts that this test copy lacks.
+    pub is_resized: bool,
 }
 
 impl Surroundings<'_> {

@@ -86,6 +86,8 @@ impl Site {
             stage,
             hive,
             kept: evaluation.kept(),
+            single_node: &evaluation.given().single_node,
+            is_resized: evaluation.given().is_resized(),
         };
         let (services, ..) = service::read(
             &trees,

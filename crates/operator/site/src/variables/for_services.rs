@@ -22,6 +22,8 @@ pub(crate) fn read(
         stage,
         hive,
         kept: evaluation.kept(),
+        single_node: &evaluation.given().single_node,
+        is_resized: evaluation.given().is_resized(),
     };
     let (trees, _) = crate::stacks::expand(site, evaluation, &mut report);
     // A new stack needs several decisions, and one run should list them all.

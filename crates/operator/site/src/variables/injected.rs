@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hive_templates::Value;
 
-use crate::service::Kept;
+use crate::service::{Kept, SingleNode};
 
 /// What a command knows: variables stronger than any file, and numbers kept from earlier runs.
 #[derive(Debug, Clone, Default)]
@@ -14,6 +14,7 @@ pub struct Injected {
     pub kept: Kept,
     /// The number of the host that is the first hive of the stage that is worked on.
     pub first_hive: usize,
+    pub(crate) single_node: SingleNode,
     pub(crate) test_copy: Option<crate::test_copy::Overrides>,
     pub(crate) default_subnets: BTreeMap<crate::StageName, Vec<crate::Subnet>>,
 }
@@ -50,6 +51,18 @@ impl Injected {
     pub fn with_first_hive(mut self, number: usize) -> Self {
         self.first_hive = number;
         self
+    }
+
+    /// What was seen on the stage's only swarm node. A stage with more nodes ignores it.
+    #[must_use]
+    pub fn with_single_node(mut self, seen: SingleNode) -> Self {
+        self.single_node = seen;
+        self
+    }
+
+    /// Whether this is a test copy with its own number of hosts.
+    pub(crate) fn is_resized(&self) -> bool {
+        self.test_copy.is_some_and(|copy| copy.hosts.is_some())
     }
 
     pub(crate) fn value(&self, name: &str) -> Option<&Value> {

@@ -35,7 +35,8 @@ use secret::Secret;
 const SHOWN: &str = "recovery_secret_shown";
 /// What the context directory holds besides keys and settings: it is large and can be built again, or it describes
 /// the lost machines. New hosts would wait forever for the swarm in `swarm.json`.
-const NOT_NEEDED: [&str; 11] = [
+const NOT_NEEDED: [&str; 12] = [
+    outside::SINGLE_NODE,
     releases::FILE,
     "ansible",
     "clock.json",

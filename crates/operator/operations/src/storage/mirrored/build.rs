@@ -130,7 +130,11 @@ impl Mirrored {
             machines::are_here(&context.private, stage),
             &Reports::new(),
         );
-        let placement = |set| sets::placement(set, &sets.cluster.nodes, stage, &site, all);
+        // A plan comes before the hosts that it adds have joined.
+        let mut nodes = sets.cluster.nodes.clone();
+        let added = sets::nodes(stage).into_iter();
+        nodes.extend(added.filter(|node| sets.cluster.node(&node.host).is_none()));
+        let placement = |set| sets::placement(set, &nodes, stage, &site, all);
         let placements = sets.all.iter().map(placement).collect();
         let request = Request {
             lost: short_names(lost),
@@ -155,6 +159,45 @@ impl Mirrored {
             Request::default(),
         )
         .await
+    }
+
+    /// Plans a volume with one replica on `host`, whatever Docker has under its name.
+    pub(crate) async fn single(
+        context: &Context<'_>,
+        connected: &mut Connected<'_>,
+        volume: plan::Wanted,
+        host: &str,
+    ) -> Result<Self> {
+        let hosts = context
+            .stage
+            .hosts()
+            .iter()
+            .map(|host| host.short_name().to_owned());
+        let request = Request {
+            lost: hosts.filter(|other| other != host).collect(),
+            ..Request::default()
+        };
+        Self::of(
+            context,
+            connected,
+            &Actual::default(),
+            vec![volume],
+            Vec::new(),
+            request,
+        )
+        .await
+    }
+
+    /// The volumes with a new replica that is resyncing, and its host.
+    pub(crate) fn resyncing(&self) -> impl Iterator<Item = (&String, &str)> {
+        self.records.volumes.iter().filter_map(|(name, record)| {
+            let host = relocate::new_replica(record)?;
+            let told = self.ask.there.told.get(name)?;
+            let is_resyncing = self.ask.there.others.contains_key(host)
+                && !told.whole.is_empty()
+                && told.alone.is_empty();
+            is_resyncing.then_some((name, host))
+        })
     }
 
     /// Plans the removal of these, which may have no definition any more.
@@ -233,6 +276,7 @@ impl Mirrored {
         if relocate::places_replicas(&plan) {
             ask.inspections = asker.inspect().await;
             plan = ask.plan(&records)?;
+            relocate::check_first_peers(&plan, &ask.inspections)?;
         }
         let whole = context.options.limit.is_empty();
         let defined: BTreeSet<&str> = ask.wanted.iter().map(|v| v.name.as_str()).collect();

@@ -187,7 +187,7 @@ pub(crate) async fn converge(
     }
 }
 
-/// Makes the moves that had to wait until the services were deployed.
+/// Waits for the resyncs of new replicas, and makes the moves that had to wait until the services were deployed.
 pub(crate) fn finish(context: &Context<'_>) -> Result<()> {
     let (reading, evaluation, registry) = desired::reading(context, Purpose::WithoutContents)?;
     let wanted = desired::convert(
@@ -209,11 +209,17 @@ pub(crate) fn finish(context: &Context<'_>) -> Result<()> {
         )
         .await?;
         let misplaced = sets.misplaced(|name| wanted.services.volumes.contains_key(name));
-        let timeout = Some(Duration::from_secs(waiting::PATIENCE));
-        converge(context, &misplaced, timeout, WhenBlocked::Wait).await
+        let timeout = Duration::from_secs(waiting::PATIENCE);
+        if (sets.cluster.records.values()).any(|record| relocate::new_replica(record).is_some()) {
+            let admin = Admin::connect(&context.private, context.stage).await?;
+            admin
+                .wait(&relocate::resyncs(&admin.observe().await?), timeout)
+                .await?;
+        }
+        converge(context, &misplaced, Some(timeout), WhenBlocked::Wait).await
     };
     let blocked = session::run_part(work, || {
-        "interrupted; replicas that have moved continue to resync".into()
+        "interrupted; new replicas continue to resync".into()
     })?;
     if blocked.is_empty() {
         return Ok(());

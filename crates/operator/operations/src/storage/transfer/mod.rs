@@ -29,7 +29,7 @@ fn spawn(program: &Program, input: impl Into<Stdio>, output: impl Into<Stdio>) -
 }
 
 /// Quotes a word for a POSIX shell, if it needs that.
-fn quote(word: &str) -> String {
+pub(super) fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
     match !word.is_empty() && word.chars().all(is_plain) {
         true => word.to_owned(),

@@ -118,7 +118,7 @@ pub fn repository(
         .values()
         .filter(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }));
     let mut known = Vec::from_iter(mirrored.map(|volume| volume.name.as_str()));
-    // A single node mirrors nothing, and the list usually serves all stages.
+    // The volumes of a single node may be local, and the list usually serves all stages.
     if context
         .stage
         .hosts()

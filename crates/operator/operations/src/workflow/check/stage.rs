@@ -118,6 +118,8 @@ impl Checker {
         if setup.stage.provider.is_cloud() {
             self.run(Some(Phase::BuildInfra), cloud(&context(Phase::BuildInfra)?));
         }
+        let repository = hive_seeds::growth::require_repository_host(&setup.private, setup.stage);
+        self.run(Some(Phase::SetupHosts), repository);
         self.run(Some(Phase::SetupHosts), host_settings(&setup));
         let before_roles = self.findings.len();
         let for_roles = self.run(Some(INITIALIZE), roles::selected(&context(INITIALIZE)?));

@@ -3,11 +3,13 @@
 use hive_builder::bake::record::Record;
 use hive_builder::cache::Cache;
 use hive_builder::fetch;
+use hive_inventory::node::SwarmRole;
+use hive_inventory::seed::Member;
 use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_providers::{Goal, Provider as _, Selection};
 use hive_qemu::Accelerator;
-use hive_site::{Host, Provider};
+use hive_site::{Host, Provider, Stage};
 use hive_upgrade::changes;
 use hive_upgrade::client::in_parallel;
 
@@ -19,6 +21,7 @@ use crate::hosts::upgrade;
 use crate::provisioning::{cloud, machines};
 use crate::seeds::Seeder;
 use crate::site::phase_context::Context;
+use crate::site_status::verdict::wanted_managers;
 use crate::site_status::{self, HostStatus};
 use crate::workflow::phase_inputs::Inputs;
 
@@ -213,6 +216,34 @@ pub fn image(
     Ok(())
 }
 
+/// Which hosts a running swarm promotes, if it gets more managers.
+fn new_managers(stage: &Stage, statuses: &[HostStatus]) -> Option<String> {
+    let swarms = statuses
+        .iter()
+        .filter_map(|host| Some((&host.host, host.status.as_ref()?.swarm.as_ref()?)));
+    let count = swarms
+        .clone()
+        .filter_map(|(_, swarm)| swarm.managers)
+        .max()?;
+    let more = wanted_managers(stage)
+        .checked_sub(count)
+        .filter(|more| *more > 0)?;
+    let is_manager = |host: &Host| {
+        swarms
+            .clone()
+            .any(|(name, swarm)| *name == host.name && swarm.role == SwarmRole::Manager)
+    };
+    let candidates = stage
+        .hosts()
+        .iter()
+        .filter(|host| host.member() == Some(Member::Manager) && !is_manager(host));
+    let names = Vec::from_iter(candidates.map(Host::short_name));
+    Some(match names.len() == more as usize {
+        true => format!("{} become managers", names.join(", ")),
+        false => format!("{more} of {} become managers", names.join(", ")),
+    })
+}
+
 /// Compares seeds and settings. Returns whether hosts that are not ready are expected to become so.
 pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) -> Result<bool> {
     let stage = context.stage;
@@ -224,6 +255,7 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
             "wait until all hosts are ready and form one swarm, then apply their settings"
                 .to_owned(),
         );
+        details.extend(new_managers(stage, statuses));
     } else if let Some(old) = Inputs::recorded(&context.private, Phase::SetupHosts) {
         let changed =
             Inputs::current(context.global, context.folder, Phase::SetupHosts)?.changed_since(&old);

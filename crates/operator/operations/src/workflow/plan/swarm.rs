@@ -69,6 +69,11 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let mirrored =
             Mirrored::plan_sets(context, &mut connected, &actual, &wanted, &[], known).await?;
         add_mirrored(plan, &mirrored.plan, &mirrored.leftovers);
+        for (name, host) in mirrored.resyncing() {
+            let detail = format!("mirrored: the new replica on {host} is resyncing");
+            plan.changes
+                .push(Change::new(Action::Wait, Kind::Volume, name).with([detail]));
+        }
         if !inventory.volumes.is_empty() {
             let misplaced = sets.misplaced(|name| wanted.services.volumes.contains_key(name));
             add_moves(plan, &sets::preview(context, &misplaced).await?);

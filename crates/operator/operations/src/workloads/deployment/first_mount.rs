@@ -17,6 +17,7 @@ use crate::site::phase_context::Context;
 use crate::ssh_files;
 use crate::swarm::claim;
 use crate::swarm::cluster::Cluster;
+use crate::swarm::single_node::is_mirrored;
 
 /// A mount may wait for another host to release the volume.
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -40,14 +41,6 @@ pub(super) fn mounts(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
         .iter()
         .flat_map(|task| &task.container_spec);
     containers.flat_map(|container| container.mounts.iter().flatten())
-}
-
-fn is_mirrored(mount: &Mount) -> bool {
-    let driver = mount
-        .volume_options
-        .as_ref()
-        .and_then(|options| options.driver_config.as_ref());
-    driver.is_some_and(|driver| driver.name.as_deref() == Some(DRIVER))
 }
 
 /// Docker would otherwise give an empty volume the owner of the image's directory.

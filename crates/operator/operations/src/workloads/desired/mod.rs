@@ -111,6 +111,18 @@ pub(crate) fn convert(
         let volume = reading.services.volumes.get(name);
         volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }))
     };
+    if context
+        .folder
+        .test_copy()?
+        .is_some_and(|copy| copy.hosts == Some(1))
+    {
+        // One host stands for all of the stage, also for the services of stacks.
+        let tasks = desired
+            .services
+            .iter_mut()
+            .flat_map(|service| &mut service.spec.task_template);
+        tasks.for_each(|task| task.placement = None);
+    }
     mirrored::complete(&mut desired, is_mirrored, reach(context.stage));
     Ok(Wanted {
         services: reading.services,

@@ -14,6 +14,7 @@ use super::{
 use crate::service::attributes::Draft;
 use crate::service::evaluate::Evaluate;
 use crate::service::model::{Grant, Image, Material, Mode, Service, Services, UpdateOrder};
+use crate::service::single_node::Local;
 use crate::service::{Surroundings, values};
 use crate::test_copy::{child, set};
 use crate::yaml::report::Report;
@@ -21,6 +22,7 @@ use crate::yaml::tree::{Entry, Node, Value};
 use crate::{Evaluation, Host, SourceFile, Stage, StageName};
 
 const PATH: &str = "(HTTPS proxy of hive)";
+const ISSUER_VOLUME: &str = "hive_proxy_data";
 const PROXY_SCRIPT: &str = concat!(
     include_str!("container/common.sh"),
     include_str!("container/proxy.sh")
@@ -162,11 +164,16 @@ impl<'s> Proxy<'s> {
             set(&mut tree, "secrets", None);
             let services = child(&mut tree, "services")?;
             set(child(services, SERVICE)?, "secrets", None);
-            if nodes.clone().filter(has_disk).count() < 2 {
+            let local = around.local(ISSUER_VOLUME);
+            let has_one_replica = around.lone_hive().is_some() && local.is_none();
+            if nodes.clone().filter(has_disk).count() < 2 && !has_one_replica {
                 fixed_host = nodes.find(|host| host.member() == Some(Member::Manager));
                 // The early phases leave the volumes out.
                 let mounts = child(child(services, ISSUER)?, "volumes");
-                if let Some(Value::List(mounts)) = mounts.map(|list| &mut list.value) {
+                // An existing volume keeps its `drbd`, whose warning shows how to convert it.
+                if let Some(Value::List(mounts)) = mounts.map(|list| &mut list.value)
+                    && local != Some(Local::Existing)
+                {
                     mounts.iter_mut().for_each(|mount| set(mount, "drbd", None));
                 }
             }

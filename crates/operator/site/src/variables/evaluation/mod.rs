@@ -133,6 +133,10 @@ impl Evaluation {
         &self.inner.injected.kept
     }
 
+    pub(crate) fn given(&self) -> &Injected {
+        &self.inner.injected
+    }
+
     /// A host's variables that contain allocated ports or device IDs.
     pub(crate) fn numbered(&self, host: &str) -> &[Entry] {
         self.inner.numbered.get(host).map_or(&[], Vec::as_slice)

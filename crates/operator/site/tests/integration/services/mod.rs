@@ -272,7 +272,7 @@ fn the_sample_of_hive_init_reads() {
 
 /// The predecessor's template begins with one host.
 #[test]
-fn a_stage_with_one_hive_has_ordinary_volumes() {
+fn one_node_without_a_pool_has_local_volumes() {
     let hive = "plugin: hive_inventory
 name: example.com
 stages:
@@ -292,7 +292,10 @@ services:
     - {source: data, target: /data, type: volume, drbd: {fstype: xfs, size: 80M}}
 ";
     let files = |hive: &str| [source("hive.yml", hive), source("services.yml", text)];
-    let reading = read(&files(hive), &Kept::default()).unwrap();
+    let with_pool = read(&files(hive), &Kept::default()).unwrap();
+    assert!(with_pool.services.volumes.contains_key("data"));
+    let without = hive.replace("    mirrored_disk_size: 10\n", "");
+    let reading = read(&files(&without), &Kept::default()).unwrap();
     assert!(reading.services.volumes.is_empty());
     assert_eq!(reading.services.services["web"].mounts[0].source, "data");
     let warnings: Vec<String> = reading.warnings.iter().map(ToString::to_string).collect();
