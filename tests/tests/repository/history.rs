@@ -136,7 +136,7 @@ fn restores_return_the_newest_data_or_change_nothing() {
         version: "1",
     }]);
     send(&site, File::open(images.archive()).unwrap(), "docker load");
-    host.sh(&include_str!("single_replica.sh").replace('\'', r"'\''"));
+    site.ok(&["build-volumes"]);
     a_rebuild_takes_the_dump_of_an_ignored_volume(&site, &host);
     a_backup_after_a_crash_has_the_new_content(&site, &host);
     cloned_files_are_never_lost(&site, &host);

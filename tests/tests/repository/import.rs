@@ -68,7 +68,7 @@ fn a_docker_volume_is_imported_exported_and_undone() {
     let mut load = site.command(&["ssh", "--", "docker", "load"]);
     load.stdin(File::open(images.archive()).unwrap());
     assert!(load.status().unwrap().success());
-    host.sh(&include_str!("single_replica.sh").replace('\'', r"'\''"));
+    site.ok(&["build-volumes"]);
     site.ok(&["deploy-services"]);
     eventually(&host, "dexec app touch /data/previous");
     let ok = |line: &str| site.ok(&Vec::from_iter(line.split(' ')));

@@ -92,9 +92,7 @@ fn a_set_beyond_the_budget_is_saved_off_site_and_restored_as_a_prefix() {
         version: "1",
     }]);
     send(&site, File::open(images.archive()).unwrap(), "docker load");
-    let create = include_str!("single_replica.sh").replace('\'', r"'\''");
-    host.sh(&create);
-    host.sh(&format!("name=log id=3 file_system=ext4\n{create}"));
+    site.ok(&["build-volumes"]);
     let budget = "hive_backup_max_megabytes: 30\n";
     set_variables(&site, budget);
     let add = |file: &str, megabytes: u32| {

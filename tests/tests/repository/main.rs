@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod growth;
 mod history;
 mod import;
 mod large_volumes;
@@ -78,7 +79,7 @@ fn the_units_work_before_and_after_a_reboot() {
         .status();
     assert!(load.unwrap().success());
     site.ok(&["set", "tls_logging", "true"]);
-    host.sh(&include_str!("single_replica.sh").replace('\'', r"'\''"));
+    site.ok(&["build-volumes"]);
     site.ok(&["deploy-services"]);
     host.sh("docker service inspect app | grep udp://127.0.0.1");
     check_units(&site, &host, 1);

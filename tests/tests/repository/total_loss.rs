@@ -33,7 +33,7 @@ const COMPOSE: &str = "services:
   web: {image: '${REGISTRY}/web:1', command: [sleep, 1d], stop_grace_period: 1s}
 ";
 /// Writes a small image of this machine's PostgreSQL, since a test can pull none.
-const IMAGE: &str = r#"mkdir -p postgres/root/bin postgres/root/etc; cd postgres
+pub const IMAGE: &str = r#"mkdir -p postgres/root/bin postgres/root/etc; cd postgres
 lib=$(ls -d /usr/lib/postgresql/* | tail -1)
 files="$lib/bin/postgres $lib/bin/initdb $lib/bin/psql $lib/lib/plpgsql.so $lib/lib/dict_snowball.so"
 cp -rL --parents $files $(ldd $files | grep -o '[[:space:]]/[^ ]*' | sort -u) /usr/share/postgresql/${lib##*/} root
@@ -131,17 +131,12 @@ fn the_guide_rebuilds_a_lost_site() {
         version,
     });
     let images = Images::new(&images);
-    let mirror_volume = || {
-        let script = include_str!("single_replica.sh").replace('\'', r"'\''");
-        host.sh(&format!("name=db_data file_system=ext4\n{script}"));
-    };
     let root = site.path("");
     type_in(
         &root,
         "hive check; hive bake; hive build-infra; hive setup-hosts",
         &[],
     );
-    mirror_volume();
     site.ok(&["images", "push", images.archive().to_str().unwrap()]);
     type_in(
         &root,
@@ -202,8 +197,6 @@ fn the_guide_rebuilds_a_lost_site() {
         }
         panic!("the guide lacks `{last}`");
     };
-    follow_guide_to("hive setup-hosts");
-    mirror_volume();
     follow_guide_to("hive all");
 
     host.sh("mountpoint /var/lib/hive/volumes/db_data");

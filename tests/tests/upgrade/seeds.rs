@@ -15,7 +15,10 @@ pub fn peers_and_certificate(site: &Site) {
     let host = site.host(HOST);
     // The added host never comes, so the wait that follows the delivery fails.
     let deliver = || site.refused(&["setup-hosts", "--timeout", "0"]);
-    site.edit("number_of_hosts: 1", "number_of_hosts: 2");
+    site.edit(
+        "number_of_hosts: 1",
+        "number_of_hosts: 2\n    repository_host: p-hive0",
+    );
     contains(&status(site), "the seed is out of date (peers)");
     contains(
         &site.refused(&["setup-hosts", "-C"]),

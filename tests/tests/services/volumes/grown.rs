@@ -1,4 +1,4 @@
-//! W9: the volume grows below its writer, and does not shrink.
+//! W9: the volume grows below its writer.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W9",
-    name: "busy and unused volumes grow; shrinking is refused",
+    name: "busy and unused volumes grow",
     how: How::Run(grows),
 }];
 
@@ -54,7 +54,6 @@ fn grows(stage: &Stage) {
     stage.verified();
     // Where DRBD's notes were before is data now.
     stage.same_by_drbd(RECORDS);
-    shrinks_not(stage, old + MORE);
     unused_grows(stage);
 }
 
@@ -68,19 +67,4 @@ fn unused_grows(stage: &Stage) {
     stage.same_by_drbd(UNUSED);
     site::add(cluster, "");
     cluster.ok(&["build-volumes", "-D", "--yes", "-l", UNUSED]);
-}
-
-fn shrinks_not(stage: &Stage, megabytes: u64) {
-    let cluster = &stage.cluster;
-    let versions = stage.versions();
-    site::resize(cluster, megabytes - 100);
-    let output = cluster.hive(&["build-volumes"]);
-    site::resize(cluster, megabytes);
-    let text = said(&output);
-    println!("{text}");
-    assert!(!output.status.success(), "{text}");
-    for words in [RECORDS, "can't shrink", "under another name"] {
-        assert!(text.contains(words), "no {words:?} in: {text}");
-    }
-    assert_eq!(stage.versions(), versions, "something was changed");
 }

@@ -16,7 +16,7 @@ mod invalidated;
 mod leftovers;
 mod one_by_one;
 mod one_host;
-mod pool_notes;
+
 mod power_out;
 mod rebooted;
 mod refused;
@@ -36,20 +36,18 @@ pub use stage::{Size, Stage};
 
 /// What every change has to hold; more than these would take too long on emulated hosts. The host that is replaced
 /// loses its power first.
-pub const SHORT: [&[Item<Stage>]; 7] = [
+pub const SHORT: [&[Item<Stage>]; 6] = [
     built::BOXES,
     survived::ALONE,
     survived::TOGETHER,
     replaced::BOXES,
     rebooted::AGAIN,
     grown::BOXES,
-    pool_notes::BOXES,
 ];
 
 /// All sections; what is done most often comes last.
-pub const ALL: [&[Item<Stage>]; 18] = [
+pub const ALL: [&[Item<Stage>]; 17] = [
     built::BOXES,
-    pool_notes::BOXES,
     survived::ALONE,
     survived::POWERLESS,
     survived::TOGETHER,

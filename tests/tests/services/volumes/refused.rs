@@ -3,12 +3,12 @@
 use hive_tests::checklist::{How, Item};
 use hive_tests::said;
 
-use super::site::{self, RECORDS, many, one_more};
+use super::site::{self, one_more};
 use super::stage::Stage;
 
 pub const BOXES: &[Item<Stage>] = &[Item {
     id: "W13",
-    name: "invalid input is refused with a next step and changes nothing",
+    name: "the name of another host's local volume is refused, and nothing changes",
     how: How::Run(refused),
 }];
 
@@ -20,42 +20,6 @@ const HOLDER: &str = "p-hive1";
 fn refused(stage: &Stage) {
     let good = "fstype: ext4, size: 50M";
     let one = |attributes: &str| one_more(NAME, NAME, attributes);
-    let twice = one(good) + &one_more("t-other", NAME, "fstype: ext4, size: 60M");
-    for (what, services, words) in [
-        ("a size declared twice", twice, "has not the same size"),
-        (
-            "larger than the pool",
-            one("fstype: xfs, size: 100G"),
-            "but the pool of",
-        ),
-        (
-            "an unknown file system",
-            one("fstype: ext3, size: 50M"),
-            "must be one of xfs, ext4",
-        ),
-        (
-            "too small for xfs",
-            one("fstype: xfs, size: 52K"),
-            "too small for a file system",
-        ),
-        (
-            "diskless on all hosts",
-            one("fstype: ext4, size: 50M, diskless: [p-hive0, p-hive1, p-hive2]"),
-            "would have no replica",
-        ),
-        (
-            "more than 255",
-            many("t-many", 256),
-            "there is no device id left",
-        ),
-    ] {
-        fails(stage, what, &services, &["build-volumes"], words);
-    }
-    let ids = numbers(stage);
-    assert!(
-        !ids.contains("t-many"),
-        "ids were given to volumes that can't be: {ids}"
-    );
     let docker = |command: &str| {
         stage.cluster.sh(
             HOLDER,
@@ -72,8 +36,6 @@ fn refused(stage: &Stage) {
         &clash,
     );
     docker("rm");
-    let remove = ["build-volumes", "-D", "--yes", "-l", RECORDS];
-    fails(stage, "removal of a used one", "", &remove, "is used by");
     stage.intact();
     stage.verified();
 }
@@ -92,9 +54,4 @@ fn fails(stage: &Stage, what: &str, services: &str, args: &[&str], words: &str) 
     );
     assert!(text.contains(words), "{what}: no {words:?} in: {text}");
     assert_eq!(stage.versions(), before, "{what}: something was changed");
-}
-
-/// The ids that were given to volumes.
-fn numbers(stage: &Stage) -> String {
-    stage.cluster.ok(&["get", "drbd_device_map"])
 }

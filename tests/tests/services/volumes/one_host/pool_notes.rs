@@ -1,4 +1,4 @@
-//! W21: what a power cut leaves in the notes of a thin pool.
+//! What a power cut leaves in the notes of a thin pool.
 //!
 //! `pool-notes.gz` are such notes (metadata, dm-thin), 4 MiB for a pool of 4080 parts of 1 MiB with three volumes. A
 //! host's power went while its pool took parts back, and 62 stayed counted as used that nothing uses. It can't be made
@@ -6,20 +6,15 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hive_tests::checklist::{How, Item};
-use hive_tests::cluster::HOSTS;
+use hive_tests::cluster::Cluster;
 
-use super::stage::Stage;
+use super::HOST;
 
-pub const BOXES: &[Item<Stage>] = &[Item {
-    id: "W21",
-    name: "a thin pool with leaked blocks activates",
-    how: How::Run(|stage| {
-        let told = stage.cluster.sh(HOSTS[0], &script());
-        println!("{told}");
-        assert_eq!(told.lines().last(), Some("active active active active"));
-    }),
-}];
+pub(super) fn a_pool_with_leaked_blocks_activates(cluster: &Cluster) {
+    let told = cluster.sh(HOST, &script());
+    println!("{told}");
+    assert_eq!(told.lines().last(), Some("active active active active"));
+}
 
 const NOTES: &[u8] = include_bytes!("pool-notes.gz");
 

@@ -6,7 +6,7 @@ use hive_tests::cluster::Cluster;
 use hive_tests::skipped;
 use serde::Deserialize;
 
-use super::{HOST, create_volume, start};
+use super::{HOST, define, start};
 use crate::volumes::table::median;
 
 const ROUNDS: usize = 60;
@@ -60,7 +60,9 @@ fn beside_tuned_drbd() {
         return skipped("a benchmark; `cargo xtask bench volumes` runs it");
     }
     let cluster = &start();
-    create_volume(cluster, "large", 9, 9 << 30);
+
+    define(cluster, "volumes: {large: {fstype: xfs, size: 1G}}");
+    cluster.ok(&["build-volumes"]);
     // All that precedes the handlers and hosts.
     let ours = cluster.sh(
         HOST,

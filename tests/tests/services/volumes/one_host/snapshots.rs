@@ -3,10 +3,9 @@
 use hive_tests::image::{Image, Images};
 use hive_tests::said;
 
-use super::{HOST, create_volume, start};
+use super::{HOST, define, start};
 
-const SERVICES: &str = "plugin: hive_services
-services:
+const SERVICES: &str = "services:
   app:
     image: box:1
     command: [sh, -c, 'while sleep 0.5; do n=$((n + 1)); echo $n >>/db/records; echo $n >>/log/records; done']
@@ -17,15 +16,6 @@ services:
       - {source: log, target: /log, type: volume, drbd: {fstype: xfs, size: 300M}}
 ";
 const DB: &str = "/var/lib/hive/volumes/db/data";
-/// A restore ends by connecting to the peer, which these volumes lack. This makes drbdadm ignore only that error.
-const WITHOUT_PEER: &str = r#"cat >/var/tmp/drbdadm <<'END'
-#!/bin/bash
-[[ " $* " = *" adjust "* ]] || exec -a "$0" /run/drbdadm.real "$@"
-output=$(exec -a "$0" /run/drbdadm.real "$@" 2>&1) || [[ $output = *"without knowing my peer"* ]] || { echo "$output" >&2; exit 1; }
-END
-chmod +x /var/tmp/drbdadm; touch /run/drbdadm.real
-mount --bind --make-private /usr/sbin/drbdadm /run/drbdadm.real; mount --bind /var/tmp/drbdadm /usr/sbin/drbdadm"#;
-
 #[test]
 #[ignore = "suite snapshots"]
 fn a_set_is_snapshotted_restored_and_deleted_together() {
@@ -56,11 +46,11 @@ fn a_set_is_snapshotted_restored_and_deleted_together() {
         ))
     };
     let resume = "umount -l /usr/sbin/lvm /run/lvm.real";
-    create_volume(cluster, "db", 2, 320 << 20);
-    create_volume(cluster, "log", 3, 320 << 20);
+    define(cluster, SERVICES);
+    cluster.ok(&["build-volumes"]);
     let (tag, version) = ("box:1", "1");
     cluster.give(&Images::new(&[Image { tag, version }]), &[HOST]);
-    std::fs::write(cluster.path("inventory/services.yml"), SERVICES).unwrap();
+
     cluster.ok(&["deploy-services"]);
 
     let before = records();
@@ -82,7 +72,6 @@ fn a_set_is_snapshotted_restored_and_deleted_together() {
     ));
     snapshot("restore db killed -y", 1, "was interrupted");
 
-    sh(WITHOUT_PEER);
     // The second run is what finishes an interrupted restore.
     snapshot("restore log good -y", 0, "volume db returns");
     snapshot("restore db good -y", 0, "volume log returns");
