@@ -137,7 +137,7 @@ impl Drbd {
             self.attach(record).await?;
         }
         if has_no_peer(record) {
-            return self.run(drbd::resource_options(name)).await;
+            return self.run(drbd::suspend_without_data(name)).await;
         }
         self.run(drbd::adjust(name)).await?;
         self.forget_removed_peers(record).await

@@ -30,12 +30,23 @@ pub fn create_meta_data(resource: &str, kind: MetaData) -> Program {
 
 /// [`create_meta_data`] for a DRBD 8.4 replica without a peer. Until it has met one, DRBD would split all I/O into 4 KiB.
 pub fn create_single_meta_data(resource: &str) -> Program {
-    drbdadm().args(["create-md", "--force", "--peer-max-bio-size=1M", resource])
+    drbdadm().args([
+        "--",
+        "--force",
+        "--peer-max-bio-size=1M",
+        "create-md",
+        resource,
+    ])
 }
 
-/// Applies the `options` section, which [`adjust`] cannot do for a DRBD 8.4 resource without a peer.
-pub fn resource_options(resource: &str) -> Program {
-    drbdadm().args(["resource-options", resource])
+/// Suspends I/O while no disk has the data. [`adjust`] cannot apply that option to a DRBD 8.4 resource without a peer.
+pub fn suspend_without_data(resource: &str) -> Program {
+    drbdadm().args([
+        "--",
+        "--on-no-data-accessible=suspend-io",
+        "resource-options",
+        resource,
+    ])
 }
 
 /// Makes the kernel's resource what its file says: up, attached, connected.
@@ -316,6 +327,20 @@ mod tests {
             told.contains("v08 /dev/vg/web internal create-md"),
             "{told}"
         );
+        let pair = fs::read_to_string(&file_84).unwrap();
+        let single = pair.lines().filter(|line| !line.contains("on h1"));
+        fs::write(&file_84, Vec::from_iter(single).join("\n")).unwrap();
+        for (program, option) in [
+            (create_single_meta_data("web"), "--peer-max-bio-size=1M"),
+            (
+                suspend_without_data("web"),
+                "resource-options web --on-no-data-accessible",
+            ),
+            (resize_single("web"), "resize 1 --assume-peer-has-space"),
+        ] {
+            let told = dry_run(&eight, &file_84, &program);
+            assert!(told.contains(option), "{program}: {told}");
+        }
         fs::remove_dir_all(&folder).unwrap();
     }
 
