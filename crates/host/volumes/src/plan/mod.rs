@@ -13,6 +13,7 @@ use crate::bytes::Bytes;
 use crate::file_system::FileSystem;
 use crate::name::VolumeName;
 use crate::record::{Identity, Module, OnNoQuorum, Record, State};
+use crate::replicas;
 use crate::sets::pair::Placement;
 
 use placement::Placer;
@@ -242,6 +243,10 @@ fn make(
     let action = match there.records.get(&name) {
         Some(record) if record.state.removal.is_some() => Action::BeingRemoved,
         Some(record) => {
+            if replicas::is_single(&record.state) && site.hosts.len() > 1 {
+                // Its conversion is unfinished, and needs a single replica.
+                clash(&name, there)?;
+            }
             let nothing = Told::default();
             let told = there.told.get(&want.name).unwrap_or(&nothing);
             let known = change::Known {

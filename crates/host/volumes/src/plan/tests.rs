@@ -339,6 +339,35 @@ fn docker_s_own_volumes_are_in_the_way() {
 }
 
 #[test]
+fn an_unfinished_conversion_keeps_a_single_replica_from_growing() {
+    let (web, one) = (
+        [wanted("web", 1)],
+        site(Module::Drbd84, &[("p-hive0", hive(""))]),
+    );
+    let Action::Create(new) = planned(&web, &one, &There::default())
+        .unwrap()
+        .lines
+        .remove(0)
+        .action
+    else {
+        panic!("it is new");
+    };
+    let (identity, state) = *new;
+    let mut there = with(Record {
+        identity,
+        state,
+        config: String::new(),
+        version: 0,
+    });
+    let grown = planned(&web, &three(Module::Drbd84), &there).unwrap();
+    assert_eq!(changed(&grown).1, ["p-hive1 gets a replica"]);
+    let local = BTreeMap::from([("web".to_owned(), "local".to_owned())]);
+    there.others.insert("p-hive0".into(), local);
+    let why = refused(&web, &three(Module::Drbd84), &there);
+    assert!(why.contains("`hive volumes convert web`"), "{why}");
+}
+
+#[test]
 fn all_refusals_are_told_at_once_and_nothing_is_planned() {
     let mut small = wanted("small", 2);
     small.size = 1;
