@@ -39,6 +39,19 @@ const PAGE: &str =
 /// Prints the ID and the host's time of each row once it is committed.
 const WRITER: &str = "INSERT INTO t DEFAULT VALUES RETURNING id, extract(epoch FROM clock_timestamp()) \\watch 0.25\n";
 
+/// Logs the host's time whenever the proxy accepts a connection on its virtual IP.
+const PROBE: &str = r#"systemctl stop probe 2>/dev/null || true
+systemd-run --quiet --unit probe -p StandardOutput=truncate:/run/probe.log \
+    bash -c 'while sleep 0.5; do timeout 5 bash -c ": </dev/tcp/192.168.77.90/80" 2>/dev/null && echo $$EPOCHREALTIME; done'"#;
+
+fn print_pauses(what: &str, times: &[f64]) {
+    let mut pauses = Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0], pair[0])));
+    pauses.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let (count, seconds) = (times.len(), times[times.len() - 1] - times[0]);
+    pauses.truncate(5);
+    println!("{count} {what} in {seconds:.0} s; longest pauses and their Unix times: {pauses:.2?}");
+}
+
 fn cli(cluster: &Cluster, program: &Path, line: &str) -> Command {
     println!("$ hive {line}");
     let mut command = Command::new(program);
@@ -132,13 +145,7 @@ impl Writer {
         self.client.wait().unwrap();
         let rows = self.rows.join().unwrap();
         let times = Vec::from_iter(rows.iter().map(|(_, time)| *time).chain([now]));
-        let mut pauses = Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0], pair[0])));
-        pauses.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let (count, seconds) = (rows.len(), now - times[0]);
-        println!(
-            "{count} rows in {seconds:.0} s; longest pauses and their Unix times: {:.2?}",
-            &pauses[..5]
-        );
+        print_pauses("rows", &times);
         rows.into_iter().map(|(id, _)| id).collect()
     }
 }
@@ -304,8 +311,17 @@ fn plan_growth(cluster: &Cluster) {
 }
 
 fn grow_and_lose_the_first_host(cluster: &Cluster) {
+    cluster.sh(FIRST, PROBE);
     let writer = Writer::start(cluster);
     run(cluster, &hive_program(), "apply --yes");
+    let probes = cluster.sh(
+        FIRST,
+        "systemctl stop probe; cat /run/probe.log; echo $EPOCHREALTIME",
+    );
+    print_pauses(
+        "connections",
+        &Vec::from_iter(probes.lines().map(|time| time.parse().unwrap())),
+    );
     let volumes = expect(cluster, "volumes", 0, &[]);
     assert_eq!(volumes.matches("2 of 2").count(), 2);
     cluster.sh(
