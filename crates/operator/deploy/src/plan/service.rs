@@ -125,8 +125,50 @@ pub fn leftovers(
         .collect()
 }
 
+/// The service without the `hosts` entries of the stage's hosts that `found` does not know yet, if there are any.
+fn without_added_hosts(service: &DesiredService, found: &ServiceSpec) -> Option<DesiredService> {
+    let name = |entry: &str| entry.split_whitespace().nth(1).map(str::to_owned);
+    let known = found
+        .task_template
+        .as_ref()?
+        .container_spec
+        .as_ref()?
+        .hosts
+        .as_ref()?;
+    let known = Vec::from_iter(known.iter().filter_map(|entry| name(entry)));
+    let is_added = |name: String| {
+        let short = name.split('.').next().unwrap_or_default();
+        let prefix = short.trim_end_matches(|c: char| c.is_ascii_digit());
+        ["hive", "p-hive", "s-hive"].contains(&prefix) && prefix != short && !known.contains(&name)
+    };
+    let mut service = service.clone();
+    let hosts = service
+        .spec
+        .task_template
+        .as_mut()?
+        .container_spec
+        .as_mut()?
+        .hosts
+        .as_mut()?;
+    let before = hosts.len();
+    hosts.retain(|entry| !name(entry).is_some_and(is_added));
+    (hosts.len() < before).then_some(service)
+}
+
 /// What creates the service or makes it what is wanted.
 pub fn change(
+    service: &DesiredService,
+    found: Option<&Found<ServiceSpec>>,
+    actual: &Actual,
+    images: &Images,
+) -> Step {
+    let change = |service: &DesiredService| change_but_defaults(service, found, actual, images);
+    // Adding a host must not restart every service. Each learns the name when its tasks are next replaced.
+    let as_before = found.and_then(|found| without_added_hosts(service, &found.spec));
+    (as_before.as_ref().map(change).filter(stacks::keeps_tasks)).unwrap_or_else(|| change(service))
+}
+
+fn change_but_defaults(
     service: &DesiredService,
     found: Option<&Found<ServiceSpec>>,
     actual: &Actual,

@@ -434,3 +434,26 @@ fn the_plan_says_when_a_failover_default_restarts_a_service() {
     daemon::apply(&plan, &desired, &mut actual);
     assert!(planned(&desired, &actual, &all_but_volumes()).is_empty());
 }
+
+#[test]
+fn an_added_host_restarts_nothing_and_comes_with_the_next_restart() {
+    let with = |names: &[&str]| {
+        let mut site = site();
+        let hosts = &mut site.services.get_mut("web").unwrap().hosts;
+        hosts.extend(
+            names
+                .iter()
+                .map(|name| (name.to_string(), "10.0.0.4".into())),
+        );
+        desired(&site)
+    };
+    let actual = deployed(&with(&["p-hive0.example"]));
+    let plan = |names: &[&str]| planned(&with(names), &actual, &Request::services());
+    assert!(plan(&["p-hive0.example", "p-hive1.example"]).is_empty());
+    let plan = plan(&["p-hive0.example", "p-hive1.example", "db1.example"]);
+    let Action::Update { changes, .. } = &plan.steps[2].action else {
+        panic!("{plan:#?}");
+    };
+    let paths = Vec::from_iter(changes.iter().map(|change| change.path.as_str()));
+    assert_eq!(paths, ["hosts.db1.example", "hosts.p-hive1.example"]);
+}
