@@ -12,10 +12,11 @@ use hive_site::{Host, Provider};
 
 use crate::error::Result;
 use crate::provisioning::{cloud, machines};
+
 use crate::site::phase_context::{Context, not_here};
 use crate::swarm::confirmation;
 use crate::workloads::desired;
-use crate::{baking, output, ssh_files};
+use crate::{baking, known_swarm, output, ssh_files};
 
 /// Runs the phase for `hive all`.
 ///
@@ -113,6 +114,10 @@ fn qemu(context: &Context<'_>, yes: bool) -> Result<()> {
         .collect();
     let published = is_vagrant.then(|| published_ports(context)).transpose()?;
     let were_running = machines.iter().all(|machine| machine.is_running());
+    // A new host cannot join until `setup-hosts` has given the running ones its keys.
+    let adds_hosts = machines.iter().any(|machine| machine.made().is_none())
+        && machines.iter().any(|machine| machine.made().is_some())
+        && known_swarm::load(&context.private)?.is_some();
     if !were_running {
         if is_vagrant && Record::load(&context.private.images()).is_none() {
             baking::implied(context.global)?;
@@ -129,6 +134,10 @@ fn qemu(context: &Context<'_>, yes: bool) -> Result<()> {
     }
     if were_running {
         output::say("All hosts are running.");
+        return Ok(());
+    }
+    if adds_hosts {
+        output::say("The new hosts join the swarm in `hive setup-hosts`.");
         return Ok(());
     }
     let mut running = Vec::new();
