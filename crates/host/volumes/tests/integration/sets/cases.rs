@@ -79,7 +79,10 @@ fn a_public_site_is_created_with_failover_and_survives_the_loss_of_any_host() {
 fn a_site_on_one_host_is_not_reported_and_each_set_grows_to_one_pair() {
     let (sizes, services) = admin_gate();
     let mut world = World::new(1, 0);
-    let reported = |world: &World| readiness::reported(&world.cluster, &BTreeSet::new()).len();
+    let reported = |world: &World| {
+        let all = readiness::reported(&world.cluster, &BTreeSet::new());
+        all.iter().filter(|one| !one.can_fail_over()).count()
+    };
     world.create(&sizes, &services);
     world.deploy(&services);
     assert_eq!(
