@@ -13,6 +13,7 @@ use crate::bytes::Bytes;
 use crate::file_system::FileSystem;
 use crate::name::VolumeName;
 use crate::record::{Identity, Module, OnNoQuorum, Record, State};
+use crate::replicas;
 use crate::sets::pair::Placement;
 
 use placement::Placer;
@@ -75,7 +76,7 @@ pub struct Disk {
 pub struct There {
     /// The records of the swarm.
     pub records: BTreeMap<VolumeName, Record>,
-    /// Docker's volumes of other drivers, by host and name, with the driver.
+    /// Docker's volumes of other drivers, by host and name, with the driver. Each responding host has an entry.
     pub others: BTreeMap<String, BTreeMap<String, String>>,
     /// What uses a volume, in words: `service web`, `container x on p-hive0`.
     pub users: BTreeMap<String, BTreeSet<String>>,
@@ -242,6 +243,10 @@ fn make(
     let action = match there.records.get(&name) {
         Some(record) if record.state.removal.is_some() => Action::BeingRemoved,
         Some(record) => {
+            if replicas::is_single(&record.state) && site.hosts.len() > 1 {
+                // Its conversion is unfinished, and needs a single replica.
+                clash(&name, there)?;
+            }
             let nothing = Told::default();
             let told = there.told.get(&want.name).unwrap_or(&nothing);
             let known = change::Known {
