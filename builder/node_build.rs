@@ -11,7 +11,7 @@ use std::{env, fs};
 use crate::architecture::Architecture;
 
 /// The node binaries.
-pub const PROGRAMS: [&str; 3] = ["hive-init", "hived", "follow-swarm-service"];
+pub const PROGRAMS: [&str; 4] = ["hive-init", "hived", "follow-swarm-service", "hive-proxy"];
 /// The variable that lists the architectures whose node binaries are built, separated by commas.
 pub const ARCHITECTURES: &str = "HIVE_ARCHITECTURES";
 const PROFILE: &str = "node";
@@ -154,6 +154,7 @@ pub fn configure(
         .current_dir(workspace)
         .args(["build", "--locked", "--profile", PROFILE])
         .args(["--package", "hive-firstboot", "--package", "hive-appliance"])
+        .args(["--package", "hive-proxy"])
         .args(PROGRAMS.iter().flat_map(|name| ["--bin", name]))
         .arg("--target-dir")
         .arg(target_dir)

@@ -25,8 +25,8 @@ class Handler(BaseHTTPRequestHandler):
         elif self.path == "/broken":
             self.wfile.write(CHUNKED % b"text/plain" + CHUNK * 8)
             self.close_connection = True
-        elif self.path == "/events":
-            self.wfile.write(CHUNKED % b"text/event-stream" + CHUNK)
+        elif self.path in ("/events", "/quiet"):
+            self.wfile.write(CHUNKED % b"text/event-stream" + CHUNK * (self.path == "/events"))
             time.sleep(600)
         else:
             self.respond()
@@ -34,7 +34,9 @@ class Handler(BaseHTTPRequestHandler):
     def respond(self):
         length = len(self.rfile.read(int(self.headers.get("Content-Length", 0))))
         time.sleep(5 if self.path == "/slow" else 0)
-        detail = {"/upload": length, "/port": self.client_address[1]}.get(self.path, self.headers["X-Forwarded-For"])
+        headers = f"{self.headers['api_token']} {len(self.headers['Cookie'] or '')}"
+        details = {"/upload": length, "/port": self.client_address[1], "/headers": headers}
+        detail = details.get(self.path, self.headers["X-Forwarded-For"])
         body = f"{VERSION} {self.path} {detail}".encode()
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
 

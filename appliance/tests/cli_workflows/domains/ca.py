@@ -1,4 +1,5 @@
 """Pebble behind a relay that refuses the next request for an authorization if /refuse-once exists, and all while /refuse does.
+The latter's content is added to the error.
 
 The relay logs each new account, and hides the renewal information, whose windows are too wide for short certificates.
 """
@@ -6,8 +7,11 @@ The relay logs each new account, and hides the renewal information, whose window
 import http.client
 import json
 import os
+import socket
+import socketserver
 import ssl
 import subprocess
+import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -33,7 +37,8 @@ class Relay(BaseHTTPRequestHandler):
         headers = [(k, v) for k, v in response.getheaders() if k not in ("Content-Length", "Transfer-Encoding")]
         if self.path.startswith("/authZ/") and any(Path("/").glob("refuse*")):
             Path("/refuse-once").unlink(missing_ok=True)
-            status, body = 429, json.dumps(REFUSAL).encode()
+            detail = " ".join([REFUSAL["detail"], *(file.read_text().strip() for file in Path("/").glob("refuse"))])
+            status, body = 429, json.dumps({**REFUSAL, "detail": detail}).encode()
             headers = [("Content-Type", "application/problem+json")]
         if self.path == "/sign-me-up" and status == 201:
             with open("/accounts", "a") as accounts:
@@ -51,6 +56,17 @@ class Server(ThreadingHTTPServer):
     request_queue_size = 128
 
 
+class Detour(socketserver.BaseRequestHandler):
+    """Leads 127.0.0.80 to the proxy, for a site whose virtual IP its own containers cannot reach."""
+
+    def handle(self):
+        with socket.create_connection(("hive-proxy", 80), 10) as proxy:
+            proxy.sendall(self.request.recv(65536))
+            while response := proxy.recv(65536):
+                self.request.sendall(response)
+
+
+threading.Thread(target=socketserver.ThreadingTCPServer(("127.0.0.80", 80), Detour).serve_forever).start()
 Path("/pebble.json").write_text(json.dumps({"pebble": SETTINGS}))
 subprocess.Popen(["pebble", "-config", "/pebble.json"])
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

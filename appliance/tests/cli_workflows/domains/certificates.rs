@@ -16,11 +16,7 @@ fn a_missing_certificate_is_reported_and_requested_again() {
     };
     // Twelve domains start at once, with no account.
     let names = Vec::from_iter((1..=11).map(|number| format!("n{number}.example.com")));
-    let hosts = String::from_iter(names.iter().map(|name| format!("{name}: 10.77.0.4, ")));
-    site.run(&format!(
-        "sed -i 's/hosts: {{/&{hosts}/; s/domain: www.example.com/domain: [www.example.com, {}]/' inventory/services.yml",
-        names.join(", ")
-    ));
+    site.add_names(&Vec::from_iter(names.iter().map(String::as_str)));
     site.deploy();
     site.run(
         "for address in 10.77.0.4 10.77.0.5; do get 'n[1-11].example.com' -f; done; hive plan",
@@ -33,7 +29,11 @@ fn a_missing_certificate_is_reported_and_requested_again() {
     );
     assert_has(
         &output,
-        &[MISSING, "The CA's last error: ", "`hive apply` tries again"],
+        &[
+            MISSING,
+            "The CA's last error: ",
+            "DNS has no address for it",
+        ],
     );
     let status = site.run(&format!(
         "eventually 'hive status | grep \"{MISSING}.*last error\"'"
@@ -46,17 +46,44 @@ fn a_missing_certificate_is_reported_and_requested_again() {
         r#"hive_https_certificate_expiry_seconds{domain="www.example.com",host="p-hive0"} 8"#;
     assert_has(&metrics(), &[&format!("{problem} 1"), expiry]);
 
-    // DNS is switched. Caddy would wait for minutes by now, and for hours after a day.
-    site.exec("acme", "echo 10.77.0.4 elsewhere.example.com >>/etc/hosts");
-    let output = site.run("hive apply --yes; get elsewhere.example.com -f; hive plan");
-    assert_has(
-        &output,
-        &["requests the certificate of elsewhere.example.com again"],
-    );
-    assert_has(&metrics(), &[&format!("{problem} 0")]);
+    spare_the_ca_until_every_address_works(&site);
+    site.run("eventually 'get elsewhere.example.com -f'; eventually 'hive plan'");
     site.run("eventually '! hive status | grep certificate'");
+    assert_has(&metrics(), &[&format!("{problem} 0")]);
 
     serve_without_the_issuer(&site);
+}
+
+/// Only the first attempt after a start of Caddy would go to Let's Encrypt's production CA.
+fn spare_the_ca_until_every_address_works(site: &Site) {
+    let attempts = r#"hive logs hive-issuer | grep elsewhere.example.com | grep -c 'will retry.*"attempt":1,'"#;
+    site.run("for _ in 1 2 3; do hive apply --yes; hive deploy-services; done");
+    // This restarts Caddy.
+    site.run("sed -i 's/n11.example.com]/]/' inventory/services.yml; hive apply --yes; hive plan");
+    assert_eq!(site.run(attempts), "1");
+
+    let entries = "echo 10.77.0.5 elsewhere.example.com; echo 10.77.0.4 elsewhere.example.com";
+    let stage = &site.0.stage;
+    // The engines here write no rules, so their containers would reach only their own host.
+    stage.sh(
+        0,
+        "sysctl -w net.ipv4.ip_forward=1; iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE
+        docker node update --availability drain p-hive1",
+    );
+    stage.wait_until(1, "[ -z \"$(docker ps -qf name=hive-proxy)\" ]");
+    for service in ["acme", "hive-issuer"] {
+        site.exec(service, &format!("({entries}) >>/etc/hosts"));
+    }
+    assert_has(
+        &site.run("hive deploy-services"),
+        &[
+            "port 80 of 10.77.0.5 does not lead to the proxy",
+            "hive-proxy does not run on p-hive1",
+        ],
+    );
+    assert_eq!(site.run(attempts), "1");
+    // No further command is needed. Caddy by itself would wait for minutes by now, and for hours after a day.
+    stage.sh(0, "docker node update --availability active p-hive1");
 }
 
 fn serve_without_the_issuer(site: &Site) {
@@ -118,6 +145,64 @@ fn renewals_survive_errors_of_the_ca_and_fail_no_request() {
     site.exec("acme", "rm /refuse");
     site.run("hive apply --yes");
     assert_ne!(site.run("serial www.example.com"), serial);
+}
+
+#[test]
+#[ignore = "suite domains"]
+fn every_name_gets_the_sites_ca_and_another_one_is_reported() {
+    let sites = r#"sites: "*.example.com {\ntls internal\n}\nwiki.home.arpa {\nrespond wiki\n}""#;
+    let options = r#"options: "default_sni www.example.com\nfallback_sni shop.internal""#;
+    let Some(site) = Site::new(&format!("{ACME}, {sites}, {options}")) else {
+        return;
+    };
+    site.add_names(&["shop.internal", "wiki.home.arpa"]);
+    site.run("sed -i 's/, wiki.home.arpa]/]/' inventory/services.yml");
+    site.deploy();
+    // These trust only Pebble.
+    site.run("get www.example.com -f; get shop.internal -f; eventually 'get wiki.home.arpa -f'; hive plan");
+    site.run("curl -sSk -H 'Host: www.example.com' https://$address/ | grep ^v0");
+    assert_eq!(
+        site.run(
+            "get unknown.example.org -k -o /dev/null -w '%{certs}' | grep -m1 '^Serial Number'"
+        ),
+        site.run("serial shop.internal")
+    );
+
+    // While the CA refuses a name, clients get the wildcard.
+    site.exec(
+        "acme",
+        "echo 10.77.0.4 late.example.com >>/etc/hosts
+        date -ud +100sec \"+too many certificates, retry after %F %T UTC\" >/refuse",
+    );
+    let other = "late.example.com has a certificate from another CA than the site";
+    let output = site
+        .run("sed -i 's/domain: ./&late.example.com, /' inventory/services.yml; hive apply --yes");
+    assert_has(
+        &output,
+        &[
+            other,
+            "Caddy Local Authority",
+            "the CA refuses requests until",
+        ],
+    );
+    site.run(&format!(
+        "hive plan; get late.example.com -kf; eventually 'hive status | grep \"{other}\"'"
+    ));
+
+    // The time that the CA named outlasts the issuer's task.
+    site.0
+        .stage
+        .sh(0, "docker service update -q --force hive-issuer");
+    site.exec("acme", "rm /refuse");
+    site.run("eventually 'get late.example.com -f'; eventually '! hive status | grep certificate'");
+    let log = site.0.stage.sh(
+        0,
+        &format!("docker logs {} 2>&1", site.container("hive-issuer")),
+    );
+    assert_has(
+        &log,
+        &["requesting the certificate of late.example.com again"],
+    );
 }
 
 /// Swarm reports such a task as running without its health check, and never registers its name.

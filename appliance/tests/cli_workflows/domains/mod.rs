@@ -45,6 +45,10 @@ impl Site {
                 "inventory/group_vars/services.yml",
                 "hive_endpoint_mode: dnsrr\nhive_update_config: {monitor: 1s}\n",
             ),
+            (
+                "inventory/host_vars/hive-proxy.yml",
+                "hive_hosts: {www.example.com: 10.77.0.4, api.example.com: 10.77.0.4}\n",
+            ),
             ("app.py", include_str!("app.py")),
             ("ca.py", include_str!("ca.py")),
             ("load.py", include_str!("load.py")),
@@ -61,6 +65,29 @@ impl Site {
 
     pub fn write(&self, name: &str, content: &str) {
         fs::write(self.0.site("alice").join(name), content).unwrap();
+    }
+
+    /// Routes more names to `web`. The CA and the issuer resolve them like `www.example.com`.
+    fn add_names(&self, names: &[&str]) {
+        let hosts = String::from_iter(names.iter().map(|name| format!("{name}: 10.77.0.4, ")));
+        self.run(&format!(
+            "sed -i 's/hosts: {{/&{hosts}/; s/domain: www.example.com/domain: [www.example.com, {}]/' \
+            inventory/services.yml inventory/host_vars/hive-proxy.yml",
+            names.join(", ")
+        ));
+    }
+
+    /// Starts what moves virtual IPs.
+    fn follow_services(&self) {
+        for host in 0..2 {
+            self.0.stage.sh(host, &format!(
+                "ip address add fd77::{}/64 dev eth0 nodad; iptables -N DOCKER-USER; ip6tables -N DOCKER-USER
+                sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+                setsid -f {} >/var/log/follow.out 2>&1 </dev/null",
+                host + 4,
+                env!("CARGO_BIN_EXE_follow-swarm-service")
+            ));
+        }
     }
 
     /// Appends to `inventory/services.yml`.

@@ -23,15 +23,7 @@ fn behind_a_virtual_ip_the_client_is_known_and_an_update_fails_no_request() {
     let Some(site) = Site::on_stage(WITH_IPV6, &settings) else {
         return;
     };
-    for host in 0..2 {
-        site.0.stage.sh(host, &format!(
-            "ip address add fd77::{}/64 dev eth0 nodad; iptables -N DOCKER-USER; ip6tables -N DOCKER-USER
-            sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
-            setsid -f {} >/var/log/follow.out 2>&1 </dev/null",
-            host + 4,
-            env!("CARGO_BIN_EXE_follow-swarm-service")
-        ));
-    }
+    site.follow_services();
     site.add(ALONE);
     site.deploy();
     site.run(

@@ -3,7 +3,9 @@
 use super::{LOCAL, Site};
 use crate::team::desk::assert_has;
 
-const SERVICES: &str = r#"    caddy: encode gzip
+const SERVICES: &str = r#"    caddy: |
+      @compressible not header Accept text/event-stream
+      encode @compressible gzip
   any:
     <<: *web
     replicas: 1
@@ -83,6 +85,20 @@ fn stream(site: &Site) {
     site.run(
         "get www.example.com/events -N --compressed -m 10 -o event || true; grep -c ^data: event",
     );
+    // As the guide's example promises, a browser sees that a stream is open before its first event.
+    let guide = include_str!("../../../../docs/guide/deploy/https.md");
+    assert!(
+        SERVICES
+            .lines()
+            .skip(1)
+            .take(2)
+            .all(|line| guide.contains(line))
+    );
+    site.run("get www.example.com/quiet -N --compressed -H Accept:text/event-stream -m 5 -D headers || true; grep -w 200 headers");
+    // Later versions of Caddy drop the first and refuse the second.
+    let headers =
+        site.run("get www.example.com/headers -H api_token:a -H Cookie:$(printf %021000d 0)");
+    assert_eq!(headers, "v0 /headers a 21000");
     let upload = site.run("head -c 200M /dev/zero >large; get www.example.com/upload -X POST -T large -H Expect:; rm large");
     assert_eq!(upload, "v0 /upload 209715200");
     let call = site.run(r"printf '\0\0\0\0\4ping' >call

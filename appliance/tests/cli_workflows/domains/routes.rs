@@ -81,7 +81,7 @@ fn refuse_mistakes(site: &Site) {
 /// A deployment that stops after updating the label leaves a task with other routes.
 fn repeat_interrupted_change(site: &Site) {
     // The container's environment still has the first routes.
-    site.exec("hive-proxy", "bash /proxy.sh load");
+    site.exec("hive-proxy", "hive-proxy proxy load");
     let (status, plan) = site.0.run("alice", "hive plan");
     assert!(
         status == 100 && plan.contains("p-hive0 has outdated routes"),

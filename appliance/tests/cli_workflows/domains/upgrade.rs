@@ -1,4 +1,4 @@
-//! A site that release 0.3.0 deployed.
+//! Sites that releases 0.3.0 and 0.4.0 deployed.
 
 use std::path::Path;
 
@@ -67,5 +67,46 @@ fn a_released_site_keeps_its_lock_certificates_account_and_directives() {
     // The account of the old Caddy gets the next certificate.
     site.exec("acme", "echo 10.77.0.4 new.example.com >>/etc/hosts");
     site.run("sed -i 's/domain: ./&new.example.com, /' inventory/services.yml; hive apply --yes; get new.example.com -f");
+    assert_eq!(state(), before);
+}
+
+#[test]
+#[ignore = "suite domains"]
+fn replacing_the_scripts_of_release_0_4_fails_no_request_and_keeps_the_certificates() {
+    let Some(site) = Site::new(&format!("{ACME}, address: 10.77.0.100")) else {
+        return;
+    };
+    site.follow_services();
+    site.add_names(&["shop.internal"]);
+    site.run("sed -i s/10.77.0.4/127.0.0.80/g inventory/services.yml; sed -i s/10.77.0.4/10.77.0.100/g inventory/host_vars/*");
+    let old = released_cli("7dc2adb2");
+    site.online(&old, "bundle create ../old.bundle");
+    site.first_deployment(old.to_str().unwrap());
+    let run = |script: &str| site.run(&format!("address=10.77.0.100; {script}"));
+    // That release gave the second name a certificate of Caddy's own CA.
+    run("eventually 'get www.example.com -fm 5 && get shop.internal -kf'; ! get shop.internal");
+    let state = || {
+        (
+            run("serial www.example.com"),
+            site.exec("acme", "cat /accounts"),
+        )
+    };
+    let before = state();
+
+    let new = std::env::var_os("HIVE").unwrap();
+    site.online(Path::new(&new), "bundle create ../new.bundle");
+    site.0
+        .fails("alice", "hive deploy-services", "run `hive apply`");
+    run("hive deploy-services -l web; under new,slow 'hive apply --yes; sleep 20'");
+    site.exec("hive-proxy", "test ! -e /proxy.sh; hive-proxy proxy check");
+    run("get shop.internal -f; hive plan; eventually '! hive status | grep certificate'");
+    assert_eq!(state(), before);
+
+    // The way back works too.
+    run(&format!(
+        "under new,slow '{} apply --yes; sleep 20'",
+        old.display()
+    ));
+    site.exec("hive-proxy", "bash /proxy.sh check");
     assert_eq!(state(), before);
 }

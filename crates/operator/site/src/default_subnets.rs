@@ -1,7 +1,6 @@
 //! The subnets that hive chose for a stage whose definition has none.
 
-use crate::test_copy::{child, set};
-use crate::yaml::tree::{Entry, Node, Value};
+use crate::yaml::tree::{Entry, Node, Value, child, set};
 use crate::{Injected, StageName, Subnet};
 
 /// The keys with which a definition decides its own addresses.

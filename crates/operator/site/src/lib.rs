@@ -266,7 +266,7 @@ fn parse_decrypted(
 ) -> Result<Parsed, Diagnostics> {
     let own = order.len();
     order.extend([
-        service::https::source(&StageName::ALL),
+        service::https::Definition::source(&StageName::ALL),
         world::defaults_file(),
     ]);
     let mut report = Report::new(&order);
@@ -311,10 +311,10 @@ fn parse_decrypted(
             _ => strangers.push(node),
         }
     }
-    if let Some((file, node)) = service::https::definition(&world.services, &order, own) {
+    if let Some((file, proxy)) = service::https::Definition::read(&world.services, &order, own) {
         services.push(file);
-        world.services.push(node.clone());
-        world.definitions.push(node);
+        world.services.push(proxy.0.clone());
+        world.proxy = Some(proxy);
     }
     let readable = report.errors() == 0;
     // What templates decide is read when they have values, with errors of both times.

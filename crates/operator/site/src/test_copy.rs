@@ -1,6 +1,6 @@
 //! How the stages of a copy made by `hive test` differ from their definition.
 
-use crate::yaml::tree::{Entry, Node, Value};
+use crate::yaml::tree::{Node, Value, child, set};
 use crate::{Hardware, Injected, Outside, Provider, Stage};
 
 /// Memory of hosts that are not local VMs in the definition.
@@ -77,23 +77,6 @@ fn resize_stage(stage: &mut Node, hosts: usize) {
     }
     if let Some(kickstart) = child(stage, "kickstart_config") {
         set(kickstart, "networks", Some(Value::List(Vec::new())));
-    }
-}
-
-pub(crate) fn child<'a>(node: &'a mut Node, key: &str) -> Option<&'a mut Node> {
-    let entry = node.entries_mut().iter_mut().find(|entry| entry.key == key);
-    entry.map(|entry| &mut entry.node)
-}
-
-pub(crate) fn set(node: &mut Node, key: &str, value: Option<Value>) {
-    let place = node.place;
-    if let Value::Map(entries) = &mut node.value {
-        entries.retain(|entry| entry.key != key);
-        entries.extend(value.map(|value| Entry {
-            key: key.into(),
-            place,
-            node: Node { value, place },
-        }));
     }
 }
 

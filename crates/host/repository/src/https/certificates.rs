@@ -1,4 +1,5 @@
-//! Judges the proxy's status file: lines `domain NAME`, `error JSON` and `own`, and certificates as PEM.
+//! Judges the proxy's status file: lines `domain NAME` and `own`, lines `error`, `other` and `wait` with JSON, and
+//! certificates as PEM.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +20,7 @@ const MAX_ERROR_CHARACTERS: usize = 400;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Problem {
-    /// None has been issued.
+    /// The site's CA has issued none.
     Missing,
     /// It should have been renewed.
     Overdue,
@@ -45,6 +46,12 @@ pub struct Certificate {
     pub error: Option<String>,
     /// Whether the operator supplies it.
     pub is_own: bool,
+    /// The CA of the certificate that stands in for a missing one. A new [`Problem`] would be unknown to older hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_ca: Option<String>,
+    /// Why a deployment would not request it now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<String>,
 }
 
 /// The problem and the next step.
@@ -54,7 +61,13 @@ impl fmt::Display for Certificate {
         let time = self.expires.unwrap_or_default().strftime("%F %R UTC");
         match self.problem {
             None => return write!(f, "the certificate of {name} is valid until {time}"),
-            Some(Problem::Missing) => write!(f, "{name} has no certificate yet")?,
+            Some(Problem::Missing) => match &self.other_ca {
+                Some(ca) => write!(
+                    f,
+                    "{name} has a certificate from another CA than the site's ({ca})"
+                )?,
+                None => write!(f, "{name} has no certificate yet")?,
+            },
             Some(Problem::Overdue) => write!(
                 f,
                 "the certificate of {name} is overdue for renewal, and expires {time}"
@@ -65,11 +78,15 @@ impl fmt::Display for Certificate {
             Some(Problem::Expiring) => write!(f, "the certificate of {name} expires {time}")?,
             Some(Problem::Expired) => write!(f, "the certificate of {name} expired {time}")?,
         }
-        f.write_str(match (&self.error, self.is_own) {
-            (_, true) => "; replace https_certificate and https_key with `hive secret set`, then run `hive apply`",
-            (None, false) => "; see `hive logs hive-issuer`",
-            (Some(_), false) => "; once its port 80 reaches the proxy, `hive apply` tries again at once",
-        })?;
+        let advice = match (&self.wait, &self.error) {
+            _ if self.is_own => {
+                "replace https_certificate and https_key with `hive secret set`, then run `hive apply`"
+            }
+            (Some(reason), _) => reason,
+            (None, Some(_)) => "`hive apply` tries again",
+            (None, None) => "see `hive logs hive-issuer`",
+        };
+        write!(f, "; {advice}")?;
         self.error
             .iter()
             .try_for_each(|error| write!(f, ". The CA's last error: {error}"))
@@ -111,7 +128,15 @@ impl Issued {
     }
 }
 
-/// A line of Caddy's log.
+/// The JSON of a line about one name.
+#[derive(Deserialize)]
+struct Note {
+    identifier: String,
+    #[serde(alias = "issuer", alias = "reason")]
+    text: String,
+}
+
+/// A line `error`. Release 0.4.0 copied it from Caddy's log, where it also has the key `issuer`.
 #[derive(Deserialize)]
 struct Failure {
     identifier: String,
@@ -128,6 +153,10 @@ pub fn assess(status: &str, now: Timestamp) -> Vec<Certificate> {
     let is_own = status.lines().any(|line| line == "own");
     let failures = values("error ").filter_map(|json| serde_json::from_str::<Failure>(json).ok());
     let errors = BTreeMap::from_iter(failures.map(|failure| (failure.identifier, failure.error)));
+    let [others, waits] = ["other ", "wait "].map(|key| {
+        let notes = values(key).filter_map(|json| serde_json::from_str::<Note>(json).ok());
+        BTreeMap::from_iter(notes.map(|note| (note.identifier, printable(&note.text))))
+    });
     let names = BTreeSet::from_iter(values("domain ").chain(errors.keys().map(String::as_str)));
     let pems = Pem::iter_from_buffer(status.as_bytes()).map_while(Result::ok);
     let all = Vec::from_iter(pems.filter_map(|pem| Issued::parse(&pem)));
@@ -135,7 +164,8 @@ pub fn assess(status: &str, now: Timestamp) -> Vec<Certificate> {
         let issued = all
             .iter()
             .filter(|issued| issued.covers(name))
-            .max_by_key(|issued| issued.end);
+            // The proxy prefers a name's own certificate to a wildcard.
+            .max_by_key(|issued| (issued.names.iter().any(|own| own == name), issued.end));
         let problem = problem(issued, is_own, now.as_second());
         Certificate {
             name: printable(name),
@@ -143,6 +173,8 @@ pub fn assess(status: &str, now: Timestamp) -> Vec<Certificate> {
             problem,
             error: problem.and(errors.get(name)).map(|error| printable(error)),
             is_own,
+            other_ca: problem.and(others.get(name)).cloned(),
+            wait: problem.and(waits.get(name)).cloned(),
         }
     };
     names.into_iter().map(judge).collect()
@@ -211,6 +243,24 @@ pub(super) mod tests {
                 problem.is_some()
             );
         }
+    }
+
+    #[test]
+    fn another_ca_and_the_reason_to_wait_are_reported() {
+        let status = r#"domain a.internal
+other {"identifier":"a.internal","issuer":"Caddy\u001b"}
+error {"identifier":"a.internal","issuer":"ca-dir","error":"refused"}
+wait {"identifier":"a.internal","reason":"DNS has no address for it"}"#;
+        let [certificate] = assess(status, day("01-02")).try_into().unwrap();
+        assert_eq!(
+            certificate.to_string(),
+            "a.internal has a certificate from another CA than the site's (Caddy ); DNS has no address for it. \
+             The CA's last error: refused"
+        );
+        // What a host of release 0.4.0 reports.
+        let json = r#"{"name":"a","expires":null,"problem":"missing","error":null,"is_own":false}"#;
+        let old: Certificate = serde_json::from_str(json).unwrap();
+        assert_eq!(serde_json::to_string(&old).unwrap(), json);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::{Certificate, assess};
 
 /// The filter `{"label":["com.docker.swarm.service.name=hive-proxy"]}`.
 const CONTAINERS: &str = "/containers/json?all=true&filters=%7B%22label%22%3A%5B%22com.docker.swarm.service.name%3Dhive-proxy%22%5D%7D";
-/// The directory in which the container's script keeps its state.
+/// The directory in which the container's program keeps its state.
 const STATE: &str = "/run/hive-proxy";
 const TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_RESPONSE: u64 = 16 << 20;

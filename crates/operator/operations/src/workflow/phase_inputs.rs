@@ -11,8 +11,8 @@ use hive_builder::oci;
 use hive_providers::cloud::Spec;
 use hive_roles::hosts::addons;
 use hive_site::Provider;
-use hive_site::service::ImageBase;
 use hive_site::service::model::{Material, Services};
+use hive_site::service::{ImageBase, https};
 use ring::digest::{SHA256, digest};
 
 use crate::Phase;
@@ -174,9 +174,13 @@ impl Inputs {
                 ImageBase::Packages(_) => {
                     let set = oci::set_name(stage.name(), &name);
                     let packages = Lock::load(root)?.unwrap_or_default().packages.into_iter();
+                    // Without node binaries, the build reports their absence.
+                    let program =
+                        (name == https::SERVICE).then(|| images::proxy_program(context.stage));
                     packages
                         .filter(|package| package.sets.contains(&set))
                         .map(|package| package.sha256)
+                        .chain(program.and_then(Result::ok).map(hash))
                         .collect()
                 }
             };

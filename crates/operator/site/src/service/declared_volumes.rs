@@ -8,10 +8,10 @@ use super::mounts::{self, Declared};
 use super::surroundings::Surroundings;
 use super::values;
 use crate::StageName;
-use crate::test_copy::set;
 use crate::variables::inventory::entry;
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
+use crate::yaml::tree::set;
 use crate::yaml::tree::{Entry, Node, Value};
 
 pub(crate) const KEYS: &[&str] = &[

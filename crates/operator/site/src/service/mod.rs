@@ -103,9 +103,14 @@ impl Site {
     ) -> Option<Result<Reading, Diagnostics>> {
         let stage = self.stage(&stage)?;
         let mut report = Report::new(&self.services);
-        let trees: Vec<Node> = (0..self.services.len())
+        let mut files: Vec<Node> = (0..self.services.len())
             .filter_map(|file| crate::read_definition(&self.services, file, &mut report))
             .collect();
+        let proxy = files.pop_if(|_| self.world.proxy.is_some());
+        let trees = Trees {
+            files,
+            proxy: proxy.map(https::Definition),
+        };
         let around = Surroundings {
             sources: &self.services,
             site: self,
@@ -123,21 +128,31 @@ impl Site {
     }
 }
 
+/// The service definitions of a stage.
+pub(crate) struct Trees {
+    /// Those in the site's files.
+    pub files: Vec<Node>,
+    pub proxy: Option<https::Definition>,
+}
+
 /// Reads the trees of all service definition files. What comes back is whole only if the report has
 /// no error.
 pub(crate) fn read(
-    trees: &[Node],
+    Trees {
+        files: trees,
+        proxy,
+    }: &Trees,
     around: &Surroundings<'_>,
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
 ) -> (Services, Kept, BTreeMap<String, (String, usize)>) {
-    let (proxy, adapted) = https::Proxy::read(trees, around, evaluate, report).unzip();
+    let proxy = proxy.as_ref();
+    let (proxy, adapted) = proxy
+        .and_then(|proxy| https::Proxy::read(proxy, trees, around, evaluate, report))
+        .unzip();
     let mut all = Definitions::default();
     // The proxy comes first, so that a conflict with it is reported in the site's file.
-    for tree in adapted
-        .iter()
-        .chain(&trees[..trees.len() - usize::from(proxy.is_some())])
-    {
+    for tree in adapted.iter().chain(trees) {
         all.add(tree, report);
     }
     let stage = around.stage.name;

@@ -2,12 +2,11 @@
 
 use super::definition::{self, mapping};
 use super::{Expand, Expansion, Stack};
-use crate::service::{https, values};
-use crate::test_copy::{child, set};
+use crate::service::{Trees, https, values};
 use crate::variables::layers;
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
-use crate::yaml::tree::{Entry, Node, Value};
+use crate::yaml::tree::{Entry, Node, Value, child, set};
 use crate::{Evaluation, Site, SourceFile, Surroundings};
 
 /// The services of all profiles and stages, as far as they can be read without templates.
@@ -55,7 +54,7 @@ pub(crate) fn expand(
     site: &Site,
     evaluation: &Evaluation,
     report: &mut Report<'_>,
-) -> (Vec<Node>, Vec<Stack>) {
+) -> (Trees, Vec<Stack>) {
     let (world, stage) = (evaluation.world(), evaluation.stage());
     let mut hosts = site
         .stage(&stage)
@@ -108,10 +107,16 @@ pub(crate) fn expand(
             }
         }
     }
-    if let Some(stage) = site.stage(&stage).filter(|_| report.errors() == 0) {
-        https::remove_unused(&mut trees, stage, evaluation);
-    }
-    (trees, stacks)
+    let stage = site.stage(&stage).filter(|_| report.errors() == 0);
+    let is_needed = |stage| https::Definition::is_needed(&trees, stage, evaluation);
+    let proxy = world.proxy.clone().filter(|_| stage.is_none_or(is_needed));
+    (
+        Trees {
+            files: trees,
+            proxy,
+        },
+        stacks,
+    )
 }
 
 /// Evaluates the settings as `host` sees them. Of the services' attributes, only those that decide about ports are

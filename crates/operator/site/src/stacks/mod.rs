@@ -119,7 +119,7 @@ impl Site {
     pub fn declarations(&self, evaluation: &Evaluation) -> Result<Declarations, Diagnostics> {
         let mut report = Report::new(evaluation.sources());
         let (trees, stacks) = expand(self, evaluation, &mut report);
-        let owners = declared_volumes::owners(&trees, evaluation.stage(), &mut report);
+        let owners = declared_volumes::owners(&trees.files, evaluation.stage(), &mut report);
         report.finish()?;
         Ok(Declarations { stacks, owners })
     }

@@ -68,7 +68,8 @@ impl Site {
     ) -> Result<Services, Diagnostics> {
         let mut report = Report::new(evaluation.sources());
         let (mut trees, _) = crate::stacks::expand(self, evaluation, &mut report);
-        for tree in &mut trees {
+        let proxy = trees.proxy.as_mut().map(|proxy| &mut proxy.0);
+        for tree in trees.files.iter_mut().chain(proxy) {
             if tree.get("volumes").is_some() {
                 tree.section("services");
             }

@@ -29,7 +29,9 @@ pub(crate) struct World {
     pub name: Vec<Entry>,
     /// The service definitions, in the order of their files.
     pub definitions: Vec<Node>,
-    /// The same with the outlines of their stacks.
+    /// The built-in definition, if a service has a domain.
+    pub proxy: Option<crate::service::https::Definition>,
+    /// The definitions with the outlines of their stacks, and then the proxy's.
     pub services: Vec<Node>,
     pub expand: Option<crate::stacks::Expand>,
     /// Cache for [`Self::is_unsafe`].

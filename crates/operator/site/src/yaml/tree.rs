@@ -52,6 +52,25 @@ pub struct Entry {
     pub node: Node,
 }
 
+/// The value under `key` of a mapping.
+pub(crate) fn child<'a>(node: &'a mut Node, key: &str) -> Option<&'a mut Node> {
+    let entry = node.entries_mut().iter_mut().find(|entry| entry.key == key);
+    entry.map(|entry| &mut entry.node)
+}
+
+/// Replaces or removes the value under `key` of a mapping.
+pub(crate) fn set(node: &mut Node, key: &str, value: Option<Value>) {
+    let place = node.place;
+    if let Value::Map(entries) = &mut node.value {
+        entries.retain(|entry| entry.key != key);
+        entries.extend(value.map(|value| Entry {
+            key: key.into(),
+            place,
+            node: Node { value, place },
+        }));
+    }
+}
+
 impl Node {
     /// A word for what the node holds, for messages.
     pub fn kind(&self) -> String {
@@ -106,9 +125,9 @@ impl Node {
     /// The value under `key`, which becomes `default` if it is absent or null. `None` if this is not a mapping.
     pub fn get_or_insert(&mut self, key: &str, default: Value) -> Option<&mut Self> {
         if self.get(key).is_none_or(|entry| entry.node.is_null()) {
-            crate::test_copy::set(self, key, Some(default));
+            set(self, key, Some(default));
         }
-        crate::test_copy::child(self, key)
+        child(self, key)
     }
 
     /// A tree whose nodes are all at `place`. Keys with the value null are omitted.

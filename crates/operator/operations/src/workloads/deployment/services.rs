@@ -378,7 +378,7 @@ impl Run<'_> {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;
         }
-        https::validate(&self.connected, plan, desired).await?;
+        https::validate(&self.connected, plan, desired, self.context.options.check).await?;
         jobs::deployment::check_hosts(
             self.cluster,
             &self.connected,

@@ -17,6 +17,9 @@ use super::caddyfile_of;
 use crate::error::{CommandError, Result};
 use crate::workloads::stack::declared;
 
+/// The newest version with which the suite `domains` has passed.
+const TESTED_CADDY: [u32; 3] = [2, 11, 2];
+
 /// Checks the operator's own certificate, if the stage uses one and its secrets are known. Returns warnings.
 pub(crate) fn own_certificate(desired: &Desired) -> Result<Vec<String>> {
     let secret = |name: &str| match &desired
@@ -49,12 +52,13 @@ pub(crate) fn own_certificate(desired: &Desired) -> Result<Vec<String>> {
     Ok(problems.map(ToString::to_string).collect())
 }
 
-/// A warning and its advice, if the lock gives the proxy the Caddy 2.6 of Debian 12 and 13.
+/// A warning and its advice, if the lock gives the proxy the Caddy 2.6 of Debian 12 and 13, or an untested one.
 pub(crate) fn old_caddy(lock: &Lock, stage: &Stage) -> Option<(String, &'static str)> {
     let packages = lock.set(&oci::set_name(stage.name.name(), SERVICE));
-    let caddy = packages
-        .iter()
-        .find(|package| package.name == "caddy" && package.version.starts_with("2.6."))?;
+    let caddy = packages.iter().find(|package| package.name == "caddy")?;
+    if !caddy.version.starts_with("2.6.") {
+        return untested_caddy(&caddy.version);
+    }
     let message = format!(
         "hive.lock gives {SERVICE} Caddy {}, which ends a broken response as if it were complete, and closes WebSockets when routes change",
         caddy.version
@@ -66,6 +70,19 @@ pub(crate) fn old_caddy(lock: &Lock, stage: &Stage) -> Option<(String, &'static 
         }
     };
     Some((message, advice))
+}
+
+fn untested_caddy(version: &str) -> Option<(String, &'static str)> {
+    let upstream = version.split_once(':').map_or(version, |(_, rest)| rest);
+    let numbers = upstream.split(|c: char| !c.is_ascii_digit()).take(3);
+    let numbers = Vec::from_iter(numbers.map_while(|number| number.parse::<u32>().ok()));
+    let tested = TESTED_CADDY.map(|number| number.to_string()).join(".");
+    (numbers[..] > TESTED_CADDY[..]).then(|| {
+        (
+            format!("hive.lock gives {SERVICE} Caddy {version}, and this hive was tested with {tested}; from 2.11.4 on, Caddy drops request headers with `_` in their name"),
+            "try your clients on another stage first, also with headers above 16 KiB, or restore the previous hive.lock",
+        )
+    })
 }
 
 /// Refuses a plan after which another service has the name of a routed one on the proxy's network, since it would get
@@ -125,4 +142,24 @@ pub(crate) fn refuse_shared_names(plan: &Plan, actual: &Actual) -> Result<()> {
         }
     }
     declared::refuse_hidden_names(&specs, actual)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_caddy_is_warned_of_and_a_newer_package_of_the_same_is_not() {
+        for version in [
+            "2.11.4-1~bpo13+1",
+            "2.12.0~beta1-1",
+            "1:3.0-1",
+            "2.11.10+ds-1",
+        ] {
+            assert!(untested_caddy(version).unwrap().0.contains(version));
+        }
+        for version in ["2.11.2-1~bpo13+1", "2.11.2-9", "2.9.1-1"] {
+            assert_eq!(untested_caddy(version), None);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use bollard::exec::StartExecResults;
 use bollard::models::ExecConfig;
 use futures_util::TryStreamExt as _;
 use hive_site::redact;
-use hive_site::service::https::{CADDYFILE_VARIABLE, SCRIPT};
+use hive_site::service::https::{CADDYFILE_VARIABLE, ISSUER, PROGRAM};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::error::Result;
@@ -29,22 +29,22 @@ pub(super) struct Outcome {
 }
 
 impl Container {
-    /// Runs a subcommand of the container's script.
-    pub async fn script(&self, subcommand: &str, caddyfile: &str) -> Result<Outcome> {
+    /// Runs a subcommand of the container's program.
+    pub async fn program(&self, subcommand: &str, caddyfile: &str) -> Result<Outcome> {
         let variable = format!("{CADDYFILE_VARIABLE}={caddyfile}");
-        self.run(&["bash", SCRIPT, subcommand], vec![variable], &[])
+        let role = if self.service == ISSUER {
+            "issuer"
+        } else {
+            "proxy"
+        };
+        self.run(&[PROGRAM, role, subcommand], vec![variable], &[])
             .await
     }
 
-    /// The certificates and errors that an issuer offers to the proxies. Nothing is offered before its first start.
-    pub async fn published(&self) -> Result<String> {
-        let archive = "/run/hive-proxy/public/certificates.tar.gz";
-        let command = ["tar", "-xzOf", archive, "./issued"];
-        let outcome = self.run(&command, Vec::new(), &[]).await?;
-        Ok(match outcome.is_success {
-            true => outcome.output,
-            false => String::new(),
-        })
+    /// An image that release 0.4.0 or an earlier one built does not.
+    pub async fn has_program(&self) -> Result<bool> {
+        let test = ["test", "-x", PROGRAM];
+        Ok(self.run(&test, Vec::new(), &[]).await?.is_success)
     }
 
     /// Creates a file. Its content is not part of any Docker object.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
-use bollard::models::{TaskSpec, TaskState};
+use bollard::models::{Node, Task, TaskSpec, TaskState};
 use bollard::query_parameters::ListTasksOptions;
 use hive_deploy::plan::{Action, Plan};
 use hive_repository::https::{self, Certificate, Problem};
-use hive_site::service::https::{ISSUER, SERVICE, certificate_names};
+use hive_site::service::https::{ISSUER, PROGRAM, SERVICE, certificate_names};
 
 use super::container::Container;
 use super::{action, caddyfile_of};
@@ -30,6 +30,8 @@ struct Tasks {
     containers: Vec<Container>,
     /// The hosts of further running tasks.
     unreachable: Vec<String>,
+    /// The nodes on whose ports no task of the service listens, if it publishes any.
+    without_task: Vec<String>,
 }
 
 impl Tasks {
@@ -63,12 +65,35 @@ impl Tasks {
             return Ok(found);
         };
         found.caddyfile = caddyfile.into();
-        let configs =
-            |task: &Option<TaskSpec>| task.as_ref()?.container_spec.as_ref()?.configs.clone();
-        // A task with other files may not understand the configuration, and is about to be replaced.
+        let is_running = |task: &Task| {
+            (task.status.as_ref()).is_some_and(|status| status.state == Some(TaskState::RUNNING))
+        };
+        let mut ports = spec
+            .endpoint_spec
+            .iter()
+            .flat_map(|it| it.ports.iter().flatten());
+        if ports.next().is_some() {
+            let has_task = |node: &&Node| {
+                tasks
+                    .iter()
+                    .any(|it| it.node_id == node.id && is_running(it))
+            };
+            let others = nodes.iter().filter(|node| !has_task(node));
+            let names = others.filter_map(|node| node.description.as_ref()?.hostname.clone());
+            found.without_task = names.collect();
+            found.without_task.sort();
+        }
+        let files = |task: &Option<TaskSpec>| {
+            let container = task.as_ref()?.container_spec.as_ref()?;
+            let mut words = container.command.iter().chain(&container.args).flatten();
+            (words.next()? == PROGRAM).then(|| (container.image.clone(), container.configs.clone()))
+        };
+        // A task with other files may not understand the configuration. It is about to be replaced, or was rolled back
+        // together with its label.
+        let wanted = files(&spec.task_template);
         let current = tasks
             .into_iter()
-            .filter(|task| configs(&task.spec) == configs(&spec.task_template));
+            .filter(|task| wanted.is_some() && files(&task.spec) == wanted);
         let running = current.filter_map(|task| {
             let status = task
                 .status
@@ -98,7 +123,7 @@ impl Tasks {
         let mut outdated = Vec::new();
         for container in &self.containers {
             if !container
-                .script("compare", &self.caddyfile)
+                .program("compare", &self.caddyfile)
                 .await?
                 .is_success
             {
@@ -112,7 +137,7 @@ impl Tasks {
     async fn load(&self) -> Result<bool> {
         let outdated = self.outdated().await?;
         for container @ Container { service, host, .. } in &outdated {
-            let outcome = container.script("load", &self.caddyfile).await?;
+            let outcome = container.program("load", &self.caddyfile).await?;
             if !outcome.is_success {
                 let error = anyhow!(outcome.output).context(format!(
                     "{service} on {host} did not load its configuration"
@@ -156,7 +181,8 @@ impl Proxy {
                 details.push(format!("its task on {host} has outdated routes"));
             }
         }
-        for certificate in self.problems().await? {
+        let problems = self.problems().await?;
+        for certificate in problems.iter().filter(|it| it.wait.is_none()) {
             if !self.issuer.containers.is_empty() {
                 let details = pending.changes.entry(ISSUER).or_default();
                 details.push(format!(
@@ -164,9 +190,20 @@ impl Proxy {
                     certificate.name
                 ));
             }
-            pending.warnings.push(certificate.to_string());
         }
+        pending.warnings = self.warnings(&problems);
         Ok(pending)
+    }
+
+    fn warnings(&self, problems: &[Certificate]) -> Vec<String> {
+        let mut lines = Vec::from_iter(problems.iter().map(Certificate::to_string));
+        let nodes = self.proxy.without_task.join(", ");
+        if !nodes.is_empty() && problems.iter().any(|it| it.error.is_some()) {
+            lines.push(format!(
+                "{SERVICE} does not run on {nodes}; the CA tries only one address of a name, so remove such nodes from DNS until they return"
+            ));
+        }
+        lines
     }
 
     /// Loads the configuration in every task that lacks it, and warns about certificates.
@@ -184,8 +221,8 @@ impl Proxy {
             Some(issuer) if waits => self.await_certificates(issuer, has_restarted).await?,
             _ => self.problems().await?,
         };
-        for certificate in problems {
-            output::warn(&certificate.to_string());
+        for warning in self.warnings(&problems) {
+            output::warn(&warning);
         }
         match self
             .proxy
@@ -202,7 +239,8 @@ impl Proxy {
         }
     }
 
-    /// Returns the problems that remain. After a failure Caddy pauses for up to hours, so the issuer is restarted once.
+    /// Returns the problems that remain. After a failure Caddy pauses for up to hours, so the issuer is restarted once,
+    /// unless it has a reason to wait with every name.
     async fn await_certificates(
         &self,
         issuer: &Container,
@@ -211,17 +249,18 @@ impl Proxy {
         let mut start = Instant::now();
         loop {
             let problems = self.problems().await?;
-            let has_failed = |certificate: &Certificate| certificate.error.is_some();
-            let is_stalled = |certificate| {
-                has_failed(certificate) || certificate.problem != Some(Problem::Missing)
+            let has_failed = |certificate: &&Certificate| certificate.error.is_some();
+            let is_stalled = |certificate: &Certificate| {
+                has_failed(&certificate) || certificate.problem != Some(Problem::Missing)
             };
+            let open = Vec::from_iter(problems.iter().filter(|it| it.wait.is_none()));
             let is_final =
-                has_restarted && start.elapsed() > PROPAGATION && problems.iter().all(has_failed);
-            if problems.is_empty() || is_final || start.elapsed() > CERTIFICATE_WAIT {
+                has_restarted && start.elapsed() > PROPAGATION && open.iter().all(has_failed);
+            if open.is_empty() || is_final || start.elapsed() > CERTIFICATE_WAIT {
                 return Ok(problems);
             }
-            if !has_restarted && problems.iter().any(is_stalled) {
-                issuer.script("retry", "").await?;
+            if !has_restarted && open.into_iter().any(is_stalled) {
+                issuer.program("retry", "").await?;
                 has_restarted = true;
                 start = Instant::now();
             }
@@ -231,20 +270,25 @@ impl Proxy {
 
     /// The certificates that have a problem on any node, or in the issuer: the proxies' copies may be older than its start.
     async fn problems(&self) -> Result<Vec<Certificate>> {
-        let mut statuses = Vec::new();
+        let failing = |status: &str| {
+            let all = https::assess(status, jiff::Timestamp::now()).into_iter();
+            let failing = all.filter(|certificate| certificate.problem.is_some());
+            failing.map(|certificate| (certificate.name.clone(), certificate))
+        };
+        let mut problems = BTreeMap::<_, Certificate>::new();
         for container in &self.proxy.containers {
-            statuses.push(container.script("status", "").await?.output);
+            problems.extend(failing(&container.program("status", "").await?.output));
         }
         for issuer in &self.issuer.containers {
+            // What only a proxy still reports is about to be copied.
+            for certificate in problems.values_mut() {
+                (certificate.error, certificate.wait) = (None, None);
+            }
             let names = certificate_names(&self.proxy.caddyfile);
             let domains = String::from_iter(names.map(|name| format!("domain {name}\n")));
-            statuses.push(domains + &issuer.published().await?);
-        }
-        let mut problems = BTreeMap::new();
-        for status in statuses {
-            let all = https::assess(&status, jiff::Timestamp::now()).into_iter();
-            let failing = all.filter(|certificate| certificate.problem.is_some());
-            problems.extend(failing.map(|certificate| (certificate.name.clone(), certificate)));
+            problems.extend(failing(
+                &(domains + &issuer.program("status", "").await?.output),
+            ));
         }
         Ok(problems.into_values().collect())
     }

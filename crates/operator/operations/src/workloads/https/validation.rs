@@ -24,6 +24,7 @@ pub(crate) async fn validate(
     connected: &Connected<'_>,
     plan: &Plan,
     desired: &Desired,
+    is_preview: bool,
 ) -> Result<()> {
     let touched = plan.touched_services();
     for (service, flag) in [(SERVICE, ""), (ISSUER, " --issuer")] {
@@ -37,7 +38,7 @@ pub(crate) async fn validate(
         else {
             continue;
         };
-        match start_caddy(connected, service, spec, desired).await? {
+        match start_caddy(connected, service, spec, desired, is_preview).await? {
             None => output::warn(&format!(
                 "the configuration of {service} is not validated, because no reachable host has its image yet"
             )),
@@ -61,6 +62,7 @@ async fn start_caddy(
     service: &'static str,
     spec: &ServiceSpec,
     desired: &Desired,
+    is_preview: bool,
 ) -> Result<Option<Outcome>> {
     let task = spec
         .task_template
@@ -83,6 +85,18 @@ async fn start_caddy(
                 container.host
             )
         })?;
+        match container.has_program().await? {
+            true => {}
+            false if is_preview => return Ok(None),
+            false => {
+                let error = anyhow!(
+                    "the image of {service} is from an earlier release of hive; no service was changed"
+                );
+                return Err(
+                    CommandError::from(error).hint("run `hive apply`, which builds it first")
+                );
+            }
+        }
         let mut subcommand = "validate";
         for (path, content) in files(task, desired) {
             // Only the swarm knows an external secret, and Caddy may not start without it.
@@ -96,7 +110,7 @@ async fn start_caddy(
                     .into());
             }
         }
-        container.script(subcommand, caddyfile).await
+        container.program(subcommand, caddyfile).await.map(Some)
     };
     let outcome = work.await;
     let options = RemoveContainerOptions {
@@ -110,7 +124,7 @@ async fn start_caddy(
             .remove_container(&container.id, Some(options))
             .await,
     );
-    outcome.map(Some)
+    outcome
 }
 
 /// Creates a container without a network on the first host that has the image.

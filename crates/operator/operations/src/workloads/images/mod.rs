@@ -8,14 +8,15 @@ pub mod sources;
 use hive_builder::bundle::Imported;
 use hive_builder::cache::Cache;
 use hive_builder::lock::Lock;
-use hive_builder::oci::{self, ImageSpec, RunConfig};
+use hive_builder::node_programs;
+use hive_builder::oci::{self, Image, ImageSpec, RunConfig};
+use hive_builder::recipe::TreeFile;
 use hive_registry::Name;
 use hive_site::Stage;
 use hive_site::service::model::{ImageBuild, Services};
-use hive_site::service::{HiveWide, ImageBase};
+use hive_site::service::{HiveWide, ImageBase, https};
 
 use crate::baking;
-pub use crate::baking::from_lock;
 use crate::error::Result;
 use crate::invocation::args::Global;
 use crate::invocation::progress::Reporter;
@@ -112,7 +113,28 @@ pub fn spec(service: &str, build: &ImageBuild) -> Option<ImageSpec> {
     })
 }
 
-/// The same, if no roles are applied on top.
+/// Builds an image from the lock or takes it from the cache. That of the HTTPS proxy also gets its program.
+pub fn from_lock(context: &Context<'_>, spec: &ImageSpec) -> Result<Image> {
+    let mut spec = spec.clone();
+    if spec.name == https::SERVICE {
+        spec.files.push(TreeFile {
+            path: https::PROGRAM.trim_start_matches('/').into(),
+            mode: 0o755,
+            content: proxy_program(context.stage)?.into(),
+        });
+    }
+    baking::from_lock(context, &spec)
+}
+
+/// The program of the HTTPS proxy for the stage's architecture.
+pub(crate) fn proxy_program(stage: &Stage) -> Result<&'static [u8]> {
+    Ok(node_programs::get_for(
+        stage.image.architecture(),
+        "hive-proxy",
+    )?)
+}
+
+/// [`spec`], if no roles are applied on top.
 fn complete_spec(service: &str, build: &ImageBuild) -> Option<ImageSpec> {
     spec(service, build).filter(|_| build.roles.is_empty())
 }

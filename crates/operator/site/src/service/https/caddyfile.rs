@@ -1,19 +1,19 @@
-//! Renders the configurations of the proxy and the issuer. The scripts in `container/` rely on the paths and ports.
+//! Renders the configurations of the proxy and the issuer. The crate `hive-proxy` relies on the paths, ports and comments.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::routes::{Protocol, Routes};
-use super::settings::{Certificates, Settings};
+use super::settings::{Certificates, LETS_ENCRYPT, Settings};
 use super::{ACME_ROOT, NETWORK, domain, issuer_host, syntax};
 use crate::service::model::EndpointMode;
 
-/// Starts a comment with a name that needs a certificate, and a pattern for the directory of its CA in Caddy's storage.
+/// Starts a comment with a name that needs a certificate.
 pub(super) const CERTIFICATE: &str = "# certificate: ";
 /// Starts a comment with a name whose address does not change while its service exists.
 const STABLE_NAME: &str = "# stable name: ";
-/// Naming it keeps Caddy from also registering with a second CA.
-const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
+/// Starts a comment with a virtual IP of the proxy.
+const ADDRESS: &str = "# address: ";
 
 /// Only failed connections are tried again. After a host fails, Swarm still lists its tasks for a few seconds.
 const RETRIES: &str = "(hive_retries) {
@@ -71,21 +71,8 @@ get_certificate http http://127.0.0.1:2020/certificate/{args[0]}
 }
 }
 ";
-const CERTIFICATE_FILES: &str = r"handle_path /certificate/* {
-root * /data/certificates
-map {query.server_name} {hive_parent} {
-~^[^.]*\.(.*)$ ${1}
-}
-@found file {path}.pem /{query.server_name}.pem /wildcard_.{hive_parent}.pem
-handle @found {
-rewrite * {http.matchers.file.relative}
-file_server
-}
-respond 204
-}
-";
 
-/// `issuer.sh` creates a file for the subnet of the proxies.
+/// The issuer creates a file for the subnet of the proxies.
 const CERTIFICATE_EXPORT: &str = r"http://:2021 {
 map {http.request.remote.host} {hive_subnet} {
 ~^(\d+\.\d+\.\d+)\.\d+$ ${1}
@@ -176,7 +163,37 @@ pub(super) fn proxy(all: &[&Routes], settings: &Settings) -> String {
             text += &format!("{STABLE_NAME}{}.{NETWORK}.\n", routes.service);
         }
     }
-    text + &local_site(if has_issuer { CERTIFICATE_FILES } else { "" })
+    let files = has_issuer.then(|| certificate_files(settings));
+    text + &local_site(&files.unwrap_or_default())
+}
+
+/// Responds to the proxy's requests for a certificate.
+///
+/// Caddy applies `default_sni` and `fallback_sni` only to its cache, which the proxy does not use.
+fn certificate_files(settings: &Settings) -> String {
+    let default = settings
+        .server_name("default_sni")
+        .map(|name| format!("@unnamed query server_name=\nrewrite @unnamed ?server_name={name}\n"));
+    let fallback = settings.server_name("fallback_sni").map(|name| {
+        let parent = name.split_once('.').map_or("", |(_, parent)| parent);
+        format!(" /{name}.pem /wildcard_.{parent}.pem")
+    });
+    let (default, fallback) = (default.unwrap_or_default(), fallback.unwrap_or_default());
+    format!(
+        r"handle_path /certificate/* {{
+root * /data/certificates
+{default}map {{query.server_name}} {{hive_parent}} {{
+~^[^.]*\.(.*)$ ${{1}}
+}}
+@found file {{path}}.pem /{{query.server_name}}.pem /wildcard_.{{hive_parent}}.pem{fallback}
+handle @found {{
+rewrite * {{http.matchers.file.relative}}
+file_server
+}}
+respond 204
+}}
+"
+    )
 }
 
 /// The issuer has the operator's `sites` too, in order to get their certificates.
@@ -184,7 +201,8 @@ pub(super) fn issuer(all: &[&Routes], settings: &Settings) -> String {
     let mut authority = String::new();
     match settings.certificates {
         Certificates::Acme => {
-            authority += &format!("acme_ca {}\n", acme_directory(settings));
+            let directory = settings.acme_directory.as_deref().unwrap_or(LETS_ENCRYPT);
+            authority += &format!("acme_ca {directory}\n");
             // The proxies pass on only the challenge on port 80. The options above and below apply to this issuer.
             if !settings.has_option("cert_issuer") && !settings.has_option("local_certs") {
                 authority += "cert_issuer acme {\ndisable_tlsalpn_challenge\n}\n";
@@ -210,33 +228,13 @@ pub(super) fn issuer(all: &[&Routes], settings: &Settings) -> String {
         .keys()
         .filter(|host| certificate_name(host, &hosts) == **host)
     {
-        let directory = storage_directory(host, settings);
-        text += &format!("https://{host} {{\n{CERTIFICATE}{host} {directory}\n}}\n");
+        text += &format!("https://{host} {{\n{CERTIFICATE}{host}\n}}\n");
+    }
+    for address in settings.addresses.values() {
+        let address = address.split(['/', '@']).next().unwrap_or_default();
+        text += &format!("{ADDRESS}{}\n", address.trim());
     }
     text + CERTIFICATE_EXPORT + &local_site("")
-}
-
-fn acme_directory(settings: &Settings) -> &str {
-    settings.acme_directory.as_deref().unwrap_or(LETS_ENCRYPT)
-}
-
-/// Where Caddy stores a host's certificate, or `*` if hive cannot know the CA.
-fn storage_directory(host: &str, settings: &Settings) -> String {
-    if domain::is_local(host) || settings.names_ca() {
-        return "*".into();
-    }
-    if settings.certificates != Certificates::Acme {
-        return "local".into();
-    }
-    let url = acme_directory(settings).trim_start_matches("https://");
-    match url.contains(['@', '+', '%', '?', '[']) {
-        true => "*".into(),
-        false => url
-            .trim_end_matches('/')
-            .to_ascii_lowercase()
-            .replace(['/', ':'], "-")
-            .replace(['~', '=', '&', ']'], ""),
-    }
 }
 
 /// The operator's options replace those in `defaults`, and not those in `fixed`.

@@ -16,8 +16,12 @@ const PRIVATE_SUFFIXES: [&str; 8] = [
     "localhost",
     "test",
 ];
-/// Caddy gives these names a certificate of its own CA, whatever the settings.
+/// Caddy gives these names a certificate of its own CA, if the site's is a public one.
 const LOCAL_SUFFIXES: [&str; 4] = ["home.arpa", "internal", "local", "localhost"];
+/// Below a country's domain, these are usually public suffixes, as in `co.uk`.
+const SECOND_LEVELS: [&str; 11] = [
+    "ac", "co", "com", "edu", "go", "gov", "gr", "ne", "net", "or", "org",
+];
 
 /// A host name and a path prefix. Both are lowercase ASCII, and contain nothing that the Caddyfile interprets.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,4 +174,19 @@ pub(super) fn is_public(host: &str) -> bool {
 /// Whether Caddy may use its own CA for it, although the stage uses ACME.
 pub(super) fn is_local(host: &str) -> bool {
     has_suffix(host, &LOCAL_SUFFIXES)
+}
+
+/// Whether the name leads each machine to itself.
+pub(super) fn is_loopback(host: &str) -> bool {
+    has_suffix(host, &["localhost"])
+}
+
+/// The part of a name that was probably bought from a registrar.
+pub(super) fn registered(host: &str) -> String {
+    let labels = Vec::from_iter(host.split('.'));
+    let count = match labels[..] {
+        [.., second, country] if country.len() == 2 && SECOND_LEVELS.contains(&second) => 3,
+        _ => 2,
+    };
+    labels[labels.len().saturating_sub(count)..].join(".")
 }

@@ -11,10 +11,13 @@
 //! | `settings.rs` | The variable `hive_https` |
 //! | `syntax.rs` | The structure of Caddyfile text that the operator writes |
 //! | `caddyfile.rs` | The generated configuration |
-//! | `services.rs`, `proxy.yml` | The two services |
-//! | `container/` | Their command |
+//! | `definition.rs`, `proxy.yml` | The two services, and the stages that have them |
+//! | `services.rs` | What each stage adds to them |
+//!
+//! Their command is in the crate `hive-proxy`.
 
 mod caddyfile;
+mod definition;
 mod domain;
 pub(super) mod routes;
 mod services;
@@ -23,9 +26,9 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use definition::Definition;
 pub(crate) use routes::names_domain;
 pub(super) use services::Proxy;
-pub(crate) use services::{definition, remove_unused, source};
 
 /// The name of the proxy's service.
 pub const SERVICE: &str = "hive-proxy";
@@ -33,9 +36,11 @@ pub const SERVICE: &str = "hive-proxy";
 pub const ISSUER: &str = "hive-issuer";
 /// The label of both services that holds their configuration.
 pub const CADDYFILE_LABEL: &str = "hive.proxy.caddyfile";
-/// The script in their containers.
+/// The program in their image.
+pub const PROGRAM: &str = "/usr/local/bin/hive-proxy";
+/// What their containers ran up to release 0.4.0.
 pub const SCRIPT: &str = "/proxy.sh";
-/// The variable in which [`SCRIPT`] expects the configuration.
+/// The variable in which [`PROGRAM`] expects the configuration.
 pub const CADDYFILE_VARIABLE: &str = "CADDYFILE";
 /// Connects the proxy to the services with a domain, so that a new route needs no restart.
 pub const NETWORK: &str = "hive_proxy_network";

@@ -9,8 +9,9 @@ secrets:
 services:
   hive-proxy:
     image:
+      # Another list would invalidate existing locks and bundles. The build adds the program.
       packages: [caddy, ca-certificates, e2fsprogs]
-    command: [bash, /proxy.sh, run]
+    command: [/usr/local/bin/hive-proxy, proxy, run]
     user: root
     init: True
     read_only: False
@@ -30,7 +31,7 @@ services:
     volumes:
       - {source: hive_proxy_cache, target: /data, type: volume}
     healthcheck: &healthcheck
-      test: [CMD, bash, /proxy.sh, check]
+      test: [CMD, /usr/local/bin/hive-proxy, proxy, check]
       interval: 10s
       timeout: 10s
       start_period: 10m
@@ -39,7 +40,7 @@ services:
   hive-issuer:
     # It gets the proxy's image, networks, environment, secrets and configs.
     image: hive-proxy
-    command: [bash, /proxy.sh, run]
+    command: [/usr/local/bin/hive-proxy, issuer, run]
     user: root
     init: True
     read_only: False

@@ -1,6 +1,6 @@
 //! Reads `domain`, `http_port`, `http_protocol` and `caddy` of a service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::domain::{self, Route};
@@ -19,6 +19,10 @@ use crate::yaml::tree::{Node, Value};
 
 /// For a stopping task to finish its requests.
 const STOP_GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+/// Let's Encrypt issues this many for a registered domain at once, and then one after each interval.
+const NEW_CERTIFICATES: usize = 50;
+const REFILL_MINUTES: usize = 202;
 
 /// Directives that apply to a whole site, and that Caddy rejects among a service's request handlers.
 const SITE_DIRECTIVES: [&str; 4] = ["bind", "handle_errors", "log", "tls"];
@@ -101,12 +105,7 @@ pub(crate) fn read(
         }
     }
     let port = fields.whole("http_port", 1..=65535, report).unwrap_or(80);
-    let protocols = [
-        ("http1", Protocol::Http1),
-        ("http1-keepalive", Protocol::Http1KeepAlive),
-        ("h2c", Protocol::H2c),
-    ];
-    let protocol = values::choice(fields, "http_protocol", &protocols, report).unwrap_or_default();
+    let protocol = protocol(fields, report);
     let directives = directives(fields, report);
     routes.first()?;
     if fields.entry("http_port").is_none()
@@ -150,6 +149,44 @@ pub(crate) fn read(
         directives,
         is_of_stack: fields.place.is_generated(),
     })
+}
+
+fn protocol(fields: &Fields<'_>, report: &mut Report<'_>) -> Protocol {
+    let protocols = [
+        ("http1", Protocol::Http1),
+        ("http1-keepalive", Protocol::Http1KeepAlive),
+        ("h2c", Protocol::H2c),
+    ];
+    let Some(entry) = fields.entry("http_protocol") else {
+        return Protocol::default();
+    };
+    // The nearest spelling would pass the check and break the service.
+    let written = entry
+        .node
+        .as_text()
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    let help = match written.replace(['/', '.', '-', '_'], "").as_str() {
+        "http2" | "http20" | "http2c" | "h2" | "grpc" => {
+            "write `h2c`, which is HTTP/2 without TLS and what gRPC needs"
+        }
+        "https" | "http1s" | "tls" | "ssl" | "grpcs" => {
+            "the proxy does not use TLS to a service; set `http_port` to the service's port for plain HTTP"
+        }
+        "http3" | "h3" | "quic" | "tcp" | "udp" | "fastcgi" | "fcgi" | "uwsgi" => {
+            "the proxy speaks only HTTP/1.1 and HTTP/2 to a service; publish other protocols with `ports`"
+        }
+        "ws" | "wss" | "websocket" | "websockets" => "remove it; WebSockets need no setting",
+        _ => {
+            return values::choice(fields, "http_protocol", &protocols, report).unwrap_or_default();
+        }
+    };
+    let message = format!(
+        "`http_protocol` must be one of http1, http1-keepalive, h2c, found {}",
+        entry.node.kind()
+    );
+    report.error(entry.node.place, message, help);
+    Protocol::default()
 }
 
 fn directives(fields: &Fields<'_>, report: &mut Report<'_>) -> String {
@@ -207,6 +244,7 @@ fn other_port(service: &Service, ports: &[Wanted]) -> Option<u16> {
 
 /// Reports routes that are taken, and names for which ACME cannot issue a certificate.
 pub(super) fn check(all: &[&Routes], settings: &Settings, report: &mut Report<'_>) {
+    check_number(all, settings, report);
     let mut owners = BTreeMap::new();
     for Routes {
         service, routes, ..
@@ -229,15 +267,8 @@ pub(super) fn check(all: &[&Routes], settings: &Settings, report: &mut Report<'_
                     ),
                     "list the names, or set `certificates: secret` in `hive_https`",
                 );
-            } else if settings.uses_lets_encrypt() && !domain::is_public(&route.host) {
-                report.warn(
-                    *place,
-                    format!(
-                        "Let's Encrypt issues no certificate for `{}`, which is not a public name",
-                        route.host
-                    ),
-                    "set `certificates: local` or `acme_directory` in `hive_https` for this stage",
-                );
+            } else if let Some((message, help)) = settings.refusal(&route.host) {
+                report.warn(*place, message, help);
             }
             if settings.has_site(&[&route.host, &format!("https://{}", route.host)]) {
                 report.error(
@@ -246,6 +277,38 @@ pub(super) fn check(all: &[&Routes], settings: &Settings, report: &mut Report<'_
                     "remove one of them",
                 );
             }
+        }
+    }
+}
+
+/// Warns where a registered domain gets more names than Let's Encrypt certifies at once.
+fn check_number(all: &[&Routes], settings: &Settings, report: &mut Report<'_>) {
+    let Some(first) = all.first().filter(|_| settings.uses_lets_encrypt()) else {
+        return;
+    };
+    let own = settings.managed_sites().into_iter();
+    let routes = all.iter().flat_map(|routes| &routes.routes);
+    let routes = routes.map(|(route, place)| (route.host.clone(), *place));
+    let mut domains = BTreeMap::<_, (BTreeSet<_>, _)>::new();
+    for (host, place) in own.map(|host| (host, first.place)).chain(routes) {
+        if domain::is_public(&host) {
+            let entry = domains.entry(domain::registered(&host));
+            let (names, last) = entry.or_insert((BTreeSet::new(), place));
+            names.insert(host);
+            *last = place;
+        }
+    }
+    for (domain, (names, place)) in domains {
+        if let Some(more @ 1..) = names.len().checked_sub(NEW_CERTIFICATES) {
+            report.warn(
+                place,
+                format!(
+                    "`{domain}` has {} names, and Let's Encrypt issues {NEW_CERTIFICATES} new certificates for a domain at once; the others take up to {} hours",
+                    names.len(),
+                    (more * REFILL_MINUTES).div_ceil(60)
+                ),
+                "renewals are exempt; add new names over time, or use a wildcard certificate with `certificates: secret` in `hive_https`",
+            );
         }
     }
 }

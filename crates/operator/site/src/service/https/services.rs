@@ -8,27 +8,17 @@ use hive_inventory::seed::Member;
 use super::routes::{self, Routes};
 use super::settings::{Certificates, Settings};
 use super::{
-    ACME_ROOT, CADDYFILE_LABEL, CADDYFILE_VARIABLE, ISSUER, ISSUER_NETWORK, NETWORK, SCRIPT,
+    ACME_ROOT, CADDYFILE_LABEL, CADDYFILE_VARIABLE, Definition, ISSUER, ISSUER_NETWORK, NETWORK,
     SERVICE, caddyfile, issuer_host,
 };
+use crate::Host;
+use crate::service::Surroundings;
 use crate::service::attributes::Draft;
 use crate::service::evaluate::Evaluate;
 use crate::service::model::{Grant, Image, Material, Mode, Service, Services, UpdateOrder};
-use crate::service::{Surroundings, values};
-use crate::test_copy::{child, set};
 use crate::yaml::report::Report;
-use crate::yaml::tree::{Entry, Node, Value};
-use crate::{Evaluation, Host, SourceFile, Stage, StageName};
+use crate::yaml::tree::{Node, Value, child, set};
 
-const PATH: &str = "(HTTPS proxy of hive)";
-const PROXY_SCRIPT: &str = concat!(
-    include_str!("container/common.sh"),
-    include_str!("container/proxy.sh")
-);
-const ISSUER_SCRIPT: &str = concat!(
-    include_str!("container/common.sh"),
-    include_str!("container/issuer.sh")
-);
 /// Linux limits an environment variable to 128 KiB.
 const MAX_CADDYFILE: usize = 120 << 10;
 /// How long a stopping task keeps accepting connections, until its host forwards the virtual IP to the next one.
@@ -37,95 +27,6 @@ const ADDRESS_DRAIN: Duration = Duration::from_secs(10);
 const BALANCER_DRAIN: Duration = Duration::from_secs(20);
 /// The usable addresses of a network for which Swarm chooses the subnet.
 const DEFAULT_ADDRESSES: u64 = 253;
-
-/// The proxy's definition for these stages.
-pub(crate) fn source(stages: &[StageName]) -> SourceFile {
-    let stages = Vec::from_iter(stages.iter().map(|stage| stage.name())).join(", ");
-    SourceFile {
-        path: PATH.into(),
-        text: format!("{}available_on: [{stages}]\n", include_str!("proxy.yml")),
-    }
-}
-
-/// Reads source `file`, which is [`source`] for all stages, for the stages on which a service of `trees` has a domain.
-pub(crate) fn definition(
-    trees: &[Node],
-    sources: &[SourceFile],
-    file: usize,
-) -> Option<(SourceFile, Node)> {
-    // Errors are reported when the services are read.
-    let (report, mut stages) = (&mut Report::new(sources), Vec::new());
-    let is_set = |entry: &&Entry| !entry.node.is_null();
-    for tree in trees {
-        let services = tree
-            .get("services")
-            .map_or(&[][..], |all| all.node.entries());
-        for service in services.iter().filter(|service| {
-            service
-                .node
-                .get("domain")
-                .is_some_and(|domain| routes::names_domain(&domain.node))
-        }) {
-            stages.extend(
-                match [&service.node, tree]
-                    .into_iter()
-                    .find_map(|node| node.get("available_on").filter(is_set))
-                {
-                    Some(entry) => values::stages(&entry.node, "available_on", report),
-                    None => StageName::ALL.to_vec(),
-                },
-            );
-        }
-    }
-    stages.sort();
-    stages.dedup();
-    stages.first()?;
-    let mut tree = crate::read_definition(sources, file, report)?;
-    if let Value::List(names) = &mut child(&mut tree, "available_on")?.value {
-        names.retain(|name| {
-            stages
-                .iter()
-                .any(|stage| name.as_text() == Some(stage.name()))
-        });
-    }
-    Some((source(&stages), tree))
-}
-
-/// Removes the built-in definition from `trees` if, with their templates evaluated, the stage has no route.
-pub(crate) fn remove_unused(trees: &mut Vec<Node>, stage: &Stage, evaluation: &Evaluation) {
-    let sources = evaluation.sources();
-    if trees
-        .last()
-        .is_none_or(|tree| sources[tree.place.file].path != PATH)
-    {
-        return;
-    }
-    // Errors are reported when the services are read.
-    let report = &mut Report::new(sources);
-    for tree in &*trees {
-        for service in tree
-            .get("services")
-            .iter()
-            .flat_map(|all| all.node.entries())
-        {
-            if let Some(domain) = service.node.get("domain")
-                && values::is_available(&service.node, tree, stage.name, report)
-                && let Some(domain) = evaluation.node(&domain.node, &service.key, report)
-                && routes::names_domain(&domain)
-            {
-                return;
-            }
-        }
-    }
-    if Settings::read(stage, evaluation, report)
-        .sites
-        .trim()
-        .is_empty()
-        && report.errors() == 0
-    {
-        trees.pop();
-    }
-}
 
 /// The proxy of one stage.
 pub(crate) struct Proxy<'s> {
@@ -136,18 +37,14 @@ pub(crate) struct Proxy<'s> {
 }
 
 impl<'s> Proxy<'s> {
-    /// If the last of `trees` is the built-in definition, returns the proxy and that definition without what the
-    /// stage does not use.
+    /// Returns the proxy, and its definition without what the stage does not use. `others` are the site's trees.
     pub fn read(
-        trees: &[Node],
+        Definition(tree): &Definition,
+        others: &[Node],
         around: &Surroundings<'s>,
         evaluate: &dyn Evaluate,
         report: &mut Report<'_>,
     ) -> Option<(Self, Node)> {
-        let (tree, others) = trees.split_last()?;
-        if around.sources[tree.place.file].path != PATH {
-            return None;
-        }
         let stage = around.stage;
         let settings = Settings::read(stage, evaluate, report);
         let mut nodes = stage.service_nodes();
@@ -236,18 +133,13 @@ impl<'s> Proxy<'s> {
         }
         let shared = proxy.clone();
         self.expose(proxy);
-        configure(proxy, for_proxy, ("hive_proxy_script", PROXY_SCRIPT), all);
+        configure(proxy, for_proxy);
         if let Some(Draft {
             service: issuer, ..
         }) = drafts.get_mut(ISSUER)
         {
             self.complete_issuer(issuer, shared);
-            configure(
-                issuer,
-                for_issuer,
-                ("hive_issuer_script", ISSUER_SCRIPT),
-                all,
-            );
+            configure(issuer, for_issuer);
             if let Some(root) = &self.settings.acme_root {
                 add_file(issuer, ACME_ROOT, ("hive_proxy_acme_root", root), all);
             }
@@ -369,13 +261,12 @@ fn join(service: &mut Service, network: &str) {
     }
 }
 
-fn configure(service: &mut Service, caddyfile: String, script: (&str, &str), all: &mut Services) {
+fn configure(service: &mut Service, caddyfile: String) {
     service.labels.insert(CADDYFILE_LABEL.into(), caddyfile);
     let from_label = format!("{{{{index .Service.Labels \"{CADDYFILE_LABEL}\"}}}}");
     service
         .environment
         .insert(CADDYFILE_VARIABLE.into(), from_label);
-    add_file(service, SCRIPT, script, all);
 }
 
 fn add_file(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::domain::{self, Route};
 use super::{SERVICE, syntax};
 use crate::service::evaluate::{Evaluate, whole};
 use crate::service::values;
@@ -17,6 +18,15 @@ const KEYS: &[&str] = &[
     "acme_root",
     "options",
     "sites",
+];
+
+/// Naming it keeps Caddy from also registering with a second CA.
+pub(super) const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
+/// The CAs that Caddy knows to be public, by a part of their URL.
+const PUBLIC_CAS: [(&str, &str); 3] = [
+    ("letsencrypt.org", "Let's Encrypt"),
+    ("zerossl.com", "ZeroSSL"),
+    ("pki.goog", "Google Trust Services"),
 ];
 
 /// Where certificates come from.
@@ -129,11 +139,22 @@ impl Settings {
             let suffix = if text.contains(':') { "_V6" } else { "" };
             let labels = [(format!("HIVE_VIP{suffix}"), text.clone())].into();
             let is_valid = hive_links::wish::wishes(&labels).complaints.is_empty();
+            // `IP/PREFIX@INTERFACE` names a network that the inventory need not know.
+            let has_subnet = text.contains('@')
+                || stage.has_cidr()
+                || !stage.options.host_networks.is_empty()
+                || (stage.kickstart.iter()).any(|kickstart| kickstart.networks.len() > 1);
             if self.addresses.insert(suffix, text).is_some() || !is_valid {
                 report.error(
                     item.place,
                     "`address` of `hive_https` is invalid",
                     "write a free address of the hosts' network, or a list of one IPv4 and one IPv6 address",
+                );
+            } else if !has_subnet {
+                report.error(
+                    item.place,
+                    "`address` of `hive_https` cannot move between subnets, and the stage has no `cidr`",
+                    "remove `address` for this stage, and list the servers in DNS",
                 );
             } else if !suffix.is_empty()
                 && (stage.internal.is_none() || stage.internal_cidr_v6.is_none())
@@ -167,6 +188,18 @@ impl Settings {
                     "list the names in `domain` or `sites`",
                 );
             }
+            for name in ["default_sni", "fallback_sni"] {
+                if self.certificates != Certificates::Secret
+                    && self.has_option(name)
+                    && self.server_name(name).is_none()
+                {
+                    report.warn(
+                        entry.place,
+                        format!("`{name}` in `options` is ignored: it is not a plain host name"),
+                        "write a name of `domain` or `sites`, without a placeholder",
+                    );
+                }
+            }
             for name in ["admin", "storage"] {
                 let is_replaced = name == "admin" || self.certificates != Certificates::Secret;
                 if is_replaced && self.has_option(name) {
@@ -175,6 +208,24 @@ impl Settings {
                         format!("`{name}` in `options` is ignored: hive sets it"),
                         "remove it",
                     );
+                }
+            }
+        }
+        if let Some(entry) = fields.entry("sites") {
+            for host in self.managed_sites() {
+                if host.starts_with('*')
+                    && self.certificates == Certificates::Acme
+                    && !self.names_ca()
+                {
+                    report.warn(
+                        entry.place,
+                        format!("the proxy cannot get a wildcard certificate for `{host}` by ACME"),
+                        "list the names, or add `tls internal` to the block",
+                    );
+                } else if let Some((message, help)) =
+                    self.refusal(&host).filter(|_| !domain::is_loopback(&host))
+                {
+                    report.warn(entry.place, message, help);
                 }
             }
         }
@@ -218,8 +269,77 @@ impl Settings {
             .any(|address| wanted.contains(&address))
     }
 
+    /// The host name that a global option has as its argument.
+    pub fn server_name(&self, option: &str) -> Option<String> {
+        let options = syntax::statements(&self.options).unwrap_or_default();
+        let name = options
+            .iter()
+            .rfind(|it| it.name() == option)?
+            .tokens
+            .get(1)?;
+        let Route { host, path } = Route::parse(name.trim_matches('"')).ok()?;
+        (path.is_empty() && !host.starts_with('*')).then_some(host)
+    }
+
+    /// The host names in `sites` that leave their certificate to the stage's CA.
+    pub fn managed_sites(&self) -> Vec<String> {
+        let sites = syntax::statements(&self.sites).unwrap_or_default();
+        let managed = sites.iter().filter(|site| !site.children.contains(&"tls"));
+        let addresses = managed
+            .flat_map(syntax::addresses)
+            .filter(|it| syntax::is_https(it));
+        let host = |address: &str| {
+            let name = address
+                .trim_start_matches("https://")
+                .split([':', '/'])
+                .next()?;
+            Some(Route::parse(name).ok()?.host)
+        };
+        addresses.filter_map(host).collect()
+    }
+
+    /// The stage's ACME directory; `None` if it has none, or if `options` chooses the CA in another way.
+    fn directory(&self) -> Option<&str> {
+        let options = syntax::statements(&self.options).unwrap_or_default();
+        let named = options.iter().rfind(|option| option.name() == "acme_ca");
+        let named = named.and_then(|option| option.tokens.get(1).copied());
+        let is_known = self.certificates == Certificates::Acme
+            && !self.has_option("cert_issuer")
+            && !self.has_option("local_certs");
+        is_known.then(|| {
+            named
+                .or(self.acme_directory.as_deref())
+                .unwrap_or(LETS_ENCRYPT)
+        })
+    }
+
+    /// Whether the limits of Let's Encrypt's production CA apply.
     pub fn uses_lets_encrypt(&self) -> bool {
-        self.certificates == Certificates::Acme && self.acme_directory.is_none() && !self.names_ca()
+        self.directory() == Some(LETS_ENCRYPT)
+    }
+
+    /// A warning and its advice, if the stage's CA issues no certificate for a name.
+    pub fn refusal(&self, host: &str) -> Option<(String, &'static str)> {
+        let directory = self.directory()?;
+        let public = PUBLIC_CAS
+            .iter()
+            .find(|(domain, _)| directory.contains(domain));
+        let (cause, help) = match public {
+            _ if domain::is_loopback(host) => (
+                format!("no CA can reach `{host}`"),
+                "use another name, or set `certificates: local` in `hive_https` for this stage",
+            ),
+            Some((_, ca)) if !domain::is_public(host) => (
+                format!("{ca} issues no certificate for `{host}`, which is not a public name"),
+                "set `certificates: local` or `acme_directory` in `hive_https` for this stage",
+            ),
+            _ => return None,
+        };
+        let result = match domain::is_local(host) {
+            true => "; it gets one from hive-issuer's own CA, which `hive status` reports",
+            false => "",
+        };
+        Some((cause + result, help))
     }
 
     /// Whether `options` chooses the CA.

@@ -87,7 +87,7 @@ fn the_proxy_runs_on_every_node_and_the_stage_decides_the_rest() {
         (
             METAL,
             "address: 10.0.0.99",
-            Some(" acme-v02.api.letsencrypt.org-directory\n"),
+            Some("# address: 10.0.0.99\n"),
             true,
             "10",
             0,
@@ -397,23 +397,64 @@ fn only_a_service_address_is_cached_and_never_that_of_a_task() {
 }
 
 #[test]
-fn the_addresses_of_tasks_are_removed_from_a_dns_answer() {
-    let script = include_str!("container/proxy.sh");
-    let function = &script[script.find("service_addresses() {").unwrap()..];
-    let function = function.split_once("\n}\n").unwrap().0;
-    let cached = |answer: &str| {
-        let program = format!("{function}\n}}\nservice_addresses own <<<\"$0\"");
-        let mut bash = std::process::Command::new("bash");
-        let output = bash.args(["-c", &program, answer]).output().unwrap();
-        (output.status.success()).then(|| String::from_utf8(output.stdout).unwrap())
+fn a_name_that_the_ca_refuses_is_warned_of_with_the_result() {
+    let private = "acme_directory: 'https://ca.internal/dir'";
+    let staging = "acme_directory: 'https://acme-staging-v02.api.letsencrypt.org/directory'";
+    let own_ca = "it gets one from hive-issuer's own CA";
+    for (settings, name, expected) in [
+        ("", "shop.internal", own_ca),
+        (staging, "shop.home.arpa", own_ca),
+        (private, "shop.internal", ""),
+        (private, "shop.localhost", "no CA can reach"),
+        ("certificates: local", "shop.localhost", ""),
+        (r#"sites: "wiki.internal {\n}""#, "a.example.com", own_ca),
+        (
+            r#"sites: "*.example.com {\n}""#,
+            "a.example.com",
+            "wildcard",
+        ),
+        (
+            r#"sites: "*.example.com {\ntls internal\n}""#,
+            "a.example.com",
+            "",
+        ),
+        ("options: 'default_sni {$A}'", "a.example.com", "is ignored"),
+        ("options: default_sni a.example.com", "a.example.com", ""),
+    ] {
+        let service = format!("web: {{image: a, healthcheck: {{}}, domain: {name}}}");
+        let text = warnings(settings, &service);
+        assert!(
+            text.contains(expected) && text.is_empty() == expected.is_empty(),
+            "{settings} {name}: {text}"
+        );
+    }
+}
+
+#[test]
+fn more_names_than_lets_encrypt_certifies_at_once_are_warned_of() {
+    let check = |settings: &str, count: usize, name: &str| {
+        let names =
+            Vec::from_iter((0..count).map(|number| name.replace('N', &format!("n{number}"))));
+        let service = format!(
+            "web: {{image: a, healthcheck: {{}}, domain: [{}]}}",
+            names.join(", ")
+        );
+        warnings(settings, &service)
     };
-    let service = "10.0.0.7 STREAM a.n\n10.0.0.7 DGRAM\n10.0.0.2 STREAM\n10.0.0.8 STREAM\n";
-    let (tasks, own) = ("10.0.0.8 STREAM tasks.a.n\n", "10.0.0.9 STREAM own");
-    let complete = format!("{service}{tasks}10.0.0.7 STREAM\n{own}");
-    assert_eq!(cached(&complete).unwrap(), "10.0.0.2 a.n a.n.\n");
-    // A task ended between the two queries.
-    assert_eq!(cached(&format!("{service}{tasks}{own}")).unwrap(), "");
-    assert_eq!(cached(service), None);
+    let text = check("", 100, "N.shop.example.co.uk");
+    assert!(
+        text.contains("`example.co.uk` has 100 names") && text.contains("169 hours"),
+        "{text}"
+    );
+    assert!(check(r#"sites: "a.example.com {\n}""#, 50, "N.example.com").contains("51 names"));
+    for (settings, count, name) in [
+        ("", 50, "N.example.com"),
+        ("", 60, "N.co.uk"),
+        ("", 60, "example.com/N"),
+        ("acme_directory: 'https://ca/dir'", 60, "N.example.com"),
+    ] {
+        assert_eq!(check(settings, count, name), "");
+    }
 }
 
 #[test]
@@ -525,6 +566,24 @@ fn caddyfile_syntax_and_conflicts_are_refused_with_their_line() {
         (METAL, "acme_directory: 'https://{$A}'", "", "private.yml:1"),
         (METAL, "acme_root: ca.pem", "", "lookup("),
         (METAL, "address: 10.0.0", "", "private.yml:1"),
+        (
+            METAL,
+            "",
+            "a: {image: a, domain: b, http_protocol: http2}",
+            "write `h2c`",
+        ),
+        (
+            METAL,
+            "",
+            "a: {image: a, domain: b, http_protocol: gRPC}",
+            "write `h2c`",
+        ),
+        (
+            METAL,
+            "",
+            "a: {image: a, domain: b, http_protocol: https}",
+            "does not use TLS",
+        ),
         (CLOUD, "address: 10.0.0.99", "", "load_balancer"),
     ] {
         let error = read(stage, settings, &format!("{WEB}, {service}")).unwrap_err();
