@@ -33,7 +33,7 @@ fn outside(firewall: &Firewall) -> Vec<String> {
     // Docker has translated a published port by the time it is forwarded, so match the original one.
     let published = |ports| port_match("ct original proto-dst", ports);
     let mut rules = vec![
-        "published ip saddr @peers4 return".to_owned(),
+        "published ip saddr @peers4 meta mark != @unproven return".to_owned(),
         "published ip6 saddr @peers6 return".to_owned(),
     ];
     rules.extend(

@@ -20,6 +20,7 @@ mod phases;
 mod plan;
 mod preflight;
 mod reference;
+mod rented_servers;
 mod secret;
 mod seed;
 mod site;

@@ -1,6 +1,8 @@
+use hive_firstboot::etc_layer::{SiteLayer, render};
+use hive_inventory::seed::{Seed, SignedSeed};
 use hive_testkit::{Namespace, Switch, missing, skip};
 
-use crate::{load_firewall, machine, sh};
+use crate::{load_firewall, load_rules, machine, sh};
 
 /// The ports that the firewall lets through. Nothing listens, so those refuse the connection and the others time out.
 fn open(client: &Namespace, address: &str) -> String {
@@ -101,5 +103,49 @@ fn the_setting_opens_host_ports_and_restricts_published_ports() {
                 .map(|probe| probe.join().unwrap())
         });
         assert_eq!(actual, expected, "{setting}");
+    }
+}
+
+#[test]
+fn with_wireguard_a_second_address_does_not_trust_the_address_of_a_peer() {
+    if let Some(reason) = missing(&["nft"]) {
+        return skip(reason);
+    }
+    let switch = Switch::new();
+    let host = machine(&switch, "host", "192.0.2.4/32");
+    let peer = machine(&switch, "peer", "198.51.100.4/32");
+    let _container = machine(&switch, "container", "172.18.0.2/24");
+    sh(&host, "ip address add 203.0.113.4/32 dev eth0; echo 1 >/proc/sys/net/ipv4/ip_forward
+        ip address add 172.18.0.1/24 dev eth0
+        nft add table ip nat
+        nft 'add chain ip nat incoming { type nat hook prerouting priority -100; tcp dport { 80, 8080 } dnat to 172.18.0.2:81; }'
+        nft 'add chain ip nat outgoing { type nat hook postrouting priority 100; ct status dnat masquerade; }'");
+    for (is_encrypted, expected) in [
+        (false, ["80 5000 8080 10050 10514", "80 8080"]),
+        (true, ["", "80"]),
+    ] {
+        let definition = format!(
+            "plugin: hive_inventory\nname: a.example\nstages:\n  private: {{provider: prepared, separate_repository: false, \
+             ip_address_list: [192.0.2.4, 198.51.100.4], encryption: {{network: {is_encrypted}}}, \
+             firewall: {{published_ports: private, allow: [{{ports: 80}}]}}}}\n"
+        );
+        let site = tempfile::tempdir().unwrap();
+        hive_testkit::host::write(&site.path().join("inventory/hive.yml"), &definition);
+        let mut hive = std::process::Command::new(env!("CARGO_BIN_EXE_hive"));
+        let hive = hive
+            .current_dir(&site)
+            .args(["seed", "p-hive0", "--stdout"]);
+        let signed: SignedSeed = serde_json::from_slice(&hive.output().unwrap().stdout).unwrap();
+        let seed = Seed::from_json(&signed.seed).unwrap();
+        let files = render(Some(&seed), &SiteLayer::default())
+            .unwrap()
+            .into_iter();
+        let rules = files.filter(|file| file.path.ends_with(".nft"));
+        let rules = String::from_iter(rules.map(|file| String::from_utf8(file.content).unwrap()));
+        load_rules(&host, definition, &rules);
+        assert_eq!(
+            ["192.0.2.4", "203.0.113.4"].map(|address| open(&peer, address)),
+            expected
+        );
     }
 }

@@ -30,9 +30,15 @@ fn machine(switch: &Switch, port: &str, address: &str) -> Namespace {
 
 /// Loads the image's rules, and those of a `firewall` setting.
 fn load_firewall(host: &Namespace, setting: &str) {
+    let peers = "add element inet hive peers4 { 192.0.2.4, 192.0.2.5 }\n";
+    load_rules(host, definition(setting), peers);
+}
+
+/// Loads the image's rules, those of a seed, and those of a definition.
+fn load_rules(host: &Namespace, text: String, of_seed: &str) {
     let file = SourceFile {
         path: "inventory/hive.yml".into(),
-        text: definition(setting),
+        text,
     };
     let site = hive_site::parse(&[file]).unwrap().site;
     let files = options::render(&site.stages[&StageName::Private].options).into_iter();
@@ -45,9 +51,7 @@ fn load_firewall(host: &Namespace, setting: &str) {
         .unwrap();
     sh(
         host,
-        &format!(
-            "nft -f - <<'END'\n{base}\nadd element inet hive peers4 {{ 192.0.2.4, 192.0.2.5 }}\n{rules}END"
-        ),
+        &format!("nft -f - <<'END'\n{base}\n{of_seed}{rules}END"),
     );
 }
 

@@ -18,6 +18,7 @@ use hive_inventory::disk::INITRD_SITE_ETC;
 use rustix::mount::{MountFlags, mount};
 
 pub use machine::machine_files;
+pub use network::check_interfaces;
 pub use render::{EtcFile, RenderError, SiteLayer, UNSEEDED, host_key, render};
 
 use crate::failure::{Explain, Failure};

@@ -81,14 +81,12 @@ pub fn render(seed: Option<&Seed>, site: &SiteLayer) -> Result<Vec<EtcFile>, Ren
         peers::hosts(seed, site)?,
     ];
     let interfaces = seed.map_or(&[][..], |s| &s.interfaces);
-    files.extend(network::files(interfaces)?);
+    let options = seed.map(|seed| seed.key_policy().links).unwrap_or_default();
+    files.extend(network::files(interfaces, &options)?);
     let Some(seed) = seed else {
         return Ok(files);
     };
-    files.extend(network::options::drop_ins(
-        interfaces,
-        &seed.key_policy().links,
-    )?);
+    files.extend(network::options::drop_ins(interfaces, &options)?);
     files.extend(peers::firewall(seed));
     files.extend(super::wireguard::files(seed)?);
     if let Some(identity) = &seed.identity {

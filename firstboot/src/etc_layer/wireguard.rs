@@ -100,6 +100,11 @@ fn rules(own: IpAddr, step: Step) -> String {
     } else {
         "accept"
     };
+    // Clear text to another address of this host, such as a virtual IP, is that of any client.
+    let unproven = match step {
+        Step::Require => format!("add element inet hive unproven {{ {TABLE} }}\n"),
+        _ => String::new(),
+    };
     let replies = format!(
         "ct direction reply ct original ip saddr @peers4 ct original ip saddr != {own} ct original ip daddr != {own} meta mark set {TABLE}"
     );
@@ -131,7 +136,7 @@ fn rules(own: IpAddr, step: Step) -> String {
 insert rule inet hive prerouting iifname "{INTERFACE}" accept
 insert rule inet hive prerouting meta mark {TABLE} accept
 add rule inet hive peers udp dport {PORT} accept
-"#
+{unproven}"#
     )
 }
 

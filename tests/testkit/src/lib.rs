@@ -6,6 +6,7 @@ pub mod cloud;
 mod engine;
 pub mod host;
 mod namespace;
+pub mod networkd;
 mod prerequisites;
 mod python;
 pub mod released;

@@ -12,7 +12,7 @@ mod tests;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
-use hive_inventory::seed::Interface;
+use hive_inventory::seed::{Interface, LinkOptions};
 use hive_inventory::syntax::is_mac;
 
 use ipnet::IpNet;
@@ -28,29 +28,54 @@ const BY_HARDWARE_ADDRESS: &str = "\n[DHCPv4]\nClientIdentifier=mac\n";
 /// As the predecessor of hive set up its bonds (systemd.netdev(5), section Bond).
 const BOND: &str = "[Bond]\nMode=802.3ad\nMIIMonitorSec=100ms\nUpDelaySec=600ms\nDownDelaySec=600ms\nTransmitHashPolicy=layer2+3\n";
 
+/// Fails if a host would reject these interfaces of its seed. `options` are in their order.
+pub fn check_interfaces(
+    interfaces: &[Interface],
+    options: &[LinkOptions],
+) -> Result<(), RenderError> {
+    options::drop_ins(interfaces, options).map(drop)
+}
+
 /// The files for these interfaces; for none, one that asks by DHCP everywhere.
-pub(super) fn files(interfaces: &[Interface]) -> Result<Vec<EtcFile>, RenderError> {
+pub(super) fn files(
+    interfaces: &[Interface],
+    options: &[LinkOptions],
+) -> Result<Vec<EtcFile>, RenderError> {
     if interfaces.is_empty() {
         let everywhere = format!("{DHCP_EVERYWHERE}{BY_HARDWARE_ADDRESS}");
         return Ok(vec![file("80-hive-dhcp.network", everywhere)]);
     }
+    let routes = options.iter().flat_map(|options| &options.routes);
+    let routed = routes.filter(|route| route.via.is_some());
+    let routed =
+        Vec::from_iter(routed.filter_map(|route| IpNet::new(route.to.into(), route.prefix).ok()));
     let mut out = Vec::new();
     for (index, base) in plan::bases(interfaces)?.iter().enumerate() {
-        of_base(index, base, &mut out);
+        of_base(index, base, &routed, &mut out);
     }
     Ok(out)
 }
 
-fn of_base(index: usize, base: &Base<'_>, out: &mut Vec<EtcFile>) {
+fn of_base(index: usize, base: &Base<'_>, routed: &[IpNet], out: &mut Vec<EtcFile>) {
     let vlans: Vec<&str> = base.vlans.iter().map(|v| v.name.as_str()).collect();
     let matching = match &base.device {
         // Bridges and VLANs on top of it inherit the address.
         Device::Mac(mac) => format!("MACAddress={mac}\nType=ether\nKind=!*\n"),
         Device::Name(name) => format!("Name={name}\n"),
         Device::Bond(name, parts) => {
+            // networkd and udev would each derive an address from the machine ID, which a provider's switch does not
+            // know. Without one, the kernel takes that of the part that joins first.
+            let address = parts.first().filter(|part| is_mac(part));
+            let address = address.map_or("none", String::as_str);
             out.push(file(
                 format!("10-hive-{index}.netdev"),
-                format!("[NetDev]\nName={name}\nKind=bond\n\n{BOND}"),
+                format!("[NetDev]\nName={name}\nKind=bond\nMACAddress={address}\n\n{BOND}"),
+            ));
+            out.push(file(
+                format!("10-hive-{index}.link"),
+                format!(
+                    "[Match]\nOriginalName={name}\nKind=bond\n\n[Link]\nMACAddressPolicy=none\n"
+                ),
             ));
             // The keys of one section must all match, so each kind of part needs its own file.
             let (macs, names): (Vec<_>, Vec<_>) = parts
@@ -76,7 +101,7 @@ fn of_base(index: usize, base: &Base<'_>, out: &mut Vec<EtcFile>) {
     };
     out.push(file(
         format!("10-hive-{index}.network"),
-        network(&matching, &base.entries, &vlans),
+        network(&matching, &base.entries, &vlans, routed),
     ));
     for vlan in &base.vlans {
         let stem = format!("10-hive-{index}-vlan{}", vlan.id);
@@ -90,13 +115,14 @@ fn of_base(index: usize, base: &Base<'_>, out: &mut Vec<EtcFile>) {
         let matching = format!("Name={}\nKind=vlan\n", vlan.name);
         out.push(file(
             format!("{stem}.network"),
-            network(&matching, &vlan.entries, &[]),
+            network(&matching, &vlan.entries, &[], routed),
         ));
     }
 }
 
-/// The file for what `matching` says, with the addresses of all `entries`.
-fn network(matching: &str, entries: &[&Interface], vlans: &[&str]) -> String {
+/// The file for what `matching` says, with the addresses of all `entries`. The `routed` subnets are reached through a
+/// gateway, also from an address in them.
+fn network(matching: &str, entries: &[&Interface], vlans: &[&str], routed: &[IpNet]) -> String {
     let dhcp = entries.iter().any(|e| e.dhcp);
     let addresses: Vec<&str> = unique(
         entries
@@ -117,15 +143,20 @@ fn network(matching: &str, entries: &[&Interface], vlans: &[&str]) -> String {
         // Only there to carry VLANs.
         out.push_str("LinkLocalAddressing=no\nIPv6AcceptRA=no\n");
     }
+    let is_routed = |address: &&str| {
+        address
+            .parse()
+            .is_ok_and(|net: IpNet| routed.contains(&net.trunc()))
+    };
     // Writing to a String can't fail.
-    for address in &addresses {
+    for address in addresses.iter().filter(|address| !is_routed(address)) {
         let _ = writeln!(out, "Address={address}");
     }
     let (gateways, on_link): (Vec<_>, Vec<_>) = gateways.into_iter().partition(|gateway| {
         addresses.is_empty()
             || addresses
                 .iter()
-                .any(|address| is_in_subnet(*gateway, address))
+                .any(|address| is_in_subnet(*gateway, address) && !is_routed(address))
     });
     for gateway in gateways {
         let _ = writeln!(out, "Gateway={gateway}");
@@ -135,6 +166,10 @@ fn network(matching: &str, entries: &[&Interface], vlans: &[&str]) -> String {
     }
     for vlan in vlans {
         let _ = writeln!(out, "VLAN={vlan}");
+    }
+    // The kernel's direct route to the subnet would take precedence.
+    for address in addresses.iter().filter(|address| is_routed(address)) {
+        let _ = writeln!(out, "\n[Address]\nAddress={address}\nAddPrefixRoute=no");
     }
     // Hosting providers prescribe a gateway outside the subnet, which the kernel otherwise refuses.
     for gateway in on_link {

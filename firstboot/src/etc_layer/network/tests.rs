@@ -1,8 +1,14 @@
 //! Interfaces as networkd reads them.
 
 use hive_inventory::seed::Bond;
+use hive_testkit::networkd;
+use serde_json::{from_value, json};
 
 use super::*;
+
+fn files(interfaces: &[Interface]) -> Result<Vec<EtcFile>, RenderError> {
+    super::files(interfaces, &[])
+}
 
 fn text<'a>(files: &'a [EtcFile], name: &str) -> &'a str {
     let path = format!("systemd/network/{name}");
@@ -93,7 +99,7 @@ fn a_bond_with_vlans_on_it() {
     let files = files(&[storage, public]).unwrap();
     assert_eq!(
         text(&files, "10-hive-0.netdev"),
-        "[NetDev]\nName=bond0\nKind=bond\n\n[Bond]\nMode=802.3ad\nMIIMonitorSec=100ms\nUpDelaySec=600ms\nDownDelaySec=600ms\nTransmitHashPolicy=layer2+3\n"
+        "[NetDev]\nName=bond0\nKind=bond\nMACAddress=none\n\n[Bond]\nMode=802.3ad\nMIIMonitorSec=100ms\nUpDelaySec=600ms\nDownDelaySec=600ms\nTransmitHashPolicy=layer2+3\n"
     );
     assert_eq!(
         text(&files, "10-hive-0-parts.network"),
@@ -112,7 +118,7 @@ fn a_bond_with_vlans_on_it() {
         "[Match]\nName=bond0.5\nKind=vlan\n\n[Network]\nDHCP=no\nAddress=10.5.0.4/24\n"
     );
     assert!(text(&files, "10-hive-0-vlan4094.network").contains("DHCP=yes"));
-    assert_eq!(files.len(), 7);
+    assert_eq!(files.len(), 8);
 }
 
 #[test]
@@ -249,4 +255,50 @@ fn the_parts_of_a_bond_may_be_given_by_name_and_by_mac() {
             "[Match]\nPermanentMACAddress=52:54:00:00:00:0a"
         ]
     );
+}
+
+#[test]
+fn a_bond_has_the_address_of_its_first_part() {
+    let files = files(&[bond("bond0", &["52:54:00:00:00:0b", "52:54:00:00:00:0a"])]).unwrap();
+    assert!(text(&files, "10-hive-0.netdev").contains("MACAddress=52:54:00:00:00:0b\n"));
+    assert!(text(&files, "10-hive-0.link").contains("MACAddressPolicy=none"));
+}
+
+#[test]
+fn networkd_sends_the_own_subnet_through_a_gateway_if_a_route_says_so() {
+    let routed = json!([{"routes": [{"to": "192.0.2.0", "prefix": 26, "via": "192.0.2.1"}]}]);
+    for (address, options, neighbor) in [
+        ("192.0.2.4/26", routed, "via 192.0.2.1 dev eno1"),
+        ("192.0.2.4/32", json!([]), "via 192.0.2.1 dev eno1"),
+        ("192.0.2.4/26", json!([]), "192.0.2.5 dev eno1"),
+    ] {
+        let Some(machine) = networkd::machine(&["eno1"]) else {
+            return;
+        };
+        let interfaces: Vec<Interface> = from_value(json!([
+            {"name": "eno1", "addresses": [address], "gateway": "192.0.2.1"},
+            {"name": "eno1", "addresses": ["198.51.100.4/32"]},
+        ]))
+        .unwrap();
+        let options: Vec<LinkOptions> = from_value(options).unwrap();
+        let all = [
+            super::files(&interfaces, &options),
+            options::drop_ins(&interfaces, &options),
+        ];
+        let all = all.into_iter().flat_map(Result::unwrap);
+        networkd::start(
+            &machine,
+            all.map(|file| (file.path, String::from_utf8(file.content).unwrap())),
+        );
+        for (destination, expected) in [
+            ("192.0.2.5", neighbor),
+            ("203.0.113.4", "via 192.0.2.1 dev eno1"),
+        ] {
+            let route = networkd::route(&machine, destination);
+            assert!(
+                route.contains(&format!("{expected} src 192.0.2.4 ")),
+                "{address}: {route}"
+            );
+        }
+    }
 }

@@ -169,6 +169,7 @@ fn network(stage: &Stage, host: &Host, facts: &Facts) -> Result<Network> {
         host.private_ip,
         network.summary()
     );
+    super::paths::compare(&mut network, facts)?;
     let machine = Machine {
         macs: network.macs(),
         serial: Some(facts.text("serial").into()),

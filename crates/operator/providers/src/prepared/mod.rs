@@ -8,6 +8,7 @@ mod handover;
 mod installer;
 mod login;
 mod network;
+mod paths;
 #[cfg(test)]
 mod tests;
 
@@ -89,6 +90,9 @@ impl fmt::Display for Candidate<'_> {
         for route in self.network.routes() {
             writeln!(f, "  keep  route {route}")?;
         }
+        for path in &self.network.kept_paths {
+            writeln!(f, "  same  route to {path}")?;
+        }
         self.network
             .warnings
             .iter()
@@ -135,9 +139,15 @@ impl<'a> Prepared<'a> {
                 Target::Named(name) => name,
                 _ => String::new(),
             };
+            let peers = self
+                .stage
+                .hosts()
+                .iter()
+                .filter(|peer| peer.index != host.index);
+            let peers = Vec::from_iter(peers.map(|peer| peer.private_ip.to_string())).join(" ");
             let facts = Facts(
                 login
-                    .run(include_str!("probe.sh"), &[&target], &[])
+                    .run(include_str!("probe.sh"), &[&target, &peers], &[])
                     .with_context(|| format!("inspecting {}", host.name))?,
             );
             if let Some(other) = candidates

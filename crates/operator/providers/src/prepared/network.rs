@@ -9,6 +9,10 @@ use ipnet::IpNet;
 use serde::Deserialize;
 
 use super::facts::Facts;
+use super::paths::{Entry, Hop};
+
+/// networkd's default for the routes of a lease.
+const DHCP_METRIC: u32 = 1024;
 
 /// The settings that a host keeps.
 #[derive(Debug)]
@@ -16,6 +20,10 @@ pub struct Network {
     links: Vec<Link>,
     routes: Vec<Route>,
     resolver: String,
+    /// The subnets that the inventory adds.
+    assigned: Vec<IpNet>,
+    /// The peers and gateways whose route stays the same.
+    pub kept_paths: Vec<String>,
     /// What is not kept, or may change.
     pub warnings: Vec<String>,
 }
@@ -92,6 +100,14 @@ struct Via {
     host: IpAddr,
 }
 
+impl Address {
+    /// The destination of the route that the kernel adds with it.
+    fn subnet(&self) -> Option<IpNet> {
+        let subnet = IpNet::new(self.peer.unwrap_or(self.local), self.prefixlen);
+        subnet.ok().map(|subnet| subnet.trunc())
+    }
+}
+
 impl Link {
     /// A bond overwrites the addresses of its members.
     fn permanent_mac(&self) -> &str {
@@ -157,6 +173,11 @@ impl Link {
 }
 
 impl Route {
+    fn destination(&self) -> Option<IpNet> {
+        let host = || self.dst.parse::<IpAddr>().ok().map(IpNet::from);
+        self.dst.parse().ok().or_else(host)
+    }
+
     fn next_hop(&self) -> Option<IpAddr> {
         self.gateway.or(self.via.as_ref().map(|via| via.host))
     }
@@ -259,6 +280,8 @@ impl Network {
         Ok(Self {
             links,
             routes,
+            assigned: Vec::new(),
+            kept_paths: Vec::new(),
             resolver: resolver(facts.text("resolver")),
             warnings,
         })
@@ -270,6 +293,9 @@ impl Network {
             format!("there is no interface {interface}; correct `hive_internal_net_if` or `hive_auxiliary_networks`")
         })?;
         for address in addresses {
+            if !self.has(address.addr()) {
+                self.assigned.push(*address);
+            }
             if self.is_used(&self.links[index]) && !self.has(address.addr()) {
                 self.links[index].addr_info.push(Address {
                     local: address.addr(),
@@ -281,6 +307,55 @@ impl Network {
             }
         }
         Ok(())
+    }
+
+    /// Whether the address is in a subnet that the inventory adds.
+    pub fn is_assigned(&self, ip: IpAddr) -> bool {
+        self.assigned.iter().any(|subnet| subnet.contains(&ip))
+    }
+
+    /// Whether the subnet of an address is reached through a gateway, as at providers that deliver no other frames.
+    /// `ip route` lists the routes to one destination in the order of precedence.
+    fn is_routed(&self, link: &Link, address: &Address) -> bool {
+        let mut routes = self.routes.iter().filter(|route| route.dev == link.ifname);
+        let first = routes.find(|route| route.destination() == address.subnet());
+        !address.dynamic
+            && first.is_some_and(|route| route.is_static() && route.next_hop().is_some())
+    }
+
+    /// The routes that networkd will create from [`Self::files`], in the order of their creation.
+    pub fn table(&self) -> Vec<Entry> {
+        let (mut direct, mut others) = (Vec::new(), Vec::new());
+        for link in self.links.iter().filter(|link| self.is_used(link)) {
+            let routes = || self.routes.iter().filter(|route| route.dev == link.ifname);
+            let entry = |to: Option<IpNet>, metric, gateway| {
+                let interface = link.ifname.clone();
+                Some(Entry {
+                    to: to?,
+                    metric,
+                    hop: Hop { interface, gateway },
+                })
+            };
+            let default = routes().find(|route| route.dst == "0.0.0.0/0");
+            let leased = default.map_or(DHCP_METRIC, |route| route.metric.unwrap_or(0));
+            for address in link.addr_info.iter().filter(|it| !self.is_routed(link, it)) {
+                direct.extend(entry(
+                    address.subnet(),
+                    if address.dynamic { leased } else { 0 },
+                    None,
+                ));
+            }
+            for route in routes().filter(|route| route.is_static() || route.is_from_dhcp()) {
+                let metric = if route.is_static() {
+                    route.metric.unwrap_or(0)
+                } else {
+                    leased
+                };
+                others.extend(entry(route.destination(), metric, route.next_hop()));
+            }
+        }
+        direct.append(&mut others);
+        direct
     }
 
     pub fn has(&self, ip: IpAddr) -> bool {
@@ -396,7 +471,7 @@ impl Network {
                 None => "UseGateway=no\n".to_owned(),
             };
         }
-        for Address {
+        for address @ Address {
             local,
             peer,
             prefixlen,
@@ -405,6 +480,10 @@ impl Network {
         {
             text += &format!("\n[Address]\nAddress={local}/{prefixlen}\n");
             text.extend(peer.map(|peer| format!("Peer={peer}/{prefixlen}\n")));
+            if self.is_routed(link, address) {
+                // The kernel's direct route would take precedence.
+                text += "AddPrefixRoute=no\n";
+            }
         }
         text.extend(
             routes()

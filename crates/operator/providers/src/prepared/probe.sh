@@ -1,4 +1,4 @@
-# Describes this system without changing it. $1: the inventory's `target`; $2: $SSH_CONNECTION.
+# Describes this system without changing it. $1: the inventory's `target`; $2: its peers; $3: $SSH_CONNECTION.
 section() { printf '\n@@%s\n' "$1"; shift; "$@" 2>/dev/null || :; }
 
 disks() {
@@ -20,7 +20,15 @@ interfaces() {
     done
 }
 
-section connection echo "$2"
+# The kernel's route to each of these addresses, and to each gateway.
+paths() {
+    for address in $1 $(ip route | sed -n 's/^default via \([0-9.]*\) .*/\1/p'); do
+        # The first form ignores what ICMP redirects have cached.
+        echo "$address $(ip -oneline route get fibmatch "$address" || ip -oneline route get "$address")"
+    done
+}
+
+section connection echo "$3"
 section architecture uname -m
 section boot cat /proc/sys/kernel/random/boot_id
 section hived command -v hived
@@ -41,5 +49,6 @@ section interfaces interfaces
 section links ip -json -details address
 section routes ip -json route
 section routes6 ip -json -6 route
+section paths paths "$2 ${3%% *}"
 section rules ip rule
 section resolver grep -h . /etc/resolv.conf /run/systemd/resolve/resolv.conf

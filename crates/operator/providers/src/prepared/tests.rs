@@ -1,4 +1,6 @@
 use hive_site::{SourceFile, StageName};
+use hive_testkit::host::stdout;
+use hive_testkit::networkd;
 
 use super::*;
 
@@ -246,4 +248,116 @@ fn a_card_in_use_needs_its_firmware() {
     assert!(error.contains("add `firmware-bnx2x`"), "{error}");
     check(&used, "", "").unwrap();
     check(&[("interfaces", "eno1 igb\neth1 igb\neth2 bnx2x")], "", "").unwrap();
+}
+
+const PEERS: [&str; 3] = ["192.0.2.5", "198.51.100.4", "10.1.0.5"];
+
+/// Inspects a system that `setup` configures. If it passes, networkd has to give a new one the same routes.
+fn take_over(setup: &str) -> Option<anyhow::Result<Network>> {
+    let cards = ["eno1", "eno2"];
+    let (old, new) = (networkd::machine(&cards)?, networkd::machine(&cards)?);
+    stdout(old.shell(&format!(
+        "ip link set eno1 up; ip link set eno2 up; {setup}"
+    )));
+    let probe = include_str!("probe.sh");
+    // The machine's disks are no part of this.
+    let probe = probe.replace("section disks disks", "");
+    let connection = "203.0.113.9 50000 192.0.2.4 22";
+    let facts = Facts(stdout(old.within(&[
+        "sh",
+        "-euc",
+        &probe,
+        "sh",
+        "",
+        &PEERS.join(" "),
+        connection,
+    ])));
+    let sections =
+        ["links", "routes", "routes6", "rules", "paths"].map(|name| (name, facts.text(name)));
+    let sections = [&sections[..], &[("interfaces", "eno1 igb\neno2 igb")]].concat();
+    let checked = check(&sections, "", "").map(|(_, network)| network);
+    if let Ok(network) = &checked {
+        networkd::start(&new, network.files());
+        for peer in PEERS {
+            assert_eq!(
+                networkd::route(&new, peer),
+                networkd::route(&old, peer).replace(" table 7", ""),
+                "{setup}"
+            );
+        }
+    }
+    Some(checked)
+}
+
+#[test]
+fn networkd_gives_each_peer_the_route_that_it_had() {
+    let subnet = "ip address add 192.0.2.4/26 dev eno1; ip route add default via 192.0.2.1";
+    let single =
+        "ip address add 192.0.2.4/32 dev eno1; ip route add default via 100.64.0.1 dev eno1 onlink";
+    for (setup, shown) in [
+        // Hetzner's Debian, and its point-to-point form.
+        (
+            format!("{subnet}; ip route prepend 192.0.2.0/26 via 192.0.2.1"),
+            "192.0.2.5 via 192.0.2.1 on eno1",
+        ),
+        (
+            "ip address add 192.0.2.4 peer 192.0.2.1 dev eno1; ip route add default via 192.0.2.1"
+                .into(),
+            "192.0.2.1 directly on eno1",
+        ),
+        // A route that never applied.
+        (
+            format!("{subnet}; ip route append 192.0.2.0/26 via 192.0.2.1"),
+            "192.0.2.5 directly on eno1",
+        ),
+        // OVH, with an additional address and with a private network.
+        (
+            format!("{single}; ip address add 203.0.113.4/32 dev eno1"),
+            "192.0.2.5 via 100.64.0.1 on eno1",
+        ),
+        (
+            format!("{single}; ip address add 10.1.0.4/24 dev eno2"),
+            "10.1.0.5 directly on eno2",
+        ),
+    ] {
+        let Some(network) = take_over(&setup) else {
+            return;
+        };
+        let paths = network.unwrap().kept_paths;
+        assert!(
+            paths.len() == 5 && paths.contains(&shown.into()),
+            "{paths:?}"
+        );
+    }
+}
+
+#[test]
+fn a_takeover_that_would_change_the_route_to_a_peer_is_refused() {
+    let subnet = "ip address add 192.0.2.4/26 dev eno1; ip route add default via 192.0.2.1";
+    let policy = "ip route add default via 192.0.2.1 table 7; ip rule add to 192.0.2.5 table 7";
+    let tunnel = "ip link add vpn up type bridge; ip address add 10.1.0.4/24 dev vpn";
+    for (setup, expected, repair) in [
+        (
+            policy,
+            "192.0.2.5 is reached via 192.0.2.1 on eno1, and would be reached directly on eno1",
+            "192.0.2.5 via 192.0.2.1",
+        ),
+        (
+            tunnel,
+            "10.1.0.5 is reached directly on vpn, and would be reached via 192.0.2.1",
+            "10.1.0.5 via 192.0.2.2",
+        ),
+    ] {
+        let Some(refused) = take_over(&format!("{subnet}; {setup}")) else {
+            return;
+        };
+        let error = refused.unwrap_err().to_string();
+        assert!(
+            error.contains(expected) && error.contains("`ip route replace`"),
+            "{error}"
+        );
+        take_over(&format!("{subnet}; {setup}; ip route replace {repair}"))
+            .unwrap()
+            .unwrap();
+    }
 }

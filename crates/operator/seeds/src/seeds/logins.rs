@@ -72,7 +72,11 @@ pub fn remember(context: &ContextFolder, stage: &Stage, logins: &[Login]) -> Res
 /// The address on the network with the way out, if the stage describes its networks.
 pub fn address(stage: &Stage, host: &Host) -> String {
     let networks = stage.kickstart.as_ref().map_or(&[][..], |k| &k.networks);
-    let outside = networks.iter().find(|network| network.gateway.is_some());
+    let own = stage.networks_of(host);
+    let outside = networks
+        .iter()
+        .chain(&own)
+        .find(|network| network.gateway.is_some());
     let outside = outside.and_then(|network| network.ips.get(host.index));
     outside.unwrap_or(&host.private_ip).to_string()
 }

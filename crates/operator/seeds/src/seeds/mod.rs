@@ -6,6 +6,7 @@
 pub mod document;
 pub mod logins;
 mod network;
+pub mod network_check;
 mod policy;
 
 use anyhow::Context;

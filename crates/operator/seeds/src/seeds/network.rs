@@ -12,9 +12,9 @@ use hive_site::{Host, KickstartNetwork, Stage};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the network on `{interface}` of `kickstart_config`: {fault}; {hint}")]
 pub struct NetworkError {
-    interface: String,
-    fault: String,
-    hint: &'static str,
+    pub(super) interface: String,
+    pub(super) fault: String,
+    pub(super) hint: &'static str,
 }
 
 /// The interfaces of a host; empty: DHCP on all.
@@ -46,6 +46,7 @@ pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkE
             hint: "give each host its address in `ips` of a network, and the same ones in `ip_address_list` of the stage",
         });
     }
+    refuse_listed_parts(&networks)?;
     // The stage's own name servers are asked where the way out is.
     let way_out = out
         .iter()
@@ -60,6 +61,21 @@ pub fn interfaces(stage: &Stage, host: &Host) -> Result<Vec<Interface>, NetworkE
         }
     }
     Ok(out)
+}
+
+/// Other tools list a bond's parts by themselves too. A host would reject that, or leave the part out of the bond.
+fn refuse_listed_parts(networks: &[KickstartNetwork]) -> Result<(), NetworkError> {
+    for bond in networks {
+        let mut others = networks.iter();
+        if let Some(part) = others.find(|it| bond.bonding_interfaces.contains(&it.interface)) {
+            return Err(NetworkError {
+                interface: part.interface.clone(),
+                fault: format!("it is also a part of the bond `{}`", bond.interface),
+                hint: "remove its entry; the parts of a bond get the bond's `mtu`",
+            });
+        }
+    }
+    Ok(())
 }
 
 fn interface(network: &KickstartNetwork, host: &Host) -> Result<Interface, NetworkError> {

@@ -82,6 +82,28 @@ pub(super) fn replace_after(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -
     delay
 }
 
+/// Also accepts `24:00`, hours of one digit and spaces. The error says which part is wrong.
+fn parse_schedule(text: &str) -> Result<Schedule, String> {
+    let time = |text: &str| {
+        let time = format!("{:0>5}", text.trim()).replace("24:00", "00:00");
+        // Each valid time differs from one of these.
+        let is_valid = |other| format!("{time}-{other}").parse::<Schedule>().is_ok();
+        match ["00:00", "00:01"].into_iter().any(is_valid) && text.trim().len() > 3 {
+            true => Ok(time),
+            false => Err(format!(
+                "`{}` is not a time from `0:00` to `24:00`, which is always in UTC",
+                text.trim()
+            )),
+        }
+    };
+    match text.split_once(['-', '–']) {
+        Some((start, end)) => (format!("{}-{}", time(start)?, time(end)?).parse())
+            .map_err(|_| "write two different times; the whole day is `anytime`".into()),
+        None => (text.parse())
+            .map_err(|_| "write two different times in UTC, such as `22:00-04:00`".into()),
+    }
+}
+
 /// `drbd.verify`.
 pub(super) fn verify(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -> Schedule {
     let mut schedule = Schedule::default();
@@ -89,12 +111,12 @@ pub(super) fn verify(levels: [&Fields<'_>; 2], report: &mut Report<'_>) -> Sched
         let Some(entry) = level.entry("drbd").and_then(|e| e.node.get("verify")) else {
             continue;
         };
-        match entry.node.as_text().unwrap_or_default().parse() {
+        match parse_schedule(entry.node.as_text().unwrap_or_default()) {
             Ok(parsed) => schedule = parsed,
-            Err(_) => report.error(
+            Err(help) => report.error(
                 entry.node.place,
                 "`verify` is not a time window, `anytime` or `never`",
-                "write two different times in UTC, such as `22:00-04:00`",
+                help,
             ),
         }
     }

@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 use hive_inventory::install::{HostInstall, Target};
 use ipnet::Ipv4Net;
 
-use super::links::Links;
+use super::links::{Links, PerHost};
 use super::network;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
-use crate::yaml::tree::{Entry, Node};
+use crate::yaml::tree::{Entry, Node, Value};
 
 const KEYS: &[&str] = &[
     "iso_src",
@@ -48,7 +48,8 @@ pub struct Kickstart {
     pub networks: Vec<KickstartNetwork>,
 }
 
-/// One network that every machine is attached to.
+/// One network that every machine is attached to. Where hosts differ, it has the first one's values; see
+/// [`crate::Stage::networks_of`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KickstartNetwork {
     /// Kernel name of the interface.
@@ -110,8 +111,9 @@ fn read_network(
     let what = "a network of `kickstart_config`";
     let fields = Fields::open(node, node.place, what, NETWORK_KEYS, report)?;
     let interface = fields.required("interface", "eno1", report);
-    links.read_network(&fields, report);
-    let vlanid = fields.whole("vlanid", 1..=4094, report);
+    let vlan =
+        |node: &Node, report: &mut Report<'_>| fields::whole(node, "vlanid", 1..=4094, report);
+    let vlans = per_host(&fields, "vlanid", hosts, vlan, report);
     let ips: Vec<Ipv4Addr> = fields
         .list("ips", report)
         .unwrap_or_default()
@@ -128,34 +130,35 @@ fn read_network(
             "list one address per host, in host order",
         );
     }
-    let address = |key: &str, report: &mut Report<'_>| {
-        let entry = fields.entry(key)?;
-        network::address(&entry.node, key, report)
-    };
-    let netmask = address("netmask", report);
-    let is_reserved = |ip: &&Ipv4Addr| {
-        let subnet = netmask.and_then(|mask| Ipv4Net::with_netmask(**ip, mask).ok());
+    let [netmasks, gateways] = ["netmask", "gateway"].map(|key| {
+        let address = |node: &Node, report: &mut Report<'_>| network::address(node, key, report);
+        per_host(&fields, key, hosts, address, report)
+    });
+    let is_reserved = |(index, ip): &(usize, &Ipv4Addr)| {
+        let subnet = netmasks
+            .of(*index)
+            .and_then(|mask| Ipv4Net::with_netmask(**ip, mask).ok());
         subnet.is_some_and(|net| {
             net.prefix_len() < 31 && [net.network(), net.broadcast()].contains(ip)
         })
     };
-    if let (Some(entry), Some(ip)) = (fields.entry("ips"), ips.iter().find(is_reserved)) {
+    if let (Some(entry), Some((_, ip))) = (
+        fields.entry("ips"),
+        ips.iter().enumerate().find(is_reserved),
+    ) {
         report.error(
             entry.place,
             format!("{ip} is the network or broadcast address of its subnet"),
             "correct the address or `netmask`",
         );
     }
-    let gateway = address("gateway", report);
     if let Some(entry) = fields.entry("gateway")
-        && gateway.is_some_and(|gateway| ips.contains(&gateway))
+        && gateways.0.iter().any(|gateway| ips.contains(gateway))
     {
-        report.warn(
-            entry.place,
-            "`gateway` is one of the hosts' own addresses in `ips`, so that host has no route out",
-            "name the router's address",
-        );
+        warn_of_own_gateway(entry, report);
     }
+    let (vlanid, netmask, gateway) = (vlans.of(0), netmasks.of(0), gateways.of(0));
+    links.read_network(&fields, (vlans, netmasks, gateways), report);
     let nameservers = one_or_more(&fields, "nameservers", report);
     let bonding_interfaces = one_or_more(&fields, "bonding_interfaces", report);
     Some(KickstartNetwork {
@@ -167,6 +170,39 @@ fn read_network(
         nameservers,
         bonding_interfaces,
     })
+}
+
+pub(super) fn warn_of_own_gateway(entry: &Entry, report: &mut Report<'_>) {
+    report.warn(
+        entry.place,
+        "`gateway` is one of the hosts' own addresses in `ips`, so that host has no route out",
+        "name the router's address",
+    );
+}
+
+/// Reads one value for all hosts, or a list with one for each.
+fn per_host<T>(
+    fields: &Fields<'_>,
+    key: &str,
+    hosts: Option<usize>,
+    read: impl Fn(&Node, &mut Report<'_>) -> Option<T>,
+    report: &mut Report<'_>,
+) -> PerHost<T> {
+    let nodes = match fields.entry(key).map(|entry| (entry, &entry.node.value)) {
+        Some((entry, Value::List(nodes))) => {
+            if let Some(hosts) = hosts.filter(|hosts| *hosts != nodes.len()) {
+                report.error(
+                    entry.place,
+                    format!("`{key}` has {} values for {hosts} hosts", nodes.len()),
+                    "write one value for all hosts, or list one per host, in host order",
+                );
+            }
+            nodes
+        }
+        Some((entry, _)) => std::slice::from_ref(&entry.node),
+        None => &[],
+    };
+    PerHost(nodes.iter().filter_map(|node| read(node, report)).collect())
 }
 
 /// A list of texts, or a single text with commas, as kickstart itself takes them.

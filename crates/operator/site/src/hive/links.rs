@@ -1,12 +1,13 @@
-//! The MTU, bond mode and routes of `kickstart_config`, and the gateway and netmask of single machines.
+//! The MTU, bond mode and routes of `kickstart_config`, and the values in which its hosts differ.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use hive_inventory::seed::{LinkOptions, Route};
+use ipnet::Ipv4Net;
 
 use super::host::Host;
-use super::kickstart::KickstartNetwork;
+use super::kickstart::{KickstartNetwork, warn_of_own_gateway};
 use super::network;
 use super::sealed::choice;
 use super::stage::Stage;
@@ -19,14 +20,34 @@ use crate::yaml::tree::Node;
 pub(crate) struct Links {
     /// One for each network.
     options: Vec<LinkOptions>,
-    /// By host index.
+    differences: Vec<Differences>,
+    /// Those of `machines`, by host index.
     gateways: BTreeMap<usize, Ipv4Addr>,
     netmasks: BTreeMap<usize, Ipv4Addr>,
 }
 
+/// No value, one for all hosts, or one for each.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PerHost<T>(pub Vec<T>);
+
+impl<T: Copy> PerHost<T> {
+    pub fn of(&self, index: usize) -> Option<T> {
+        self.0.get(index).or(self.0.first()).copied()
+    }
+}
+
+/// The VLAN IDs, netmasks and gateways of a network.
+type Differences = (PerHost<u64>, PerHost<Ipv4Addr>, PerHost<Ipv4Addr>);
+
 impl Links {
     /// Reads the next entry of `networks`.
-    pub fn read_network(&mut self, fields: &Fields<'_>, report: &mut Report<'_>) {
+    pub(super) fn read_network(
+        &mut self,
+        fields: &Fields<'_>,
+        differences: Differences,
+        report: &mut Report<'_>,
+    ) {
+        self.differences.push(differences);
         let mut options = LinkOptions::default();
         options.mtu = fields
             .whole("mtu", 1280..=16000, report)
@@ -113,6 +134,13 @@ impl Links {
                     "remove it if the host uses DHCP or keeps its network through a takeover",
                 );
             }
+            if key == "gateway"
+                && networks
+                    .iter()
+                    .any(|it| it.ips.get(host.index) == Some(&address))
+            {
+                warn_of_own_gateway(entry, report);
+            }
             values.insert(host.index, address);
         }
     }
@@ -120,6 +148,43 @@ impl Links {
 
 fn has_cluster_address(network: &KickstartNetwork, host: &Host) -> bool {
     network.ips.get(host.index) == Some(&host.private_ip)
+}
+
+/// The index of the network to which a machine's `gateway` and `netmask` apply.
+///
+/// That is the one whose subnet has the gateway. A gateway outside all subnets is that of the only public address,
+/// if there is one, and otherwise that of the cluster address.
+fn network_of_machine(
+    networks: &[KickstartNetwork],
+    host: &Host,
+    gateway: Option<Ipv4Addr>,
+    netmask: Option<Ipv4Addr>,
+) -> Option<usize> {
+    let cluster = networks
+        .iter()
+        .position(|it| has_cluster_address(it, host))?;
+    let Some(gateway) = gateway else {
+        return Some(cluster);
+    };
+    let address = |index: usize| networks[index].ips.get(host.index).copied();
+    let has_gateway = |index: &usize| {
+        let own = address(*index).filter(|ip| host.network.contains(ip));
+        let mask = netmask
+            .or(networks[*index].netmask)
+            .or(own.map(|_| host.network.netmask()));
+        let subnet = address(*index)
+            .zip(mask)
+            .and_then(|(ip, mask)| Ipv4Net::with_netmask(ip, mask).ok());
+        subnet.is_some_and(|subnet| subnet.contains(&gateway))
+    };
+    let is_public = |index: &usize| address(*index).is_some_and(|ip| !ip.is_private());
+    let public = match Vec::from_iter((0..networks.len()).filter(is_public))[..] {
+        // A private gateway that is in no subnet keeps the meaning that it has always had.
+        [only] if !gateway.is_private() => only,
+        _ => cluster,
+    };
+    let mut all = [cluster].into_iter().chain(0..networks.len());
+    Some(all.find(has_gateway).unwrap_or(public))
 }
 
 fn route(node: &Node, report: &mut Report<'_>) -> Option<Route> {
@@ -142,29 +207,29 @@ fn route(node: &Node, report: &mut Report<'_>) -> Option<Route> {
 }
 
 impl Stage {
-    /// The networks of `kickstart_config`, with the host's own gateway and netmask.
+    /// The networks of `kickstart_config`, with the host's own VLAN IDs, gateways and netmasks.
     pub fn networks_of(&self, host: &Host) -> Vec<KickstartNetwork> {
         let mut networks = Vec::from_iter(
             self.kickstart
                 .iter()
                 .flat_map(|kickstart| kickstart.networks.clone()),
         );
-        for network in networks
-            .iter_mut()
-            .filter(|network| has_cluster_address(network, host))
+        for (network, (vlans, netmasks, gateways)) in
+            networks.iter_mut().zip(&self.links.differences)
         {
-            network.gateway = self
-                .links
-                .gateways
-                .get(&host.index)
-                .copied()
-                .or(network.gateway);
-            network.netmask = self
-                .links
-                .netmasks
-                .get(&host.index)
-                .copied()
-                .or(network.netmask);
+            // The network has the first value, and is public, so it may have been changed.
+            if host.index > 0 {
+                network.vlanid = vlans.0.get(host.index).copied().or(network.vlanid);
+                network.netmask = netmasks.0.get(host.index).copied().or(network.netmask);
+                network.gateway = gateways.0.get(host.index).copied().or(network.gateway);
+            }
+        }
+        let gateway = self.links.gateways.get(&host.index).copied();
+        let netmask = self.links.netmasks.get(&host.index).copied();
+        if let Some(index) = network_of_machine(&networks, host, gateway, netmask) {
+            let network = &mut networks[index];
+            network.gateway = gateway.or(network.gateway);
+            network.netmask = netmask.or(network.netmask);
         }
         networks
     }

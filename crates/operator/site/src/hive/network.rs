@@ -107,13 +107,34 @@ pub(crate) fn address(node: &Node, name: &str, report: &mut Report<'_>) -> Optio
     let text = fields::text(node, name, report)?;
     let address = text.trim().parse().ok();
     if address.is_none() {
-        report.error(
-            node.place,
-            format!("`{text}` in `{name}` is not an IPv4 address"),
-            "write four numbers from 0 to 255, such as `192.168.10.4`",
-        );
+        let message = format!("`{text}` in `{name}` is not an IPv4 address");
+        report.error(node.place, message, address_help(text.trim(), name));
     }
     address
+}
+
+fn address_help(text: &str, name: &str) -> String {
+    let prefix = text.trim_start_matches('/').parse().ok();
+    let mask = prefix.and_then(|prefix| Ipv4Net::new(Ipv4Addr::UNSPECIFIED, prefix).ok());
+    match (name, text.parse::<Ipv4Net>()) {
+        ("netmask", _) => {
+            let meant = mask.map(|net| format!("; /{} is {}", net.prefix_len(), net.netmask()));
+            format!(
+                "write a mask such as 255.255.255.0{}",
+                meant.unwrap_or_default()
+            )
+        }
+        ("ips", Ok(net)) => format!("write `{}`, and `netmask: {}`", net.addr(), net.netmask()),
+        (_, Ok(net)) => format!("write `{}`, without the prefix length", net.addr()),
+        _ if text
+            .split('/')
+            .next()
+            .is_some_and(|it| it.parse::<Ipv6Addr>().is_ok()) =>
+        {
+            "this key takes only IPv4".into()
+        }
+        _ => "write four numbers from 0 to 255, such as `192.168.10.4`".into(),
+    }
 }
 
 #[cfg(test)]

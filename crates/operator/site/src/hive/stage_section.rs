@@ -55,9 +55,17 @@ pub(crate) fn read(
         .as_ref()
         .is_none_or(|layout| !layout.addresses.is_empty());
     let has_cidr = fields.entry("cidr").is_some() || !may_be_metal || !has_addresses;
-    let given = has_cidr
-        .then(|| fields.required("cidr", CIDR_EXAMPLE, report))
-        .flatten();
+    if has_cidr && may_be_metal && fields.entry("cidr").is_none() {
+        report.error(
+            fields.place,
+            format!("stage `{name}` lacks `cidr`"),
+            format!("add it, such as `cidr: {CIDR_EXAMPLE}`; for servers without a common subnet, list their addresses in `ip_address_list` instead"),
+        );
+    }
+    let given = match may_be_metal {
+        true => fields.entry("cidr"),
+        false => fields.required("cidr", CIDR_EXAMPLE, report),
+    };
     let cidr = given.and_then(|e| network::of_node(&e.node, "cidr", CIDR_EXAMPLE, report));
     let custom_hostname = attributes::custom_hostname(&fields, around, report);
     let internal = attributes::internal(&fields, report);

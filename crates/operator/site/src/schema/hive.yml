@@ -92,8 +92,8 @@ machine:
   target: [string, "Disk to install on; overrides `kickstart_config`"]
   overwrite: [boolean, Install over existing data without confirmation]
   interfaces: [map of string, "MAC address of each interface that `kickstart_config` names"]
-  gateway: [string, "Overrides that of the network with the host's cluster address (kickstart)"]
-  netmask: [string, "Overrides that of the network with the host's cluster address (kickstart)"]
+  gateway: [string, "Overrides that of the network that it belongs to (kickstart)"]
+  netmask: [string, "Overrides that of the same network, or else of the one with the cluster address (kickstart)"]
   zone: [string, "Room or data center; replicas and managers are spread over zones"]
 
 kickstart:
@@ -106,10 +106,10 @@ kickstart:
 
 network:
   interface: [string, Required. Interface name]
-  vlanid: [integer, "VLAN ID, 1 to 4094"]
+  vlanid: [integer or list of integer, "VLAN ID, 1 to 4094, or one per host"]
   ips: [list of string, "One address per host, in host order"]
-  netmask: [string, "Netmask, such as 255.255.255.0"]
-  gateway: [string, Default gateway]
+  netmask: [string or list of string, "Netmask, such as 255.255.255.0, or one per host"]
+  gateway: [string or list of string, "Default gateway, or one per host"]
   nameservers: [string or list of string, DNS servers]
   bonding_interfaces: [string or list of string, Members of a bond]
   bond_mode: ["'802.3ad' or 'active-backup' or 'balance-alb' or 'balance-rr' or 'balance-tlb' or 'balance-xor' or 'broadcast'", Default 802.3ad]

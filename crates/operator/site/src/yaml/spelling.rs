@@ -1,5 +1,17 @@
 //! Finds the word that a person meant.
 
+/// Other tools' words for a key, where the spelling would suggest a wrong key or none.
+const SYNONYMS: [(&str, &str); 8] = [
+    ("arch", "architecture"),
+    ("platform", "architecture"),
+    ("addresses", "ips"),
+    ("prefix", "netmask"),
+    ("gw", "gateway"),
+    ("router", "gateway"),
+    ("dns", "nameservers"),
+    ("slaves", "bonding_interfaces"),
+];
+
 /// The known word nearest to `word`, if one is near enough to be what was meant: a slip of the fingers,
 /// or a part of it (`vlan` for `vlanid`).
 pub fn nearest<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
@@ -12,8 +24,10 @@ pub fn nearest<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
             let distance = strsim::osa_distance(&word, &other);
             let part = word.len().min(other.len()) >= 3
                 && (other.contains(&word) || word.contains(&other));
+            let is_synonym = SYNONYMS.contains(&(word.as_str(), candidate));
             // A slip is likelier than a part, and the shortest whole is the likeliest.
-            (distance <= limit || part).then_some(((distance > limit, distance), candidate))
+            let rank = (!is_synonym, distance > limit, distance);
+            (is_synonym || distance <= limit || part).then_some((rank, candidate))
         })
         .min_by_key(|(rank, _)| *rank)
         .map(|(_, candidate)| candidate)

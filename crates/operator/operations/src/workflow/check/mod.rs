@@ -6,6 +6,7 @@ mod finding;
 mod firewall;
 mod host_loss;
 mod mirrored;
+mod networks;
 mod services;
 mod settings;
 mod stage;

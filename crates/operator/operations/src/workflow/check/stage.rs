@@ -114,6 +114,8 @@ impl Checker {
     fn stage(&mut self, global: &Global, folder: &SiteFolder, scope: Scope) -> Result<()> {
         let context = |phase| Context::for_phase(global, folder, phase, Options::default());
         let (setup, deploy) = (context(Phase::SetupHosts)?, context(DEPLOY)?);
+        self.findings
+            .extend(super::networks::check(setup.stage, &self.sources));
         let first = self.findings.len();
         if setup.stage.provider.is_cloud() {
             self.run(Some(Phase::BuildInfra), cloud(&context(Phase::BuildInfra)?));
