@@ -1,4 +1,5 @@
-//! Two servers and a witness on three public subnets. The test's namespace is their router, and a neighbor of each.
+//! Two servers in one public subnet and a witness in another, each with a second address. The test's namespace is
+//! their router, and a neighbor of each. Like a provider's, it forwards only frames that are addressed to it.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
@@ -14,28 +15,33 @@ use hive_tests::{Site, cloud_guest, is_root, said, skipped};
 use crate::{assert_line, card, flashed, load_image, sh, site};
 
 const HOSTS: [&str; 3] = ["p-hive0", "p-hive1", "p-hive2"];
-const SUBNETS: [&str; 3] = ["192.0.2", "198.51.100", "203.0.113"];
+const ADDRESSES: [&str; 3] = ["192.0.2.4", "192.0.2.5", "203.0.113.4"];
+const SECOND_ADDRESSES: [&str; 3] = ["198.51.100.4", "198.51.100.5", "198.51.100.6"];
+const GATEWAYS: [&str; 3] = ["192.0.2.1", "192.0.2.1", "203.0.113.1"];
 const STAGE: &str = "
     provider: kickstart
-    ip_address_list: &addresses [192.0.2.4, 198.51.100.4, 203.0.113.4]
+    ip_address_list: &addresses [192.0.2.4, 192.0.2.5, 203.0.113.4]
     witness: p-hive2
     repository_host: p-hive2
     image: {kernel: cloud, software_watchdog: true}
     firewall: {published_ports: private, allow: [{ports: 8080}]}
     machines:
       p-hive0: {gateway: 192.0.2.1, interfaces: {port: '52:54:00:00:00:00'}}
-      p-hive1: {gateway: 198.51.100.1, interfaces: {port: '52:54:00:00:00:01'}}
+      p-hive1: {gateway: 192.0.2.1, interfaces: {port: '52:54:00:00:00:01'}}
       p-hive2: {gateway: 203.0.113.1, interfaces: {port: '52:54:00:00:00:02'}, netmask: 255.255.255.255}
     kickstart_config:
       iso_dest: install.iso
       networks:
         - {interface: uplink, bonding_interfaces: port, bond_mode: active-backup, mtu: 1400, ips: *addresses,
-           netmask: 255.255.255.0, routes: [{to: 10.99.0.0/16, via: 10.98.0.1}]}";
+           netmask: 255.255.255.0, routes: [{to: 10.99.0.0/16, via: 10.98.0.1}, {to: 192.0.2.0/24, via: 192.0.2.1}]}
+        - {interface: uplink, ips: [198.51.100.4, 198.51.100.5, 198.51.100.6], netmask: 255.255.255.255}";
 const SERVICES: &str = "{plugin: hive_services, services: {web: {image: 'web:1', mode: global, ports: ['8080:80', '8081:80']}}}";
-/// It forwards only WireGuard.
+/// It forwards only WireGuard, and the traffic of the second addresses.
 const ROUTER: &str = "echo 1 >/proc/sys/net/ipv4/ip_forward
     ip rule add priority 1 iif lo lookup main
     ip rule add priority 2 ipproto udp dport 2378 lookup main
+    ip rule add priority 2 to 198.51.100.0/24 lookup main
+    ip rule add priority 2 from 198.51.100.0/24 lookup main
     ip rule add priority 3 blackhole";
 
 #[test]
@@ -50,11 +56,14 @@ fn two_servers_and_a_witness_lose_no_write() {
     site.ok(&["bake"]);
     cloud_guest::isolate();
     sh(site, ROUTER);
-    for (index, subnet) in SUBNETS.iter().enumerate() {
+    // Each server has a link of its own, and the router responds to no ARP request for a neighbor.
+    for (index, gateway) in GATEWAYS.iter().enumerate() {
+        let (first, second) = (ADDRESSES[index], SECOND_ADDRESSES[index]);
         sh(
             site,
             &format!(
-                "tap=tap{index}; ip tuntap add $tap mode tap; ip address add {subnet}.1/24 dev $tap; ip link set $tap mtu 1400 up"
+                "tap=tap{index}; ip tuntap add $tap mode tap; ip address add {gateway}/32 dev $tap; ip link set $tap mtu 1400 up
+                ip route add {first} dev $tap; ip route add {second} dev $tap"
             ),
         );
     }
@@ -95,7 +104,7 @@ fn two_servers_and_a_witness_lose_no_write() {
     assert!(
         !HOSTS
             .iter()
-            .chain(&SUBNETS)
+            .chain(&ADDRESSES)
             .any(|private| report.contains(private))
     );
     assert_eq!(
@@ -140,7 +149,7 @@ fn two_servers_and_a_witness_lose_no_write() {
 }
 
 fn check_network(site: &Site) {
-    for (host, subnet) in HOSTS.iter().zip(SUBNETS) {
+    for (host, address) in HOSTS.iter().zip(ADDRESSES) {
         let sockets = site.host(host).sh("ss -Hltn");
         let ports = sockets.lines().filter_map(|line| {
             line.split_whitespace()
@@ -153,7 +162,7 @@ fn check_network(site: &Site) {
         let ports = BTreeSet::from_iter(ports.chain([8080, 8081]));
         assert!(ports.is_superset(&[2377, 2378, 10054].into()), "{ports:?}");
         let probes = Vec::from_iter(ports.into_iter().map(|port| {
-            let address = format!("{subnet}.4:{port}").parse().unwrap();
+            let address = format!("{address}:{port}").parse().unwrap();
             thread::spawn(move || {
                 TcpStream::connect_timeout(&address, Duration::from_secs(4)).map(|_| port)
             })
@@ -167,8 +176,31 @@ fn check_network(site: &Site) {
     let network = site
         .host(HOSTS[0])
         .sh("ip -details -oneline link show uplink; ip route");
-    assert_line(&network, &["mtu 1400", "mode active-backup"]);
+    assert_line(
+        &network,
+        &[
+            "mtu 1400",
+            "mode active-backup",
+            "link/ether 52:54:00:00:00:00",
+        ],
+    );
     assert_line(&network, &["10.99.0.0/16 via 10.98.0.1"]);
+    let server = site.host(HOSTS[0]);
+    assert!(
+        !server
+            .sh("ip route show 192.0.2.0/24")
+            .contains("scope link")
+    );
+    // A peer reaches the second address in clear text, and so like any client.
+    for (address, expected) in [
+        (ADDRESSES[1], "2377 7946 8080 8081"),
+        (SECOND_ADDRESSES[1], "8080"),
+    ] {
+        let probe = format!(
+            "for port in 2377 7946 8080 8081; do if timeout 10 bash -c \": </dev/tcp/{address}/$port\"; then echo $port; fi; done | xargs"
+        );
+        assert_eq!(server.sh(&probe), expected, "{address}");
+    }
 
     sh(
         site,
