@@ -130,10 +130,22 @@ async fn work(paths: Paths) -> io::Result<()> {
     crate::status::usage::start(paths.clone());
     crate::boot::disk_growth::start(paths.clone());
     tokio::spawn(crate::network::host_ports::run(paths.clone()));
+    let (isolation, isolations) = watch::channel(None);
+    if let Place::Hive(hive) = place(known)
+        && hive.hives.len() > 1
+    {
+        let engine = swarm::Engine::new(&paths, hive.options, hive.address, &hive.hives);
+        tokio::spawn(swarm::gossip::run(
+            engine,
+            paths.clone(),
+            views.clone(),
+            isolation,
+        ));
+    }
     let member = membership::run(seed, paths.clone(), decided, view, questions);
     let membership = tokio::spawn(member);
     tokio::select! {
-        ended = rounds(&paths, views, host.as_deref(), &status, &last_round) => ended,
+        ended = rounds(&paths, views, isolations, host.as_deref(), &status, &last_round) => ended,
         never = heartbeat(&paths, &last_round) => match never {},
         // It never ends by itself.
         ended = membership => ended.map_err(io::Error::other),
@@ -161,6 +173,7 @@ fn publish(paths: &Paths, found: &Findings) -> bool {
 async fn rounds(
     paths: &Paths,
     mut views: watch::Receiver<View>,
+    isolation: watch::Receiver<Option<&'static str>>,
     host: Option<&volumes::Host>,
     told: &watch::Sender<Option<NodeStatus>>,
     last_round: &Cell<Instant>,
@@ -210,7 +223,9 @@ async fn rounds(
             };
         // What was seen stays true until the next look; the swarm's news come in between.
         loop {
-            let view = views.borrow_and_update().clone();
+            let mut view = views.borrow_and_update().clone();
+            view.waiting_for
+                .extend(isolation.borrow().map(str::to_owned));
             let report = reports.borrow_and_update().clone();
             let mut status = round(&mut memory, &seen, &view).await?;
             let notices = report.iter().flat_map(volumes::report::notices);

@@ -155,6 +155,8 @@ async fn work(paths: &Paths) -> Result<()> {
             Some("not in the swarm")
         } else if is_drained.get() || handover.exists() {
             Some("drained")
+        } else if paths.run(crate::swarm::gossip::ISOLATED).exists() {
+            Some("overlay networks are isolated")
         } else {
             lacks_proxy.get().then_some("hive-proxy is not serving")
         }

@@ -5,6 +5,7 @@
 
 mod act;
 pub(crate) mod clock;
+pub(crate) mod gossip;
 mod init;
 mod local_volumes;
 mod member;

@@ -41,7 +41,7 @@ impl Engine {
     }
 
     /// The service manager starts dockerd again.
-    async fn stop_dockerd(&self) -> Result<(), EngineError> {
+    pub(super) async fn stop_dockerd(&self) -> Result<(), EngineError> {
         let doing = "stopping dockerd";
         let file = self.socket.with_extension("pid");
         let failed = |cause: String| EngineError::InvalidResponse {

@@ -3,9 +3,12 @@
 // As in every test; clippy sees helpers of integration tests as ordinary code.
 #![allow(clippy::unwrap_used)]
 
+mod absence;
+mod docker_versions;
 #[allow(dead_code)] // service_failover uses the rest.
 #[path = "../engines/mod.rs"]
 mod engines;
+mod overlay;
 mod promotion;
 mod recovery;
 #[allow(dead_code)] // Tests of the crate use the rest.

@@ -5,6 +5,7 @@
 pub mod cloud;
 mod engine;
 pub mod host;
+mod key_rotation;
 mod namespace;
 mod prerequisites;
 mod python;
@@ -14,6 +15,7 @@ mod wait;
 
 pub use engine::Engine;
 pub use host::{HostSpec, with_dockerd};
+pub use key_rotation::engine_with_key_rotation;
 pub use namespace::Namespace;
 pub use prerequisites::{missing, skip, which};
 pub use python::venv;
