@@ -18,7 +18,8 @@ pub struct Update {
     /// The package and its versions.
     #[serde(flatten)]
     pub change: Change,
-    /// Whether the security archive has a version that is newer than the locked one.
+    /// Whether the security archive has a version that is newer than the locked one, or the package is a backport.
+    /// Backports are fixed in their own suite, where nothing marks a fix.
     pub security: bool,
     /// The package sets that it affects.
     pub sets: Vec<String>,
@@ -70,7 +71,11 @@ pub fn outdated(
                 match updates.iter_mut().find(|update| update.change == change) {
                     Some(update) => update.sets.push(set.clone()),
                     None => updates.push(Update {
-                        security: fixed.contains(&change.name),
+                        security: fixed.contains(&change.name)
+                            || change
+                                .to
+                                .as_deref()
+                                .is_some_and(|version| version.contains("~bpo")),
                         change,
                         sets: vec![set.clone()],
                     }),
@@ -104,7 +109,7 @@ fn independent_sets(request: &BakeRequest, lock: &Lock) -> Result<Vec<Wanted>> {
         if let Some(image) = set.name.strip_prefix(&prefix) {
             sets.push(wanted::container(
                 request,
-                &ImageSpec::new(image, set.request.clone()),
+                &ImageSpec::new(image, set.request.clone()).with_suite(Some(&set.suite)),
             )?);
         }
     }

@@ -8,7 +8,7 @@ use super::wanted::{self, Wanted};
 use crate::cache::Cache;
 use crate::lock::archive::{SECURITY, archives};
 use crate::lock::resolve::{Resolver, kept};
-use crate::lock::{Change, LOCK_VERSION, Lock, LockedPackage};
+use crate::lock::{Change, LOCK_VERSION, Lock, LockedPackage, databases};
 use crate::progress::Progress;
 
 /// The name of this step.
@@ -201,6 +201,7 @@ pub(crate) fn container_images(
     specs: &[crate::oci::ImageSpec],
     cache: &Cache,
     update: Option<&[String]>,
+    database_upgrades: &[String],
     progress: &dyn Progress,
 ) -> Result<Lock> {
     let _guard = Lock::turn(&request.site)?;
@@ -214,9 +215,31 @@ pub(crate) fn container_images(
                 spec.name
             );
         }
-        relock
-            .bring_up(wanted)
-            .with_context(|| format!("locking the packages of image {}", spec.name))?;
+        let (set, name) = (wanted.set.clone(), &spec.name);
+        let old = relock.before.request(&set.name).map(|it| it.suite.clone());
+        let old_suite = old.filter(|suite| *suite != set.suite && name != wanted::HTTPS_PROXY);
+        let keep = old_suite.map(|suite| format!("add `suite: {suite}` to its `image`"));
+        relock.bring_up(wanted).with_context(|| match &keep {
+            Some(keep) => format!(
+                "locking the packages of image {name} in {}; to keep its suite, {keep}",
+                set.suite
+            ),
+            None => format!("locking the packages of image {name}"),
+        })?;
+        let (old, new) = (relock.before.set(&set.name), relock.lock.set(&set.name));
+        if let Some(databases::Replaced { server, from, to }) = databases::replaced(&old, &new)
+            && !database_upgrades.contains(name)
+        {
+            let keep = keep.as_deref().unwrap_or(
+                "undo the change of its `packages` or `suite`, or of the site's `archives`",
+            );
+            bail!(
+                "image {name} would move from {server} {from} to {to}, which may refuse or convert its data, so the images in hive.lock were not changed. \
+                 To keep {from}, {keep}. To move, dump the data, then run `hive lock -s {} --allow-database-upgrade {name}`; \
+                 see docs/guide/build/container-images.md",
+                request.stage
+            );
+        }
     }
     if relock.lock != relock.before {
         relock.lock.version = LOCK_VERSION;
@@ -307,7 +330,7 @@ impl<'a> Relock<'a> {
             .filter(|_| needs_backports == had_backports)
             .cloned()
             .collect();
-        let mut backports = wanted.backports;
+        let (mut backports, mut warning) = (wanted.backports, None);
         if !backports.is_empty()
             && let Err(error) = self.resolver_with(&wanted.image, &wanted.debs, true)
         {
@@ -315,7 +338,7 @@ impl<'a> Relock<'a> {
             if needs_backports || !crate::lock::apt::lacks_backports(&error) {
                 return Err(error);
             }
-            self.progress.warn(&format!(
+            warning = Some(format!(
                 "the mirror has no suite {}, so {} gets an older {}; add that suite to the mirror, and run `hive lock --update {2}`",
                 backports_suite(&wanted.image),
                 wanted.set.name,
@@ -325,7 +348,25 @@ impl<'a> Relock<'a> {
         }
         let resolver = self.resolver_with(&wanted.image, &wanted.debs, !backports.is_empty())?;
         let packages = resolver.resolve_with_backports(&wanted.request, &keep, backports)?;
-        for release in resolver.releases()? {
+        let releases = resolver.releases()?;
+        if self.keeps_caddy(&wanted, &packages)? {
+            return Ok(());
+        }
+        warning.iter().for_each(|text| self.progress.warn(text));
+        self.lock.keep_last_updates();
+        let (name, old) = (&wanted.set.name, self.before.set(&wanted.set.name));
+        let is_same_suite = self
+            .before
+            .request(name)
+            .is_some_and(|it| it.suite == wanted.set.suite);
+        if let Some(dated) = &wanted.dated_as
+            && (self.update.is_some_and(<[_]>::is_empty) || dated == name && !is_same_suite)
+        {
+            let is_known = |new: &LockedPackage| old.iter().any(|it| it.sha256 == new.sha256);
+            let has_changed = old.len() != packages.len() || !packages.iter().all(is_known);
+            self.lock.record_update(dated, &releases, has_changed);
+        }
+        for release in releases {
             self.lock
                 .archives
                 .retain(|a| (&a.name, &a.suite) != (&release.name, &release.suite));
@@ -333,6 +374,32 @@ impl<'a> Relock<'a> {
         }
         self.lock.replace_set(wanted.set, packages);
         Ok(())
+    }
+
+    /// Whether the proxy's set stays as it is because `new` would take it back to Caddy 2.6, as when Debian closes the
+    /// backports. An error would hold up the security updates of all other images.
+    fn keeps_caddy(&self, wanted: &Wanted, new: &[LockedPackage]) -> Result<bool> {
+        let name = &wanted.set.name;
+        let is_caddy = |package: &&LockedPackage| package.name == "caddy";
+        let is_old = |package: &&LockedPackage| package.version.starts_with("2.6.");
+        let locked = self.before.set(name).into_iter().find(is_caddy);
+        let Some((locked, offered)) = (locked.filter(|it| !is_old(it)))
+            .zip(new.iter().find(is_caddy).filter(is_old))
+            .filter(|_| *name == crate::oci::set_name(&self.request.stage, wanted::HTTPS_PROXY))
+        else {
+            return Ok(false);
+        };
+        let cause = format!(
+            "{name} has Caddy {}, but the mirror offers only {} for {}",
+            locked.version, offered.version, wanted.set.suite
+        );
+        let advice = "use `suite: trixie` and a mirror that has trixie-backports";
+        if !wanted.stands_in(&self.before, &self.request.site) {
+            bail!("{cause}; {advice}");
+        }
+        self.progress
+            .warn(&format!("{cause}, so the proxy gets no updates; {advice}"));
+        Ok(true)
     }
 
     /// The private apt root for these archives, updated once.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use hive_inventory::image::ImageSettings;
-use hive_inventory::options::SecureBoot;
+use hive_inventory::options::{ETC_LAST_UPDATE, SecureBoot};
 
 use super::BakeRequest;
 use super::image::{INITRD, STEP as IMAGE};
@@ -103,6 +103,10 @@ impl Steps {
         let layer = site_layer::render(&request.name, &request.stage, &request.settings, keys)
             .context("generating host configuration from the site's settings")?;
         let mut layer = [&layer, files].concat();
+        let last_update = lock.last_update(&set(&request.stage, "host"));
+        layer.extend(
+            last_update.map(|day| site_layer::LayerFile::text(ETC_LAST_UPDATE, day + "\n")),
+        );
         let mut image = Inputs::default()
             .text("hive itself", CODE)
             .text("root", root.key())

@@ -17,7 +17,7 @@ use crate::{recipe, tools};
 const MODULE_BUILDERS: [&str; 5] = ["dkms", "gcc", "make", "binutils", "kmod"];
 
 /// The image of the HTTPS proxy. Debian 13 has Caddy 2.6, and Debian 12 has no backport of it.
-const HTTPS_PROXY: &str = "hive-proxy";
+pub(super) const HTTPS_PROXY: &str = "hive-proxy";
 
 /// A set, and how it is resolved.
 #[derive(Debug)]
@@ -32,6 +32,8 @@ pub(super) struct Wanted {
     pub debs: Vec<String>,
     /// Packages that come from Debian's backports whenever they are not kept at their locked version.
     pub backports: &'static [&'static str],
+    /// The set whose [`Lock::last_update`] a full update of this one moves.
+    pub dated_as: Option<String>,
 }
 
 impl Wanted {
@@ -122,6 +124,8 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
     }
     let mut boot = of_stage(request, "boot", recipe::boot_packages(), &[])?;
     boot.request.only = recipe::boot_packages();
+    host.dated_as = Some(host.set.name.clone());
+    kernel.dated_as.clone_from(&host.dated_as);
     Ok(vec![tools, host, kernel, boot])
 }
 
@@ -165,6 +169,7 @@ fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
         },
         debs: Vec::new(),
         backports: &[],
+        dated_as: None,
     }
 }
 
@@ -198,7 +203,10 @@ pub(super) fn modules(request: &BakeRequest, lock: &Lock) -> Result<Option<Wante
 
 /// The set of a container image.
 pub(super) fn container(request: &BakeRequest, spec: &crate::oci::ImageSpec) -> Result<Wanted> {
-    let mut names = spec.packages.clone();
+    let (suite, mut names) = spec.suite_and_packages();
+    // A request that was read from the lock has it.
+    let marker = request.image.architecture().marker();
+    names.retain(|name| Some(name) != marker.as_ref());
     // Package scripts run before alternatives exist, with `awk` linked to mawk.
     names.push("mawk".into());
     names.sort();
@@ -206,8 +214,12 @@ pub(super) fn container(request: &BakeRequest, spec: &crate::oci::ImageSpec) -> 
     let mut wanted = of_stage(request, "", names, &[])?;
     wanted.set.name = crate::oci::set_name(&request.stage, &spec.name);
     wanted.request.essential = true;
+    wanted.dated_as = Some(wanted.set.name.clone());
+    if let Some(suite) = suite.filter(|suite| *suite != request.image.suite) {
+        (wanted.set.suite, wanted.image.suite) = (suite.into(), suite.into());
+    }
     // The request stays the same, so that a lock with the release's own Caddy remains valid.
-    if spec.name == HTTPS_PROXY && request.image.suite == "trixie" {
+    if spec.name == HTTPS_PROXY && wanted.set.suite == "trixie" {
         wanted.backports = &["caddy"];
     }
     Ok(wanted)
@@ -272,6 +284,7 @@ fn of_stage(
             .cloned()
             .collect(),
         backports: &[],
+        dated_as: None,
     })
 }
 

@@ -184,7 +184,11 @@ pub(super) fn update_error(failure: Failure, archives: &[Archive]) -> anyhow::Er
 
 /// Whether an error of [`update_error`] means that the mirror responded, and has no backports.
 pub(crate) fn lacks_backports(error: &anyhow::Error) -> bool {
-    format!("{error:#}").contains("-backports Release' does not have")
+    let text = format!("{error:#}");
+    // apt has the second wording for a suite that it has fetched before.
+    ["does not have", "no longer has"]
+        .iter()
+        .any(|words| text.contains(&format!("-backports Release' {words}")))
 }
 
 /// What is said when packages don't go together, or don't exist.

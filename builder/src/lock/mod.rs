@@ -5,9 +5,12 @@
 //! [`Lock`]; [`resolve`] makes one with apt's own resolver (`apt`), [`archive`] knows where archives are.
 //! The same file pins registry images; see [`images`].
 
+pub mod accounts;
 pub(crate) mod apt;
 pub mod archive;
+pub(crate) mod databases;
 pub mod images;
+mod last_update;
 #[cfg(test)]
 mod mirror_tests;
 pub mod resolve;
@@ -25,7 +28,7 @@ use serde::{Deserialize, Serialize};
 
 /// The version of a lock that has only packages.
 pub const LOCK_VERSION: u32 = 1;
-/// The version of a lock that also has images. Earlier releases refuse it, rather than deploy other images.
+/// The version of a lock that also has images or accounts. Earlier releases refuse it, rather than deploy other images.
 const WITH_IMAGES: u32 = 2;
 /// The file's name in the site folder.
 pub const LOCK_FILE: &str = "hive.lock";
@@ -62,6 +65,9 @@ struct Document {
     packages: Vec<LockedPackage>,
     #[serde(default, rename = "image", skip_serializing_if = "Vec::is_empty")]
     images: Vec<images::Entry>,
+    /// By package set. They outlive it, as volumes outlive a service.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    accounts: BTreeMap<String, accounts::Accounts>,
 }
 
 impl Document {
@@ -89,6 +95,10 @@ impl Document {
         }
         let document = document.with_context(|| broken(&path))?;
         images::check(&document.images)?;
+        for (set, accounts) in &document.accounts {
+            let invalid = || format!("{} has invalid accounts for {set}", path.display());
+            accounts.check().with_context(invalid)?;
+        }
         Ok(Some(document))
     }
 
@@ -96,7 +106,7 @@ impl Document {
     fn save(mut self, site: &Path) -> Result<()> {
         let path = site.join(LOCK_FILE);
         let writing = || format!("writing {}", path.display());
-        self.version = match self.images.is_empty() {
+        self.version = match self.images.is_empty() && self.accounts.is_empty() {
             true => LOCK_VERSION,
             false => WITH_IMAGES,
         };
@@ -262,6 +272,8 @@ impl Lock {
     /// Drops sets of stages that the site no longer has.
     pub fn retain_sets(&mut self, wanted: impl Fn(&str) -> bool) {
         self.sets.retain(|s| wanted(&s.name));
+        self.archives
+            .retain(|it| it.name != last_update::NAME || wanted(&it.suite));
         for package in &mut self.packages {
             package.sets.retain(|s| wanted(s));
         }

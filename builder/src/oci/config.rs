@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hive_inventory::architecture::Architecture;
+use hive_inventory::options::LAST_UPDATE_LABEL;
 use serde_json::json;
 
 use super::{Blob, Digest};
@@ -31,6 +32,16 @@ pub struct RunConfig {
 impl RunConfig {
     /// Renders the document for layers with these uncompressed digests.
     pub(super) fn render(&self, diff_ids: &[Digest], architecture: Architecture) -> Blob {
+        self.render_dated(diff_ids, architecture, None)
+    }
+
+    /// The same, with the day of the packages' last full update as a label.
+    pub(super) fn render_dated(
+        &self,
+        diff_ids: &[Digest],
+        architecture: Architecture,
+        last_update: Option<String>,
+    ) -> Blob {
         let mut env = self.env.clone();
         env.entry("PATH".into()).or_insert_with(|| PATH.into());
         let env: Vec<_> = env
@@ -40,7 +51,7 @@ impl RunConfig {
         let ports: BTreeMap<_, _> = self.expose.iter().map(|port| (port, json!({}))).collect();
         let shell = self.entrypoint.is_none().then(|| vec!["bash".to_owned()]);
         // Sorted keys keep the image ID independent of serde_json's `preserve_order` feature.
-        let document = json!({
+        let mut document = json!({
             "architecture": architecture.name(),
             "config": {
                 "Cmd": self.command.clone().or(shell),
@@ -55,6 +66,10 @@ impl RunConfig {
             "os": "linux",
             "rootfs": {"diff_ids": diff_ids, "type": "layers"},
         });
+        if let Some(day) = last_update {
+            document["config"]["Labels"] = json!({ LAST_UPDATE_LABEL: day });
+            document["config"].sort_all_objects();
+        }
         Blob::from_bytes(document.to_string().as_bytes())
     }
 }

@@ -7,10 +7,11 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use super::layer::{self, Format, LayerTask, Summary};
-use super::{Blob, Digest, Image, RunConfig, split};
+use super::{Blob, Digest, Image, RunConfig, owners, split};
 use crate::bake::{BakeRequest, packages, relock};
 use crate::cache::{Cache, Inputs};
 use crate::lock::Lock;
+use crate::lock::accounts::{Accounts, Renumbering};
 use crate::progress::Progress;
 use crate::recipe::{self, TreeFile};
 use crate::tree::ground::Place;
@@ -19,6 +20,8 @@ use crate::{fetch, namespace};
 /// The step's name in the cache.
 const STEP: &str = "container";
 const SPLIT_STEP: &str = "layers";
+/// Precedes the suite in [`ImageSpec::packages`]. No package name has a colon.
+const SUITE: &str = "suite:";
 
 /// What an image is built from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,6 +47,21 @@ impl ImageSpec {
             ..Self::default()
         }
     }
+
+    /// Takes the packages from this Debian suite, if one is given, instead of the hosts'.
+    #[must_use]
+    pub fn with_suite(mut self, suite: Option<&str>) -> Self {
+        self.packages
+            .extend(suite.map(|suite| format!("{SUITE}{suite}")));
+        self
+    }
+
+    /// The suite of [`Self::with_suite`], and the names of the packages.
+    pub(crate) fn suite_and_packages(&self) -> (Option<&str>, Vec<String>) {
+        let suite = self.packages.iter().find_map(|it| it.strip_prefix(SUITE));
+        let names = self.packages.iter().filter(|it| !it.starts_with(SUITE));
+        (suite, names.cloned().collect())
+    }
 }
 
 /// The name of an image's package set in the lock.
@@ -62,7 +80,22 @@ pub fn lock(
     update: Option<&[String]>,
     progress: &dyn Progress,
 ) -> Result<Lock> {
-    relock::container_images(request, specs, cache, update, progress)
+    lock_with_upgrades(request, specs, cache, update, &[], progress)
+}
+
+/// Like [`lock`], and lets the images named in `upgrades` replace the major version of a database.
+///
+/// # Errors
+/// As [`lock`].
+pub fn lock_with_upgrades(
+    request: &BakeRequest,
+    specs: &[ImageSpec],
+    cache: &Cache,
+    update: Option<&[String]>,
+    upgrades: &[String],
+    progress: &dyn Progress,
+) -> Result<Lock> {
+    relock::container_images(request, specs, cache, update, upgrades, progress)
 }
 
 /// Builds an image or takes it from the cache. `program` is the `hive` executable.
@@ -77,9 +110,15 @@ pub fn build(
     progress: &dyn Progress,
 ) -> Result<Image> {
     let base = package_layer(request, spec, cache, program, progress)?;
+    let set = set_name(&request.stage, &spec.name);
+    let changes = match Accounts::load(&request.site, &set)? {
+        Some(recorded) => recorded.renumbering(&owners::accounts(&[base.blob(cache)?])?)?,
+        None => Renumbering::default(),
+    };
+    let last_update = Lock::load(&request.site)?.and_then(|lock| lock.last_update(&set));
     let format = Format::for_suite(&request.image.suite);
     let mut layers = Vec::from_iter(
-        base.split(cache, format)?
+        base.split(cache, format, &changes)?
             .into_iter()
             .map(|(layer, diff_id)| ((format, layer), diff_id)),
     );
@@ -89,7 +128,8 @@ pub fn build(
     }
     let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
     Image::assemble(
-        spec.config.render(&diff_ids, request.image.architecture()),
+        spec.config
+            .render_dated(&diff_ids, request.image.architecture(), last_update),
         layers,
     )
 }
@@ -118,15 +158,26 @@ impl PackageLayer {
     }
 
     /// The same files as layers that other images share, each with its uncompressed digest.
-    fn split(&self, cache: &Cache, format: Format) -> Result<Vec<(Blob, Digest)>> {
+    fn split(
+        &self,
+        cache: &Cache,
+        format: Format,
+        changes: &Renumbering,
+    ) -> Result<Vec<(Blob, Digest)>> {
         let inputs = self
             .inputs
             .clone()
             .text("layer", self.digest().as_str())
-            .text("format", format.media_type());
+            .text("format", format.media_type())
+            .text("accounts", format!("{changes:?}"));
         let dir = cache.step(SPLIT_STEP, &inputs, |out| {
-            let layers = split::split(&self.blob(cache)?, format, out)
-                .context("splitting the image into layers")?;
+            let (mut whole, scratch) = (self.blob(cache)?, cache.scratch("accounts")?);
+            if *changes != Renumbering::default() {
+                whole = owners::renumber(&whole, changes, &scratch.path().join(layer::FILE))
+                    .context("restoring the user and group IDs of hive.lock")?;
+            }
+            let layers =
+                split::split(&whole, format, out).context("splitting the image into layers")?;
             Ok(fs::write(
                 out.join(layer::SUMMARY),
                 serde_json::to_vec(&layers)?,

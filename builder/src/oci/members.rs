@@ -81,7 +81,12 @@ fn normalize(name: &str) -> Option<String> {
 }
 
 pub fn decompressed(path: &Path) -> Result<Box<dyn Read>> {
-    let mut file = BufReader::with_capacity(1 << 18, File::open(path)?);
+    decompress(File::open(path)?)
+}
+
+/// Recognizes the compression by its first bytes.
+pub fn decompress(input: impl Read + 'static) -> Result<Box<dyn Read>> {
+    let mut file = BufReader::with_capacity(1 << 18, input);
     Ok(match file.fill_buf()? {
         [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
         // pzstd starts with a skippable frame.

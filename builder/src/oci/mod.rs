@@ -8,6 +8,7 @@ mod from_lock;
 mod image;
 pub(crate) mod layer;
 mod members;
+mod owners;
 mod reader;
 #[cfg(test)]
 mod reader_tests;
@@ -17,5 +18,7 @@ mod tests;
 
 pub use blob::{Blob, Digest};
 pub use config::RunConfig;
-pub use from_lock::{ImageSpec, PackageLayer, build, lock, package_layer, set_name};
+pub use from_lock::{
+    ImageSpec, PackageLayer, build, lock, lock_with_upgrades, package_layer, set_name,
+};
 pub use image::{Descriptor, Image, MANIFEST_TYPES, Manifest};

@@ -63,7 +63,7 @@ pub fn kernel_records(root: &Path, kernel: &[Unpacked]) -> Result<()> {
     fs::write(&status, text).context("writing dpkg's status")
 }
 
-/// Records the date of the newest package, from which the image's age counts. A build time would not be reproducible.
+/// Records the date of the newest package, from which the image's age counts if the lock has no date.
 pub(super) fn package_date<'a>(root: &Path, all: impl Iterator<Item = &'a Unpacked>) -> Result<()> {
     let date = all.map(|package| package.date).max().unwrap_or(0);
     let path = root.join(PACKAGE_DATE.trim_start_matches('/'));

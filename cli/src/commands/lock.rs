@@ -10,6 +10,7 @@ use hive_builder::cache::Cache;
 use hive_builder::lock::archive::SECURITY;
 use hive_builder::lock::images::ImageLock;
 use hive_builder::lock::{Change, Lock as LockFile};
+use hive_builder::oci;
 use hive_builder::progress::Progress;
 use hive_inventory::options::SecureBoot;
 use hive_operations::args::Global;
@@ -41,10 +42,13 @@ pub struct Lock {
     /// Pin the images that these services or stacks run on the selected stage
     #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with_all = ["update", "outdated"])]
     keep_running: Vec<String>,
+    /// Let the image of this service replace the major version of its database; may be repeated
+    #[arg(long, value_name = "SERVICE", conflicts_with_all = ["keep_running", "outdated"])]
+    allow_database_upgrade: Vec<String>,
     /// List pending updates and moved tags without changing hive.lock; exit with status 100 if there are any
     #[arg(long, conflicts_with = "update")]
     outdated: bool,
-    /// With --outdated, consider only security updates of packages
+    /// With --outdated, consider only security updates of packages, and updates of backports
     #[arg(long, requires = "outdated", conflicts_with = "update")]
     security: bool,
     /// Print what changed as JSON
@@ -82,6 +86,13 @@ impl Lock {
         if self.outdated {
             return self.list_outdated(&folder, &stages, &cache, &updates, &before);
         }
+        for name in &self.allow_database_upgrade {
+            let set = |stage: &&Stage| oci::set_name(stage.name.name(), name);
+            if stages.iter().all(|it| before.request(&set(it)).is_none()) {
+                let error = anyhow!("hive.lock has no image {name} that is built from packages");
+                return Err(error.into());
+            }
+        }
         let (packages, services) = self.names(&before, &updates)?;
         let images = match self.keep_running.is_empty() {
             true => updates.update(&services)?,
@@ -105,7 +116,10 @@ impl Lock {
             let context = images::context(global, &folder, stage)?;
             match images::services(&context).and_then(|services| images::specs(&context, &services))
             {
-                Ok(specs) => drop(images::lock(&context, &specs, &cache, update)?),
+                Ok(specs) => {
+                    let upgrades = &self.allow_database_upgrade;
+                    images::lock_with_upgrades(&context, &specs, &cache, update, upgrades)?;
+                }
                 // Service templates may need secrets that this machine does not have.
                 Err(error) => output::warn(&format!(
                     "the container images of stage {} were not locked:\n{}",

@@ -11,8 +11,9 @@ use hive_builder::recipe;
 use hive_inventory::image::KernelFlavour;
 use site::Site;
 
-/// Arguments: the suite, which is also the archive's directory, then NAME=VERSION to add to it.
-const PUBLISH: &str = r#"
+/// Arguments: the suite, which is also the archive's directory unless `ARCHIVE` is set, then NAME=VERSION to add to it.
+/// `DAYS` dates the index back.
+pub const PUBLISH: &str = r#"
 set -e
 export GNUPGHOME="$PWD/gpg"
 trap 'gpgconf --kill gpg-agent' EXIT
@@ -21,15 +22,15 @@ if [ ! -d gpg ]; then
     gpg -q --batch --passphrase '' --quick-gen-key test ed25519 sign never
     gpg --export > archive.gpg
 fi
-mkdir -p $0/dists/$0/main/binary-amd64
-cd $0/dists/$0
+mkdir -p ${ARCHIVE:=$0}/dists/$0/main/binary-amd64
+cd $ARCHIVE/dists/$0
 index=main/binary-amd64/Packages
 for package; do
     printf 'Package: %s\nVersion: %s\nArchitecture: amd64\nFilename: %s.deb\nSize: 1\nSHA256: %.64s\n\n' \
         ${package%=*} ${package#*=} $package "$(echo $package | sha256sum)"
 done >> $index
 size=$(stat -c %s $index)
-printf 'Codename: %s\nDate: %s\nSHA256:\n %.64s %s %s\n' $0 "$(date -Ru)" "$(sha256sum $index)" $size $index |
+printf 'Codename: %s\nDate: %s\nSHA256:\n %.64s %s %s\n' $0 "$(date -Rud "${DAYS:-0} days ago")" "$(sha256sum $index)" $size $index |
     gpg --clearsign > InRelease
 "#;
 

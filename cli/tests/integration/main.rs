@@ -14,6 +14,7 @@ mod input_files;
 mod inputs;
 mod installation;
 mod lock_outdated;
+mod lock_updates;
 mod names;
 mod operators;
 mod phases;

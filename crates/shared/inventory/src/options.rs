@@ -32,6 +32,12 @@ pub const ETC_PHYSICAL: &str = "hive/physical";
 /// Below `/etc`: exists if [`Firewall::peers_only`].
 pub const ETC_PEERS_ONLY: &str = "hive/peers-only";
 
+/// The day of the last full update of the image's packages, as `2027-01-04`. Images up to release 0.4 lack it.
+pub const ETC_LAST_UPDATE: &str = "hive/last-update";
+
+/// The same for a container image that is built from packages, as its label.
+pub const LAST_UPDATE_LABEL: &str = "hive.last-update";
+
 /// The device group of a second port in the network of the cluster address. The firewall accepts peers on it.
 pub const SAME_LAN_GROUP: &str = "2378";
 

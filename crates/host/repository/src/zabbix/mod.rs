@@ -10,7 +10,7 @@ use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Script;
-use crate::error::Result;
+use crate::error::{Result, fail};
 use crate::files;
 use crate::host::{Host, below};
 use image::NAME;
@@ -63,6 +63,7 @@ pub(crate) fn start(host: &Host, password: &str) -> Result {
     {
         docker().args(["start", NAME]).output()?;
     } else {
+        check_database_version(host)?;
         stop(host)?;
         files::write(&host.path(PASSWORD), 0o600, password.as_bytes())?;
         docker()
@@ -92,6 +93,32 @@ pub(crate) fn start(host: &Host, password: &str) -> Result {
         }
     }
     register(host, password)
+}
+
+/// Refuses an image whose PostgreSQL cannot open the database, while the old container still runs.
+fn check_database_version(host: &Host) -> Result {
+    let Some(stored) = files::read(&host.path(DATA).join("postgresql/PG_VERSION"))? else {
+        return Ok(());
+    };
+    let list = [
+        "run",
+        "--rm",
+        "--pull=never",
+        "--network=none",
+        "--entrypoint=ls",
+        NAME,
+        "/usr/lib/postgresql",
+    ];
+    let installed = host.docker(&host.me).args(list).text()?;
+    let (stored, installed) = (stored.trim(), installed.trim());
+    if installed != stored {
+        fail!(
+            "Zabbix's database is for PostgreSQL {stored}, but the new image has {installed}, so it was not started. \
+             To move the data, run `hive backup run -l {NAME}`, then `sudo docker rm -f {NAME} && sudo mv {DATA}/postgresql {DATA}/postgresql.{stored}` \
+             on this host, then `hive setup-hosts` and `hive backup restore -l {NAME}`"
+        );
+    }
+    Ok(())
 }
 
 fn register(host: &Host, password: &str) -> Result {

@@ -92,6 +92,34 @@ fn a_stopped_service_raises_a_problem() {
     );
     assert_eq!(count("problem.get", missing), "1");
 
+    // A database of another major version stops a new container, and the error's remedy moves the data.
+    host.sh("cd /var/lib/hive/zabbix; echo 15 >postgresql/PG_VERSION; echo old >password");
+    let refused = site.command("setup-hosts").output().unwrap();
+    let error = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert!(
+        !refused.status.success() && error.contains("is for PostgreSQL 15"),
+        "{error}"
+    );
+    assert!(host.sh("curl -fsS localhost:10052").contains("Sign in"));
+    let remedy = error.split_once("To move the data").unwrap().1.split('`');
+    for command in remedy.skip(1).step_by(2).take(4) {
+        match command.strip_prefix("hive ") {
+            Some(restore) if restore.contains("restore") => {
+                drop(site.hive(&format!("{restore} --yes")))
+            }
+            Some(other) => drop(site.hive(other)),
+            None => drop(host.sh(command)),
+        }
+    }
+    assert_eq!(
+        count(
+            "problem.get",
+            json!({"filter": {"name": "Service app is missing replicas"}})
+        ),
+        "1"
+    );
+    host.sh("rm -r /var/lib/hive/zabbix/postgresql.15");
+
     site.hive("set zabbix false");
     site.hive("setup-hosts");
     assert_eq!(

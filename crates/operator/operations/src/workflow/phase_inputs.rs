@@ -171,14 +171,7 @@ impl Inputs {
             let base = match build.base() {
                 ImageBase::Reference(_) => Vec::new(),
                 ImageBase::Dockerfile(directory) => files(context, vec![root.join(directory)]),
-                ImageBase::Packages(_) => {
-                    let set = oci::set_name(stage.name(), &name);
-                    let packages = Lock::load(root)?.unwrap_or_default().packages.into_iter();
-                    packages
-                        .filter(|package| package.sets.contains(&set))
-                        .map(|package| package.sha256)
-                        .collect()
-                }
+                ImageBase::Packages(_) => locked(context, &name)?,
             };
             self.add(name, (build, base, role_files(context, &build.roles)));
         }
@@ -222,6 +215,15 @@ impl Inputs {
         }
         Ok(())
     }
+}
+
+/// What the lock contributes to an image that is built from packages.
+fn locked(context: &Context<'_>, image: &str) -> Result<Vec<String>> {
+    let set = oci::set_name(context.stage.name.name(), image);
+    let lock = Lock::load(&context.folder.root)?.unwrap_or_default();
+    let packages = lock.packages.iter().filter(|it| it.sets.contains(&set));
+    let digests = packages.map(|package| package.sha256.clone());
+    Ok(digests.chain(lock.last_update(&set)).collect())
 }
 
 /// A damaged file counts as no record.

@@ -57,7 +57,8 @@ fn spec() -> ImageSpec {
             .iter()
             .map(|&name| name.to_owned())
             .collect(),
-    );
+    )
+    .with_suite(Some(image::SUITE));
     let file = |&(path, mode, content): &(&str, u32, &str)| TreeFile {
         path: path.into(),
         mode,

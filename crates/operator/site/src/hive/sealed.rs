@@ -42,7 +42,7 @@ const DRBD_KEYS: &[&str] = &[
     "replace_after",
     "verify",
 ];
-const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")];
+pub(crate) const SUITES: &[(&str, &str)] = &[("trixie", "trixie"), ("bookworm", "bookworm")];
 
 /// The settings as read so far, with the places that later checks point at.
 pub(crate) struct Sealed {

@@ -104,6 +104,7 @@ image:
   build: [string, Directory with a Dockerfile]
   secrets: [string or list of string, "Secrets from `hive secret set` that the Dockerfile may mount"]
   packages: [list of string, Debian packages to build the image from]
+  suite: [string, "Debian suite of those packages, `trixie` or `bookworm`; default: that of the hosts"]
   roles: [string or list of string, "Ansible roles to apply; required with `from`"]
   env: [map of string or list of string, Environment variables]
   command: [string or list of string, Default command]

@@ -14,6 +14,7 @@ const KEYS: &[&str] = &[
     "build",
     "secrets",
     "packages",
+    "suite",
     "roles",
     "env",
     "stop_signal",
@@ -83,6 +84,7 @@ pub(crate) fn read(
     }
     for (one, other, example) in [
         ("secrets", "build", "build: images/web"),
+        ("suite", "packages", "packages: [postgresql]"),
         ("pull_from", "pull_on", "pull_on: [production]"),
         ("pull_on", "pull_from", "pull_from: example.com/web:1.0"),
     ] {

@@ -24,6 +24,8 @@ pub enum ImageBase {
 // A reference never contains a space, so these prefixes of `ImageBuild::from` are unambiguous.
 const DOCKERFILE: &str = "build ";
 const PACKAGES: &str = "packages ";
+/// Precedes the suite, after the names of the packages.
+const SUITE: &str = " suite:";
 
 impl ImageBuild {
     /// What the image starts from.
@@ -31,10 +33,16 @@ impl ImageBuild {
         if let Some(directory) = self.from.strip_prefix(DOCKERFILE) {
             ImageBase::Dockerfile(directory.to_owned())
         } else if let Some(names) = self.from.strip_prefix(PACKAGES) {
+            let names = names.split(SUITE).next().unwrap_or_default();
             ImageBase::Packages(names.split_whitespace().map(str::to_owned).collect())
         } else {
             ImageBase::Reference(self.from.clone())
         }
+    }
+
+    /// The Debian suite of its packages, if the image names one.
+    pub fn suite(&self) -> Option<&str> {
+        Some(self.from.strip_prefix(PACKAGES)?.split_once(SUITE)?.1)
     }
 }
 
@@ -66,7 +74,11 @@ pub(super) fn read(
             None
         }
         [entry] if entry.key == "build" => directory(entry, report),
-        [entry] if entry.key == "packages" => Some(packages(entry, report)),
+        [entry] if entry.key == "packages" => {
+            let suite = values::choice(fields, "suite", crate::hive::sealed::SUITES, report);
+            let suite = suite.map(|suite| format!("{SUITE}{suite}"));
+            Some(packages(entry, report) + &suite.unwrap_or_default())
+        }
         _ => {
             let from = fields.required("from", "debian:13", report)?;
             let reference = image::reference(&from.node, "from", report)?;

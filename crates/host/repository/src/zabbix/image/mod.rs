@@ -4,6 +4,8 @@
 pub const NAME: &str = "hive-zabbix";
 /// The entry point.
 pub const ENTRYPOINT: &str = "/usr/bin/hive-zabbix";
+/// The Debian suite of the packages, whatever the hosts run. Another one has another major version of PostgreSQL.
+pub const SUITE: &str = "trixie";
 /// The Debian packages.
 pub const PACKAGES: &[&str] = &[
     "ca-certificates",

@@ -1,5 +1,6 @@
 //! The container images of a stage: building them from the lock and getting them to the hosts.
 
+pub(crate) mod accounts;
 pub mod garbage;
 mod publish;
 pub mod registry;
@@ -108,7 +109,7 @@ pub fn spec(service: &str, build: &ImageBuild) -> Option<ImageSpec> {
     };
     Some(ImageSpec {
         config,
-        ..ImageSpec::new(service, packages)
+        ..ImageSpec::new(service, packages).with_suite(build.suite())
     })
 }
 
@@ -138,8 +139,19 @@ pub fn lock(
     cache: &Cache,
     update: Option<&[String]>,
 ) -> Result<Lock> {
+    lock_with_upgrades(context, specs, cache, update, &[])
+}
+
+/// Like [`lock`], and lets the images named in `upgrades` replace the major version of a database.
+pub fn lock_with_upgrades(
+    context: &Context<'_>,
+    specs: &[ImageSpec],
+    cache: &Cache,
+    update: Option<&[String]>,
+    upgrades: &[String],
+) -> Result<Lock> {
     let request = baking::request(context.folder, context.stage, Vec::new())?;
-    oci::lock(&request, specs, cache, update, &Reporter::new())?;
+    oci::lock_with_upgrades(&request, specs, cache, update, upgrades, &Reporter::new())?;
     let _guard = Lock::turn(&request.site)?;
     let mut lock = Lock::load(&request.site)?.unwrap_or_default();
     let (prefix, count) = (oci::set_name(&request.stage, ""), lock.sets.len());

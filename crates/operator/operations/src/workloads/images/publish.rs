@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hive_registry::Name;
 use hive_site::service::model::Services;
 
-use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
+use super::{accounts, built_name, complete_spec, imported, mirrored, registry};
 use crate::error::Result;
 use crate::output;
 use crate::site::pending::Pending;
@@ -56,7 +56,7 @@ pub fn publish(context: &Context<'_>, services: &Services) -> Result<BTreeSet<St
         super::garbage::collect_if_due(context);
         let registry = registry::connect(context)?;
         for spec in &specs {
-            images.push((built_name(&spec.name), from_lock(context, spec)?));
+            images.push((built_name(&spec.name), accounts::build(context, spec)?));
         }
         // A new repository can then mount the layers that the others have.
         if images.len() > 1 {

@@ -252,7 +252,7 @@ fn source(context: &Context<'_>, defined: &Service, build: &ImageBuild) -> Resul
                 .ok_or_else(|| Bug(format!("{service} has no package list")))?;
             // Roles run as root; the commit sets the user.
             spec.config.user = None;
-            let image = images::from_lock(context, &spec)?;
+            let image = images::accounts::build(context, &spec)?;
             let name = format!("hive-base/{}:latest", built_name(service));
             let id = image.id().to_string();
             let content = [(name.clone(), image)];
