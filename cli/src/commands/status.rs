@@ -8,7 +8,7 @@ use hive_operations::mirrored::reports;
 use hive_operations::phases::Context;
 use hive_operations::roles;
 use hive_operations::site_folder::SiteFolder;
-use hive_operations::site_status::{self, HostStatus, failover, services};
+use hive_operations::site_status::{self, HostStatus, alerts, failover, services};
 use hive_operations::upgrade::outdated::Notices;
 use hive_site::Stage;
 use hive_storage::status as volumes;
@@ -27,7 +27,7 @@ pub(super) const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Exits with status 1 if a host is not ready or unreachable, or if the nodes are not in one swarm. \
-     Services that lack replicas or cannot fail over are listed as problems, and do not change the exit status."
+     Services that lack replicas or cannot fail over are listed as problems, followed by the alert conditions that hold. These do not change the exit status."
 )]
 pub struct Status {
     /// Print the status as JSON
@@ -51,7 +51,11 @@ impl Status {
         let mut shown = String::new();
         let mut following = self.watch.then(|| site_status::follow(&context, stage));
         let mut outdated = Notices::default();
-        let mut checked: Option<(Instant, (services::Report, failover::Report))> = None;
+        let mut checked: Option<(
+            Instant,
+            (services::Report, failover::Report),
+            alerts::Report,
+        )> = None;
         loop {
             let mut hosts = match &mut following {
                 Some(following) => following.hosts(),
@@ -70,18 +74,23 @@ impl Status {
             if content {
                 site_status::remember_swarm(&context, stage, &hosts)?;
             }
-            checked.take_if(|(time, _)| time.elapsed() > SERVICES_MAX_AGE);
-            let (_, (services, failover)) = checked.get_or_insert_with(|| {
-                let report = services::Report::query_with_failover(&context, &hosts);
-                (Instant::now(), report)
+            checked.take_if(|(time, ..)| time.elapsed() > SERVICES_MAX_AGE);
+            let (_, (services, failover), alerts) = checked.get_or_insert_with(|| {
+                let mut alerts = alerts::Report::default();
+                let report = std::thread::scope(|scope| {
+                    scope.spawn(|| alerts = alerts::Report::query(&context, stage, &hosts));
+                    services::Report::query_with_failover(&context, &hosts)
+                });
+                (Instant::now(), report, alerts)
             });
             let text = match self.json {
                 true => output::json_members([
                     ("hosts", serde_json::to_value(site_status::reports(&hosts))?),
                     ("services", serde_json::to_value(&*services)?),
                     ("failover", serde_json::to_value(&*failover)?),
+                    ("alerts", serde_json::to_value(&*alerts)?),
                 ])?,
-                false => overview(stage, &hosts, services, failover),
+                false => overview(stage, &hosts, services, failover, alerts),
             };
             let Some(following) = &mut following else {
                 output::data(&text)?;
@@ -104,6 +113,7 @@ fn overview(
     hosts: &[HostStatus],
     services: &services::Report,
     failover: &failover::Report,
+    alerts: &alerts::Report,
 ) -> String {
     let mut text = site_status::text(hosts);
     text.extend(
@@ -130,6 +140,7 @@ fn overview(
     if services.error.is_none() {
         problems.push_str(&failover.text());
     }
+    problems.push_str(&alerts.text());
     if !problems.is_empty() {
         text.push_str(&format!("\n{problems}"));
     }

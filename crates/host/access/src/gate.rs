@@ -38,8 +38,8 @@ pub const RELEASE: &str = "hived access release";
 pub const HEARTBEAT: &[u8] = b" ";
 
 const REPOSITORY: &str = "sudo -n hived repository request";
-/// The requests for collected logs and for the list of backups.
-const REPOSITORY_READS: [&str; 2] = ["history", "list"];
+/// The requests for collected logs, the list of backups and the open alerts.
+const REPOSITORY_READS: [&str; 3] = ["history", "list", "alerts"];
 const MAX_LINE: u64 = 64 << 10;
 /// How often a session checks that its key is still listed.
 const RECHECK: Duration = Duration::from_secs(2);

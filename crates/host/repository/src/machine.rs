@@ -8,6 +8,7 @@ use std::time::Duration;
 use hive_inventory::disk::PACKAGE_DATE;
 use hive_inventory::kills::{KILLS, Kill};
 use hive_inventory::node::NodeStatus;
+use hive_inventory::options::ETC_LAST_UPDATE;
 use hive_system::{Failure, Program};
 use serde::{Deserialize, Serialize};
 use x509_parser::pem::Pem;
@@ -39,7 +40,7 @@ pub struct Machine {
     /// When each certificate expires, in Unix time.
     pub certificates: BTreeMap<String, i64>,
     pub rolled_back: bool,
-    /// The Unix time of the image's newest package.
+    /// The Unix time of the image's last full update, or else of its newest package.
     pub package_date: Option<i64>,
     /// The alert setting, if this host has it.
     pub max_image_age_days: Option<u32>,
@@ -63,10 +64,14 @@ impl Machine {
         };
         let smart = files::read_json(&host.path(SMART));
         let date = fs::read_to_string(host.path(PACKAGE_DATE)).unwrap_or_default();
+        let last_update = fs::read_to_string(host.path("/etc").join(ETC_LAST_UPDATE));
         let kills = files::read_json(&host.path(KILLS));
         Self {
             kills: kills.ok().flatten().unwrap_or_default(),
-            package_date: date.trim().parse().ok(),
+            package_date: last_update
+                .ok()
+                .and_then(|day| midnight(&day))
+                .or(date.trim().parse().ok()),
             max_image_age_days: crate::alerts::max_image_age_days(&host.root),
             disk_used: space.map(|space| 1.0 - space.free as f64 / space.total.max(1) as f64),
             smart: smart.ok().flatten().unwrap_or_default(),
@@ -74,6 +79,12 @@ impl Machine {
             rolled_back: was_rolled_back(host, status).unwrap_or(false),
         }
     }
+}
+
+/// The Unix time at which a day such as `2027-01-04` starts.
+pub fn midnight(day: &str) -> Option<i64> {
+    let time = format!("{}T00:00:00Z", day.trim()).parse();
+    time.ok().map(jiff::Timestamp::as_second)
 }
 
 /// The age in seconds beyond which an image is outdated. Only the hosts that may send alerts know the setting.

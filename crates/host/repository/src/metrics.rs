@@ -9,7 +9,7 @@ use hive_inventory::volumes::{PoolReport, VolumesReport};
 use hive_volumes::freshness::Replicas;
 
 use crate::host::{Host, short_name};
-use crate::https::Certificate;
+use crate::https::{Certificate, Problem};
 use crate::machine::{Machine, max_image_age};
 use crate::report::Stage;
 
@@ -71,8 +71,11 @@ metrics! {
     CONTAINER_KILLS "hive_container_kills" ["service", "host", "cause"] "Containers killed in the last hour for exhausting a resource";
     SMART_HEALTHY "hive_smart_healthy" ["host", "device"] "Whether the disk passes its SMART self-assessment";
     ROLLED_BACK "hive_upgrade_rolled_back" ["host"] "Whether the last upgrade failed and was rolled back";
-    IMAGE_AGE "hive_image_age_seconds" ["host"] "Age of the newest package in the host image";
+    IMAGE_AGE "hive_image_age_seconds" ["host"] "Time since the last full update of the packages in the host image";
     IMAGE_OUTDATED "hive_image_outdated" ["host"] "Whether that age exceeds max_image_age_days";
+    SERVICE_IMAGE_AGE "hive_service_image_age_seconds" ["service"] "Age of the oldest image that the service runs";
+    SERVICE_IMAGE_OUTDATED "hive_service_image_outdated" ["service"] "Whether that age and the service's own exceed max_image_age_days";
+    STARTING "hive_service_starting" ["service"] "Present while a service is less than 15 minutes old and none of its tasks has ended";
     CERTIFICATE_EXPIRY "hive_certificate_expiry_seconds" ["host", "certificate"] "Time until the certificate expires";
     HTTPS_EXPIRY "hive_https_certificate_expiry_seconds" ["domain", "host"] "Time until the certificate of the HTTPS proxy expires";
     HTTPS_PROBLEM "hive_https_certificate_problem" ["domain", "host"] "Whether that certificate is missing, overdue or about to expire";
@@ -147,6 +150,26 @@ impl Samples {
         }
     }
 
+    fn add_ages(&mut self, stage: &Stage, service: &str, now: jiff::Timestamp) {
+        let Some(own) = stage.service_age(service) else {
+            return;
+        };
+        if own.is_starting {
+            *self.at(STARTING, &[service]) = 1.0;
+        }
+        let dates = stage
+            .reports()
+            .filter_map(|(_, report)| report.image_dates.get(service));
+        if let Some(&date) = dates.min() {
+            let since = |time: i64| now.as_second().saturating_sub(time).max(0);
+            *self.at(SERVICE_IMAGE_AGE, &[service]) = since(date) as f64;
+            // A service that was just created has the newest image that its publisher offers.
+            let is_outdated = since(date.max(own.created)) > max_image_age(stage);
+            *self.at(SERVICE_IMAGE_OUTDATED, &[service]) =
+                (is_outdated && !own.ignores_image_age).into();
+        }
+    }
+
     fn add_certificate(&mut self, host: &str, certificate: &Certificate, now: jiff::Timestamp) {
         let name = &certificate.name;
         if let Some(expires) = certificate.expires {
@@ -184,12 +207,13 @@ impl Samples {
         }
     }
 
-    fn add_volumes(&mut self, host: &str, report: &VolumesReport) {
+    fn add_volumes(&mut self, stage: &Stage, host: &str, report: &VolumesReport) {
         if let Some(pool) = &report.pool {
             self.add_pool(host, pool);
         }
         for (name, volume) in &report.volumes {
-            if volume.part == "none" || volume.removing {
+            let is_new = volume.trouble.is_none() && stage.is_initializing(name);
+            if volume.part == "none" || volume.removing || is_new {
                 continue;
             }
             let peers = || {
@@ -252,7 +276,9 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         *samples.at(RUNNING, &[name]) = running as f64;
         *samples.at(DESIRED, &[name]) = replicas.desired_tasks as f64;
         *samples.at(MISSING, &[name]) = replicas.desired_tasks.saturating_sub(running) as f64;
+        samples.add_ages(stage, name, now);
     }
+    let is_deploying = samples.of(&STARTING).next().is_some();
     let jobs = stage.reports().find_map(|(_, report)| report.jobs.as_ref());
     for job in jobs
         .into_iter()
@@ -278,7 +304,7 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
         let (host, status) = (short_name(peer), report.status.as_ref());
         *samples.at(HOST_READY, &[host]) = status.is_some_and(|status| status.ready).into();
         if let Some(volumes) = status.and_then(|status| status.volumes.as_ref()) {
-            samples.add_volumes(host, volumes);
+            samples.add_volumes(stage, host, volumes);
         }
         for pool in &report.other_pools {
             samples.add_pool(host, pool);
@@ -287,7 +313,10 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
             samples.add_usage(host, usage);
         }
         for certificate in &report.certificates {
-            samples.add_certificate(host, certificate, now);
+            // A new domain's first certificate takes a while.
+            if !is_deploying || certificate.problem != Some(Problem::Missing) {
+                samples.add_certificate(host, certificate, now);
+            }
         }
         for (name, found) in &report.volume_findings {
             *samples.at(DISK_FAILURES, &[name, host]) = found.disk_failures as f64;
@@ -308,7 +337,9 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
             .iter()
             .flat_map(|status| &status.follow)
             .flat_map(|follow| &follow.addresses);
-        for vip in addresses.filter(|vip| !vip.service.is_empty()) {
+        for vip in
+            addresses.filter(|vip| !vip.service.is_empty() && !stage.is_starting(&vip.service))
+        {
             *samples.at(VIP_HOLDERS, &[&vip.address.to_string()]) +=
                 f64::from(vip.state == AddressState::Held);
         }
@@ -372,6 +403,24 @@ mod tests {
                 && summary.ends_with("HTTP 429")
         );
         assert!(!samples.render().contains("429"));
+    }
+
+    #[test]
+    fn a_volume_is_initializing_until_it_is_formatted() {
+        let is_initializing = |birth: &str, volume| {
+            let labels =
+                serde_json::json!({"hive.volume.state": format!(r#"{{"birth":{birth}}}"#)});
+            let spec = serde_json::json!({"Name": "hive.volume.data", "Labels": labels});
+            let spec: crate::backup::declared::Spec = serde_json::from_value(spec).unwrap();
+            spec.is_initializing(volume)
+        };
+        assert!(
+            is_initializing(r#""unborn""#, "data")
+                && is_initializing(r#"{"formatting":"h0"}"#, "data")
+        );
+        assert!(
+            !is_initializing(r#""formatted""#, "data") && !is_initializing(r#""unborn""#, "other")
+        );
     }
 
     #[test]

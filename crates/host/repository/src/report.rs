@@ -1,6 +1,8 @@
 //! What each host knows, gathered from the whole stage.
 
-use std::collections::BTreeMap;
+mod ages;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hive_access::{Engine, jobs};
@@ -14,6 +16,7 @@ use hive_system::{docker_http, heartbeat};
 use hive_volumes::health::findings::{self, Findings};
 use hive_volumes::record::document::CONFIG_PREFIX;
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
+use jiff::Timestamp;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +67,10 @@ pub struct Report {
     pub clones: bool,
     /// `None` unless the host is a manager with quorum.
     pub volume_records: Option<Vec<declared::Spec>>,
+    /// By service, the Unix time of the oldest image that it runs on the host.
+    pub image_dates: BTreeMap<String, i64>,
+    /// By service. Empty unless the host is a manager with quorum.
+    pub service_ages: BTreeMap<String, ages::Age>,
 }
 
 /// A running container of a service.
@@ -103,17 +110,27 @@ impl Report {
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));
         if host.me.member.is_some() {
-            report.tasks = tasks(host).unwrap_or_default();
-            report.services = services(host).ok();
+            let images = images(host).ok();
+            for (task, image) in tasks(host).unwrap_or_default() {
+                let image = images.iter().flatten().find(|it| it.id == image);
+                if let Some(date) = image.and_then(|it| ages::image_date(it.created, &it.labels)) {
+                    let oldest = report
+                        .image_dates
+                        .entry(task.service.clone())
+                        .or_insert(date);
+                    *oldest = date.min(*oldest);
+                }
+                report.tasks.push(task);
+            }
+            report.services = services(host, &mut report.service_ages).ok();
             if report.services.is_some() {
                 report.volume_records = volume_records(host).ok();
                 report.jobs =
-                    jobs::overview(&Engine(host.path(DOCKER_SOCKET)), jiff::Timestamp::now()).ok();
+                    jobs::overview(&Engine(host.path(DOCKER_SOCKET)), Timestamp::now()).ok();
             }
-            report.images = images(host).ok();
-            report.certificates =
-                https::certificates(&host.path(DOCKER_SOCKET), jiff::Timestamp::now())
-                    .unwrap_or_default();
+            report.images = images.map(references);
+            report.certificates = https::certificates(&host.path(DOCKER_SOCKET), Timestamp::now())
+                .unwrap_or_default();
             let path = host.path(RUN_STATUS).with_file_name(findings::FILE_NAME);
             report.volume_findings = files::read_json(&path).ok().flatten().unwrap_or_default();
             report.other_pools = other_pools(host);
@@ -204,6 +221,25 @@ impl Stage {
             .find_map(|(_, report)| report.services.as_ref())
     }
 
+    /// `None` without a manager that reports it.
+    pub fn service_age(&self, service: &str) -> Option<&ages::Age> {
+        self.reports()
+            .filter(|(peer, _)| agent::may_control(peer))
+            .find_map(|(_, report)| report.service_ages.get(service))
+    }
+
+    /// Whether a volume is still being created.
+    pub fn is_initializing(&self, volume: &str) -> bool {
+        let trusted = self.reports().filter(|(peer, _)| agent::may_control(peer));
+        let mut records = trusted.flat_map(|(_, report)| report.volume_records.iter().flatten());
+        records.any(|record| record.is_initializing(volume))
+    }
+
+    /// Whether a service is being deployed for the first time.
+    pub fn is_starting(&self, service: &str) -> bool {
+        self.service_age(service).is_some_and(|age| age.is_starting)
+    }
+
     /// The services with mirrored volumes, and the hosts that can run them.
     pub fn failover(&self) -> Vec<Readiness> {
         let lacks_image = |host: &str, image: &str| {
@@ -251,12 +287,15 @@ impl Stage {
     }
 }
 
-fn tasks(host: &Host) -> Result<Vec<Task>> {
+/// Each with the ID of its image.
+fn tasks(host: &Host) -> Result<Vec<(Task, String)>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Container {
         id: String,
-        labels: Option<BTreeMap<String, String>>,
+        #[serde(default, rename = "ImageID")]
+        image: String,
+        labels: ages::Labels,
     }
     let task = |container: Container| {
         let labels = container.labels?;
@@ -264,20 +303,28 @@ fn tasks(host: &Host) -> Result<Vec<Task>> {
             .get("com.docker.swarm.task.name")?
             .rsplit('.')
             .nth(1)?;
-        Some(Task {
+        let task = Task {
             service: labels.get("com.docker.swarm.service.name")?.clone(),
             slot: slot.parse().ok(),
             container: container.id,
-        })
+        };
+        Some((task, container.image))
     };
     let containers: Vec<Container> = docker_get(host, "/containers/json")?;
     Ok(containers.into_iter().filter_map(task).collect())
 }
 
-fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
+fn services(
+    host: &Host,
+    ages: &mut BTreeMap<String, ages::Age>,
+) -> Result<BTreeMap<String, Replicas>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Service {
+        #[serde(default, rename = "ID")]
+        id: String,
+        #[serde(default)]
+        created_at: Timestamp,
         spec: Spec,
         service_status: Replicas,
         job_status: Option<IgnoredAny>,
@@ -286,7 +333,7 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
     #[serde(rename_all = "PascalCase")]
     struct Spec {
         name: String,
-        labels: Option<BTreeMap<String, IgnoredAny>>,
+        labels: ages::Labels,
     }
     let services: Vec<Service> = docker_get(host, "/services?status=true")?;
     let long_running = services
@@ -299,9 +346,17 @@ fn services(host: &Host) -> Result<BTreeMap<String, Replicas>> {
                 .iter()
                 .any(|labels| labels.contains_key(RUNNER_LABEL))
         });
-    Ok(long_running
-        .map(|service| (service.spec.name, service.service_status))
-        .collect())
+    let (mut replicas, mut ended) = (BTreeMap::new(), None::<Option<BTreeSet<String>>>);
+    for service in long_running {
+        let mut age = ages::Age::new(service.created_at, &service.spec.labels, Timestamp::now());
+        if age.is_starting {
+            let ended = ended.get_or_insert_with(|| ages::with_ended_tasks(host).ok());
+            age.is_starting = ended.as_ref().is_some_and(|it| !it.contains(&service.id));
+        }
+        ages.insert(service.spec.name.clone(), age);
+        replicas.insert(service.spec.name, service.service_status);
+    }
+    Ok(replicas)
 }
 
 fn volume_records(host: &Host) -> Result<Vec<declared::Spec>> {
@@ -316,18 +371,25 @@ fn volume_records(host: &Host) -> Result<Vec<declared::Spec>> {
     Ok(specs.filter(declared::Spec::is_record).collect())
 }
 
-fn images(host: &Host) -> Result<Vec<String>> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Image {
-        id: String,
-        repo_tags: Option<Vec<String>>,
-        repo_digests: Option<Vec<String>>,
-    }
-    let images: Vec<Image> = docker_get(host, "/images/json")?;
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Image {
+    id: String,
+    repo_tags: Option<Vec<String>>,
+    repo_digests: Option<Vec<String>>,
+    #[serde(default)]
+    created: i64,
+    labels: ages::Labels,
+}
+
+fn images(host: &Host) -> Result<Vec<Image>> {
+    docker_get(host, "/images/json")
+}
+
+fn references(images: Vec<Image>) -> Vec<String> {
     let lists = (images.into_iter())
         .flat_map(|image| [Some(vec![image.id]), image.repo_tags, image.repo_digests]);
-    Ok(lists.flatten().flatten().collect())
+    lists.flatten().flatten().collect()
 }
 
 fn failover(host: &Host) -> Option<Vec<Readiness>> {

@@ -87,6 +87,10 @@ pub enum Request {
     ListOffsite(Vec<String>),
     /// Record the locked packages for the off-site copy, and print those that the host lacks.
     ExpectPackages(backup::Packages),
+    /// Like [`Self::ConfigureAlerts`]. Releases up to 0.4 refuse it, where they would ignore `repeat_hours`.
+    ConfigureRepeatedAlerts(Box<alerts::Settings>),
+    /// Print an [`alerts::Alert`] for each condition that holds. Every host accepts this request.
+    Alerts(()),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -110,6 +114,9 @@ impl Request {
     /// The request that stores or removes these alert settings.
     pub fn configure_alerts(settings: Option<alerts::Settings>) -> Self {
         match settings.map(Box::new) {
+            Some(settings) if settings.repeat_hours.is_some() => {
+                Self::ConfigureRepeatedAlerts(settings)
+            }
             Some(settings) if settings.is_extended() => Self::ConfigureExtendedAlerts(settings),
             settings => Self::ConfigureAlerts(settings),
         }
@@ -126,6 +133,8 @@ impl Request {
                 | Self::Capabilities
                 | Self::ConfigureAlerts(_)
                 | Self::ConfigureExtendedAlerts(_)
+                | Self::ConfigureRepeatedAlerts(_)
+                | Self::Alerts(())
                 | Self::TestAlerts
         ) {
             host.require_repository()?;
@@ -182,7 +191,10 @@ impl Request {
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),
             Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
-            Self::ConfigureExtendedAlerts(settings) => alerts::configure(host, Some(*settings)),
+            Self::ConfigureExtendedAlerts(settings) | Self::ConfigureRepeatedAlerts(settings) => {
+                alerts::configure(host, Some(*settings))
+            }
+            Self::Alerts(()) => print(&alerts::open(host)),
             Self::TestAlerts => alerts::test(host),
             Self::Transfer(transfer) => transfer.serve(host),
         }

@@ -1,4 +1,4 @@
-//! What has been sent, so that each problem causes one alert and one resolution whichever host sends them. No I/O.
+//! What has been sent, so that each problem causes one alert per interval and one resolution whichever host sends them. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +15,22 @@ pub struct Entry {
     pub firing: bool,
     /// Unix time, but always later than the entry that it replaces.
     pub version: i64,
+    /// When it was sent. That differs from `version` after a clock was ahead. Releases up to 0.4 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<i64>,
+}
+
+/// Decides when an open alert is sent again.
+#[derive(Debug, Clone, Copy)]
+pub struct Repeat {
+    pub now: i64,
+    pub seconds: u64,
+}
+
+impl Repeat {
+    fn is_due(self, entry: &Entry) -> bool {
+        entry.firing && self.now.abs_diff(entry.time.unwrap_or(entry.version)) >= self.seconds
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +73,13 @@ impl Ledger {
         let mut common = members.first().and_then(|member| entries(self, member));
         if let Some(common) = &mut common {
             common.retain(|key, entry| members.iter().all(|m| self.has(m, key, entry.firing)));
+            // The oldest, so that a reminder to one member does not count for the others.
+            for (key, entry) in common.iter_mut() {
+                let all = members.iter().filter_map(|member| self.entry(member, key));
+                if let Some(oldest) = all.min_by_key(|entry| entry.version) {
+                    entry.clone_from(oldest);
+                }
+            }
         }
         self.merge(only(group, common), now);
     }
@@ -64,6 +87,16 @@ impl Ledger {
     /// Whether the channel's last message about a problem has this state. No message counts as resolved.
     pub fn has(&self, channel: &str, key: &str, firing: bool) -> bool {
         self.firing(channel).any(|(sent, _)| sent == key) == firing
+    }
+
+    /// Like [`Self::has`], and no reminder is due.
+    pub fn is_current(&self, channel: &str, key: &str, firing: bool, repeat: Repeat) -> bool {
+        self.has(channel, key, firing)
+            && !self.entry(channel, key).is_some_and(|it| repeat.is_due(it))
+    }
+
+    fn entry(&self, channel: &str, key: &str) -> Option<&Entry> {
+        self.sent.get(channel)?.get(key)
     }
 
     pub fn firing(&self, channel: &str) -> impl Iterator<Item = (&String, &Problem)> {
@@ -78,14 +111,17 @@ impl Ledger {
         channel: &str,
         problems: &BTreeMap<String, Problem>,
         is_visible: impl Fn(&Problem) -> bool,
+        repeat: Repeat,
     ) -> Vec<(String, Problem, bool)> {
-        let sent: BTreeMap<_, _> = self.firing(channel).collect();
-        let new = problems.iter().filter(|(key, _)| !sent.contains_key(key));
-        let gone = sent
-            .iter()
-            .filter(|(key, problem)| !problems.contains_key(**key) && is_visible(problem));
-        new.map(|(key, problem)| (key.clone(), problem.clone(), true))
-            .chain(gone.map(|(key, problem)| ((*key).clone(), (*problem).clone(), false)))
+        let present = problems.iter().map(|(key, problem)| (key, problem, true));
+        let absent = (self
+            .firing(channel)
+            .filter(|(key, _)| !problems.contains_key(*key)))
+        .map(|(key, problem)| (key, problem, !is_visible(problem)));
+        present
+            .chain(absent)
+            .filter(|(key, _, firing)| !self.is_current(channel, key, *firing, repeat))
+            .map(|(key, problem, firing)| (key.clone(), problem.clone(), firing))
             .collect()
     }
 
@@ -98,6 +134,7 @@ impl Ledger {
                 problem,
                 firing,
                 version,
+                time: Some(now),
             },
         );
     }
@@ -107,11 +144,54 @@ impl Ledger {
 mod tests {
     use super::*;
 
+    const DAY: i64 = 24 * 3600;
+
+    fn daily(now: i64) -> Repeat {
+        let seconds = DAY.unsigned_abs();
+        Repeat { now, seconds }
+    }
+
+    #[test]
+    fn each_recipient_is_reminded_once_a_day_whatever_the_clock_did() {
+        let problems = BTreeMap::from([("old".to_owned(), Problem::default())]);
+        let (mut ledger, members) = (Ledger::default(), ["a".to_owned(), "b".to_owned()]);
+        let mut messages = |problems: &_, now| {
+            let mut count = 0;
+            for member in &members {
+                for (key, problem, firing) in
+                    ledger.changes(member, problems, |_| false, daily(now))
+                {
+                    assert!(firing);
+                    ledger.record(member, key, problem, firing, now);
+                    ledger.share("mail", &members, now);
+                    count += 1;
+                }
+            }
+            count
+        };
+        let days = [
+            0,
+            DAY - 1,
+            DAY,
+            DAY + 1,
+            400 * DAY,
+            2 * DAY,
+            2 * DAY + 1,
+            3 * DAY,
+        ];
+        assert_eq!(
+            days.map(|now| messages(&problems, now)),
+            [2, 0, 2, 0, 2, 2, 0, 2]
+        );
+        // Its host is down, so it stays open.
+        assert_eq!(messages(&BTreeMap::new(), 4 * DAY), 2);
+    }
+
     #[test]
     fn another_sender_neither_repeats_nor_forgets_a_problem() {
         let problems = BTreeMap::from([("down".to_owned(), Problem::default())]);
         let send = |ledger: &mut Ledger, problems: &_, visible, now| {
-            let changes = ledger.changes("webhook", problems, |_| visible);
+            let changes = ledger.changes("webhook", problems, |_| visible, daily(now));
             let sent = Vec::from_iter(changes.iter().map(|(_, _, firing)| *firing));
             for (key, problem, firing) in changes {
                 ledger.record("webhook", key, problem, firing, now);
@@ -127,7 +207,12 @@ mod tests {
         assert_eq!(send(&mut second, &BTreeMap::new(), true, 900), [false]);
         first.merge(second, 1000);
         assert!(send(&mut first, &BTreeMap::new(), true, 1000).is_empty());
-        assert_eq!(first.changes("mail", &problems, |_| true).len(), 1);
+        assert_eq!(
+            first
+                .changes("mail", &problems, |_| true, daily(1000))
+                .len(),
+            1
+        );
     }
 
     #[test]

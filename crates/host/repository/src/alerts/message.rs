@@ -55,6 +55,14 @@ pub fn is_group_due(ages: &[Duration], delay: Duration) -> bool {
 }
 
 impl Message<'_> {
+    /// The name is the problem's heading in the runbook.
+    fn line(&self, problem: &Problem) -> String {
+        match self.status {
+            Status::Test => problem.summary.clone(),
+            _ => format!("{}: {}", problem.alert, problem.summary),
+        }
+    }
+
     fn title(&self) -> String {
         let label = match self.status {
             Status::Firing => "PROBLEM",
@@ -62,7 +70,7 @@ impl Message<'_> {
             Status::Test => "TEST",
         };
         let Self { site, stage, .. } = self;
-        let mut title = format!("[{label}] {site} {stage}: {}", self.first.summary);
+        let mut title = format!("[{label}] {site} {stage}: {}", self.line(self.first));
         if !self.others.is_empty() {
             title += &format!(", and {} more", self.others.len());
         }
@@ -72,9 +80,15 @@ impl Message<'_> {
     /// The title, then as many details as fit into `max_bytes`.
     fn text(&self, max_bytes: usize) -> String {
         let is_firing = self.status == Status::Firing;
-        let details: Vec<&String> = match self.others.is_empty() {
-            true => self.first.series.iter().filter(|_| is_firing).collect(),
-            false => self.others.iter().map(|other| &other.summary).collect(),
+        let details: Vec<String> = match self.others.is_empty() {
+            true => self
+                .first
+                .series
+                .iter()
+                .filter(|_| is_firing)
+                .cloned()
+                .collect(),
+            false => self.others.iter().map(|other| self.line(other)).collect(),
         };
         let mut text = self.title();
         for (index, line) in details.iter().enumerate() {
@@ -163,6 +177,7 @@ mod tests {
     #[test]
     fn a_long_list_is_cut_for_chats_only() {
         let problem = Problem {
+            alert: "HiveServiceShort".into(),
             summary: "service web is short of replicas".into(),
             ..Problem::default()
         };
@@ -177,6 +192,12 @@ mod tests {
         };
         let (_, text) = message.webhook(Format::Ntfy).unwrap();
         assert!(text.len() < 2000 && text.contains("and 200 more") && text.contains("not shown"));
-        assert_eq!(message.text(usize::MAX).matches("service web").count(), 201);
+        assert_eq!(
+            message
+                .text(usize::MAX)
+                .matches("HiveServiceShort: service web")
+                .count(),
+            201
+        );
     }
 }

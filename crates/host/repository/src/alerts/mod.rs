@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Result, fail, log};
 use crate::files;
 use crate::host::{Host, below};
+use crate::metrics;
+use crate::report::Stage;
 use delivery::{Channel, Undelivered};
 use ledger::Ledger;
 use message::{Message, Status};
@@ -71,6 +73,34 @@ impl Shared {
             ledger: LEDGERS.into_iter().find_map(read).unwrap_or_default(),
         }
     }
+}
+
+/// A condition that holds now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Alert {
+    /// The name, such as `HiveHostDown`.
+    pub alert: String,
+    /// The host, service or other object; empty if it concerns the stage.
+    pub subject: String,
+    /// What is wrong.
+    pub summary: String,
+    /// Whether it can wait, and so does not stop the heartbeat.
+    pub advice: bool,
+}
+
+/// Evaluates all conditions, with or without settings. Advice comes last.
+pub(crate) fn open(host: &Host) -> Vec<Alert> {
+    let samples = metrics::samples(&Stage::gather(host), Timestamp::now());
+    let alert = |problem: Problem| Alert {
+        advice: problem.is_advice(),
+        alert: problem.alert,
+        subject: problem.subject,
+        summary: problem.summary,
+    };
+    let mut alerts = Vec::from_iter(rules::evaluate(&samples).into_values().map(alert));
+    alerts.sort_by_key(|alert| alert.advice);
+    alerts
 }
 
 pub(crate) fn configure(host: &Host, settings: Option<Settings>) -> Result {

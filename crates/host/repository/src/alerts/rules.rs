@@ -59,9 +59,22 @@ const RULES: &[Rule] = rules! {
     HiveRestoreUnfinished RESTORE_UNFINISHED Is(1.0), Some("target"), "the restore of {} is unfinished";
     HiveUpgradeRolledBack ROLLED_BACK Is(1.0), Some("host"), "the upgrade of {} was rolled back";
     HiveImageOutdated IMAGE_OUTDATED Is(1.0), None, "a host image is due for an update";
+    HiveContainerImageOutdated SERVICE_IMAGE_OUTDATED Is(1.0), Some("service"), "the image of service {} is due for an update";
     HiveCertificateExpiring CERTIFICATE_EXPIRY Below(30.0 * 24.0 * HOUR), Some("certificate"), "a {} certificate expires within 30 days";
     HiveHttpsCertificateProblem HTTPS_PROBLEM Is(1.0), Some("domain"), "the certificate of {} is missing, overdue or about to expire";
 };
+
+/// The alerts that can stay open for weeks while everything works. If they stopped the heartbeat, its monitor could no
+/// longer report the loss of the stage.
+const ADVICE: [&str; 5] = [
+    "HiveBackupRetentionCut",
+    "HiveCertificateExpiring",
+    "HiveContainerImageOutdated",
+    "HiveImageOutdated",
+    "HiveUpgradeRolledBack",
+];
+/// The alerts that [`metrics::STARTING`] suppresses.
+const UNLESS_STARTING: [&str; 2] = ["HiveServiceShort", "HiveServiceCannotFailOver"];
 
 /// A condition that holds now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -72,6 +85,12 @@ pub struct Problem {
     pub summary: String,
     /// The samples that meet the condition.
     pub series: BTreeSet<String>,
+}
+
+impl Problem {
+    pub fn is_advice(&self) -> bool {
+        ADVICE.contains(&self.alert.as_str())
+    }
 }
 
 /// The problems by a key that is the same on every host.
@@ -97,6 +116,11 @@ pub fn evaluate(samples: &Samples) -> BTreeMap<String, Problem> {
                 });
                 problem.series.insert(rule.metric.series(labels));
             }
+        }
+    }
+    for (labels, _) in samples.of(&metrics::STARTING) {
+        for name in UNLESS_STARTING {
+            problems.remove(&format!("{name} {}", labels[0]));
         }
     }
     for (labels, _) in samples.of(&metrics::FAILOVER_BLOCKED) {
@@ -131,10 +155,14 @@ pub fn prometheus_rules() -> String {
         };
         let labels = Vec::from_iter(["job"].into_iter().chain(rule.by)).join(", ");
         let subject = format!("{{{{ $labels.{} }}}}", rule.by.unwrap_or_default());
+        let unless = match UNLESS_STARTING.contains(&rule.name) {
+            true => format!(" unless on ({labels}) {}", metrics::STARTING.name),
+            false => String::new(),
+        };
         add(
             rule.name,
             format!(
-                "count by ({labels}) ({} {operator} {limit})",
+                "count by ({labels}) ({} {operator} {limit}){unless}",
                 rule.metric.name
             ),
             rule.summary.replace("{}", &subject),

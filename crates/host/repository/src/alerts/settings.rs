@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Result, fail};
 
 const MAX_DELAY_SECONDS: u32 = 24 * 3600;
+const DEFAULT_REPEAT_HOURS: u32 = 24;
 
 /// Where alerts are sent. URLs, headers and passwords are secrets, so no message quotes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,13 +22,16 @@ pub struct Settings {
     pub headers: BTreeMap<String, String>,
     /// A mail server and the recipients.
     pub mail: Option<Mail>,
-    /// A URL that is requested regularly while there is no problem.
+    /// A URL that is requested regularly while there is no problem other than advice.
     pub heartbeat: Option<String>,
     /// How long a problem, or its absence, must last before it is reported.
     pub delay_seconds: Option<u32>,
-    /// The age of a host's newest package that raises an alert; 0 for none.
+    /// The age of a host image or container image that raises an alert; 0 for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_image_age_days: Option<u32>,
+    /// After how long an open alert is sent again; 0 for never.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeat_hours: Option<u32>,
 }
 
 /// The body of a webhook request.
@@ -85,7 +89,7 @@ impl Settings {
         for (pointer, keys) in [
             (
                 "",
-                "webhook format headers mail heartbeat delay_seconds max_image_age_days",
+                "webhook format headers mail heartbeat delay_seconds max_image_age_days repeat_hours",
             ),
             ("/mail", "server from to user password tls"),
             ("/headers", ""),
@@ -118,6 +122,14 @@ impl Settings {
             || self.mail.as_ref().is_some_and(|mail| mail.tls.is_some())
     }
 
+    /// The seconds after which an open alert is sent again.
+    pub(super) fn repeat_seconds(&self) -> u64 {
+        match self.repeat_hours.unwrap_or(DEFAULT_REPEAT_HOURS) {
+            0 => u64::MAX,
+            hours => u64::from(hours) * 3600,
+        }
+    }
+
     pub(super) fn validate(&self) -> Result {
         let is_word = |text: &str| !text.contains(|c: char| c.is_control() || c.is_whitespace());
         let server = self.mail.as_ref().map(|mail| &mail.server);
@@ -141,6 +153,9 @@ impl Settings {
         }
         if self.webhook.is_none() && (self.format != Format::Json || !self.headers.is_empty()) {
             fail!("`format` and `headers` have no effect without `webhook`");
+        }
+        if self.webhook.is_none() && self.mail.is_none() && self.repeat_hours.is_some() {
+            fail!("`repeat_hours` has no effect without `webhook` or `mail`");
         }
         for (name, value) in &self.headers {
             if name.is_empty()
@@ -197,6 +212,10 @@ mod tests {
             (
                 json!({"webhook": "http://h", "headers": {"A": "secret\r\nB: c"}}),
                 "header",
+            ),
+            (
+                json!({"heartbeat": "http://h", "repeat_hours": 1}),
+                "no effect",
             ),
             (mail("c@d\r\nBcc: e@f"), "plain addresses"),
             (

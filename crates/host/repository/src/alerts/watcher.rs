@@ -8,7 +8,7 @@ use hive_inventory::seed::Peer;
 use jiff::Timestamp;
 
 use super::delivery::{self, Channel, MAIL, Undelivered};
-use super::ledger::Ledger;
+use super::ledger::{Ledger, Repeat};
 use super::message::{Status, is_group_due};
 use super::rules::{self, Problem};
 use super::{Deployed, FAILURE, LEDGERS, Settings, Shared, send, set_refused};
@@ -44,7 +44,7 @@ struct Watcher<'a> {
     failed: BTreeMap<&'static str, String>,
     /// Whether no other candidate responded.
     is_alone: bool,
-    /// Since when the stage has had a problem.
+    /// Since when the stage has had a problem other than advice.
     unwell: Option<Instant>,
     last_heartbeat: Option<Instant>,
 }
@@ -154,9 +154,13 @@ impl Watcher<'_> {
         let mut outcomes = self.deliver(&settings, batches);
         let is_quiet = Channel::all(&settings).all(|channel| {
             !self.failed.contains_key(channel.name())
-                && self.ledger.firing(&channel.key()).next().is_none()
+                && self
+                    .ledger
+                    .firing(&channel.key())
+                    .all(|(_, problem)| problem.is_advice())
         });
-        self.unwell = (!problems.is_empty()).then(|| self.unwell.unwrap_or_else(Instant::now));
+        let is_unwell = !problems.values().all(Problem::is_advice);
+        self.unwell = is_unwell.then(|| self.unwell.unwrap_or_else(Instant::now));
         if let Some(url) = &settings.heartbeat
             && is_quiet
             && self.unwell.is_none_or(|since| since.elapsed() < delay)
@@ -188,7 +192,9 @@ impl Watcher<'_> {
         let (mut earlier, now) = (std::mem::take(&mut self.due), Instant::now());
         let mut batches = Vec::new();
         for channel in Channel::all(settings) {
-            let changes = self.ledger.changes(&channel.key(), problems, &is_visible);
+            let changes =
+                self.ledger
+                    .changes(&channel.key(), problems, &is_visible, repeat(settings));
             for firing in [true, false] {
                 let (mut ages, mut due) = (Vec::new(), Vec::new());
                 for (key, problem, _) in changes.iter().filter(|change| change.2 == firing) {
@@ -229,7 +235,10 @@ impl Watcher<'_> {
                 continue;
             }
             self.share_mail(settings);
-            let is_sent = |key: &str| self.ledger.has(&channel.key(), key, batch.firing);
+            let is_sent = |key: &str| {
+                self.ledger
+                    .is_current(&channel.key(), key, batch.firing, repeat(settings))
+            };
             batch.problems.retain(|(key, _)| !is_sent(key));
             if batch.problems.is_empty() {
                 continue;
@@ -266,7 +275,10 @@ impl Watcher<'_> {
     fn give_up(&mut self, settings: &Settings, batch: Batch<'_>, error: String) -> Result {
         let is_informed = |channel: &String| {
             let mut keys = batch.problems.iter().map(|(key, _)| key);
-            keys.all(|key| self.ledger.has(channel, key, batch.firing))
+            keys.all(|key| {
+                self.ledger
+                    .is_current(channel, key, batch.firing, repeat(settings))
+            })
         };
         if !recipients(settings).iter().any(is_informed) {
             fail!("{error}");
@@ -304,6 +316,13 @@ impl Watcher<'_> {
         let mine = (self.ledger.first..self.ledger.first + count).find(is_me);
         self.ledger.first = mine.unwrap_or(self.ledger.first) + 1;
         self.save();
+    }
+}
+
+fn repeat(settings: &Settings) -> Repeat {
+    Repeat {
+        now: Timestamp::now().as_second(),
+        seconds: settings.repeat_seconds(),
     }
 }
 

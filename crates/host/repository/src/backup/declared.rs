@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hive_inventory::seed::Peer;
 use hive_volumes::lease::Lease;
+use hive_volumes::record::Birth;
 use hive_volumes::record::document::{self, CONFIG_PREFIX};
 use serde::{Deserialize, Serialize};
 
@@ -107,6 +108,21 @@ impl Spec {
     /// Docker's filter also matches other configs, whose content must not be passed on.
     pub fn is_record(&self) -> bool {
         self.name.starts_with(CONFIG_PREFIX)
+    }
+
+    /// Whether it is the record of this volume, and the volume has no file system yet.
+    pub fn is_initializing(&self, volume: &str) -> bool {
+        #[derive(Deserialize)]
+        struct State {
+            birth: Birth,
+        }
+        let labels = self
+            .labels
+            .as_ref()
+            .filter(|_| self.name.strip_prefix(CONFIG_PREFIX) == Some(volume));
+        let state =
+            labels.and_then(|labels| serde_json::from_str(labels.get(document::STATE_LABEL)?).ok());
+        state.is_some_and(|State { birth }| birth != Birth::Formatted)
     }
 
     /// hived reports a record that cannot be read, and does not act on it.

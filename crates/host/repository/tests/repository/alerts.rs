@@ -112,7 +112,10 @@ fn each_problem_causes_one_alert_and_one_resolution() {
         (received(receiver, "/beat").len() > beats).then_some(())
     });
     let mail = &received(receiver, "mail")[3];
-    assert_eq!(mail["body"], "[PROBLEM] test private: host h3 is down");
+    assert_eq!(
+        mail["body"],
+        "[PROBLEM] test private: HiveHostDown: host h3 is down"
+    );
     assert_eq!(
         mail["envelope"],
         json!(["MAIL FROM:<hive@test>", "RCPT TO:<b@test>"])
@@ -138,6 +141,26 @@ fn each_problem_causes_one_alert_and_one_resolution() {
         json!({"mail": {"server": "smtp://h2.test:2525", "from": "a@b", "to": ["c@d"], "user": "u", "password": "p"}}),
     );
     assert_fails(manager.request(json!("test_alerts")), "STARTTLS");
+}
+
+#[test]
+#[ignore = "suite repository"]
+fn a_service_raises_no_alert_while_it_first_starts() {
+    if !available(&[]) {
+        return;
+    }
+    let stage = Stage::start();
+    let manager = &stage.manager;
+    let is_short = || stdout(manager.request(json!({"alerts": null}))).contains("HiveServiceShort");
+    stage.service("first", "box sleep 1d");
+    manager.sh("docker service create -d --name slow --constraint node.labels.late==1 --restart-condition none box sleep 1d");
+    let metrics = || manager.sh("hived repository metrics");
+    assert!(metrics().contains("hive_service_missing_replicas{service=\"slow\"} 1"));
+    assert!(metrics().contains("hive_service_image_outdated{service=\"first\"} 0"));
+    assert!(!is_short());
+    // A task that ends is a fault, however new its service is.
+    manager.sh("docker service update -d --constraint-add node.id==none first");
+    wait("the alert", || is_short().then_some(()));
 }
 
 #[test]

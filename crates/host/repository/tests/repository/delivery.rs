@@ -59,8 +59,8 @@ fn lost_hosts_cause_one_message_despite_bad_recipients_and_a_rate_limit() {
     assert_eq!((posts.len(), received(&host, "429").len()), (1, 1));
     let text = posts[0]["body"].as_str().unwrap();
     for part in [
-        "[PROBLEM] test private: host h1 is down, and ",
-        "host h2 is down",
+        "[PROBLEM] test private: HiveHostDown: host h1 is down, and ",
+        "HiveHostDown: host h2 is down",
         "the swarm has no quorum",
     ] {
         assert!(text.contains(part), "{text}");
@@ -135,6 +135,50 @@ fn an_image_is_reported_once_it_is_older_than_the_setting() {
     }
     host.sh("exec >agent.log 2>&1; hived agent &");
     host.wait_until("grep 'firing.*HiveImageOutdated' /run/received");
-    host.sh("date +%s >usr/lib/hive/package-date");
+    // One new package does not count, once the image has the day of its last full update.
+    host.sh(
+        "date +%F -d '100 days ago' >etc/hive/last-update; date +%s >usr/lib/hive/package-date",
+    );
+    let open: Value = serde_json::from_str(&stdout(host.request(json!({"alerts": null})))).unwrap();
+    let last = open.as_array().unwrap().last().unwrap();
+    assert!(
+        last["alert"] == "HiveImageOutdated" && last["advice"] == true,
+        "{open}"
+    );
+    host.sh("date +%F >etc/hive/last-update");
     host.wait_until("grep 'resolved.*HiveImageOutdated' /run/received");
+}
+
+#[test]
+fn an_open_alert_is_repeated_unless_that_is_turned_off() {
+    let Some(host) = start() else { return };
+    let count = || {
+        let posts = received(&host, "/hook").into_iter();
+        posts
+            .filter(|post| post["body"].as_str().unwrap().contains("HiveQuorumLost"))
+            .count()
+    };
+    // As release 0.4 wrote it, two days ago.
+    let problem = json!({"alert": "HiveQuorumLost", "subject": "", "summary": "", "series": []});
+    let entry = json!({"problem": problem, "firing": true, "version": jiff::Timestamp::now().as_second() - 2 * 24 * 3600});
+    let ledger = json!({"first": 0, "sent": {"webhook": {"HiveQuorumLost ": entry}}});
+    write(&host.path("run/hive/alerts.json"), &ledger.to_string());
+    let repeat_after = |hours: Option<u32>| {
+        let webhook = format!("http://{ADDRESS}:8080/hook");
+        let settings = json!({"webhook": webhook, "delay_seconds": 0, "repeat_hours": hours});
+        stdout(host.request(json!({ "configure_repeated_alerts": settings })));
+    };
+    repeat_after(Some(0));
+    host.sh("exec >agent.log 2>&1; hived agent &");
+    // Another alert comes and goes, so whole rounds have passed.
+    host.sh("date +%F -d '100 days ago' >etc/hive/last-update");
+    host.wait_until("grep 'firing.*HiveImageOutdated' /run/received");
+    host.sh("date +%F >etc/hive/last-update");
+    host.wait_until("grep 'resolved.*HiveImageOutdated' /run/received");
+    assert_eq!(count(), 0);
+    repeat_after(None);
+    wait("the reminder", || (count() > 0).then_some(()));
+    host.sh("date +%F -d '100 days ago' >etc/hive/last-update");
+    host.wait_until("test $(grep -c 'firing.*HiveImageOutdated' /run/received) = 2");
+    assert_eq!(count(), 1);
 }

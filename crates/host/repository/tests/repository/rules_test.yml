@@ -48,6 +48,9 @@ tests:
       - {series: 'hive_restore_unfinished{job="j", instance="2", target="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_upgrade_rolled_back{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_upgrade_rolled_back{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_service_image_outdated{job="j", instance="1", service="a"}', values: 0+0x4 1+0x4 0+0x4}
+      - {series: 'hive_service_missing_replicas{job="j", instance="1", service="new"}', values: 1+0x14}
+      - {series: 'hive_service_starting{job="j", instance="1", service="new"}', values: 1+0x14}
       - {series: 'hive_image_outdated{job="j", instance="1", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_image_outdated{job="j", instance="2", host="a"}', values: 0+0x4 1+0x4 0+0x4}
       - {series: 'hive_https_certificate_problem{job="j", instance="1", domain="a", host="a"}', values: 0+0x4 1+0x4 0+0x4}
@@ -140,6 +143,9 @@ tests:
       - {alertname: HiveUpgradeRolledBack, eval_time: 6m}
       - {alertname: HiveUpgradeRolledBack, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, host: a}, exp_annotations: {summary: 'the upgrade of a was rolled back'}}]}
       - {alertname: HiveUpgradeRolledBack, eval_time: 13m}
+      - {alertname: HiveContainerImageOutdated, eval_time: 6m}
+      - {alertname: HiveContainerImageOutdated, eval_time: 8m, exp_alerts: [{exp_labels: {job: j, service: a}, exp_annotations: {summary: 'the image of service a is due for an update'}}]}
+      - {alertname: HiveContainerImageOutdated, eval_time: 13m}
       - {alertname: HiveImageOutdated, eval_time: 6m}
       - {alertname: HiveImageOutdated, eval_time: 8m, exp_alerts: [{exp_labels: {job: j}, exp_annotations: {summary: 'a host image is due for an update'}}]}
       - {alertname: HiveImageOutdated, eval_time: 13m}

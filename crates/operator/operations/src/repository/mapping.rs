@@ -10,8 +10,9 @@ use crate::site::hive_variables::Variables;
 /// Mappings whose values are strings, even if they are written without quotes.
 const STRINGS: [&str; 2] = ["environment", "headers"];
 /// Numbers that may be quoted, as templates often leave them.
-const NUMBERS: [&str; 8] = [
+const NUMBERS: [&str; 9] = [
     "keep_daily",
+    "repeat_hours",
     "delay_seconds",
     "max_image_age_days",
     "last",

@@ -14,6 +14,7 @@ pub use crate::workloads::zabbix;
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::PathBuf;
 use std::process::{ChildStdout, ExitCode, ExitStatus, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use hive_repository::request::{
@@ -108,17 +109,24 @@ impl Remote {
 
     /// Sends a request and returns what the host printed.
     pub fn call(&self, request: &Request) -> Result<hive_system::Output, RequestError> {
+        self.call_within(request, None)
+    }
+
+    pub(crate) fn call_within(
+        &self,
+        request: &Request,
+        timeout: Option<Duration>,
+    ) -> Result<hive_system::Output, RequestError> {
         let failed = |error: &dyn std::error::Error| {
             RequestError::Failed(self.host.clone(), error.to_string())
         };
         let input = serde_json::to_vec(request).map_err(|error| failed(&error))?;
-        self.ssh(&COMMAND)
-            .stdin(input)
-            .output()
-            .map_err(|error| match error {
-                Failure::Failed { status, stderr, .. } => self.error(status, stderr),
-                other => failed(&other),
-            })
+        let ssh = self.ssh(&COMMAND).stdin(input);
+        let ssh = timeout.into_iter().fold(ssh, Program::within);
+        ssh.output().map_err(|error| match error {
+            Failure::Failed { status, stderr, .. } => self.error(status, stderr),
+            other => failed(&other),
+        })
     }
 
     /// Fails with [`RequestError::Outdated`] on an image of the first release with backups.

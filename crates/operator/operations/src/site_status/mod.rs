@@ -1,6 +1,7 @@
 //! How a whole stage is: every host's own word, and what the living say of the silent.
 
 mod advice;
+pub mod alerts;
 pub mod capacity;
 pub mod failover;
 mod following;
