@@ -21,6 +21,9 @@ pub struct Upgrade {
     /// Return the hosts that run the newest image, or those named with -l, to their previous one
     #[arg(long)]
     rollback: bool,
+    /// Allow another major version of Docker; --yes does not imply this
+    #[arg(long, conflicts_with = "rollback")]
+    allow_docker_upgrade: bool,
     /// Fall back if a host has not rejoined the swarm this long after its kernel starts
     #[arg(long, value_name = "SECONDS", default_value_t = BOOT_TIMEOUT, value_parser = clap::value_parser!(u64).range(30..=86400))]
     boot_timeout: u64,
@@ -29,7 +32,13 @@ pub struct Upgrade {
 impl Upgrade {
     /// Upgrades or rolls back.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        image::run(global, &self.options, self.rollback, self.boot_timeout)?;
+        image::run_with(
+            global,
+            &self.options,
+            self.rollback,
+            self.boot_timeout,
+            self.allow_docker_upgrade,
+        )?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -33,6 +33,17 @@ pub fn install_everywhere(global: &Global) -> Result<()> {
 
 /// Upgrades or rolls back the selected hosts.
 pub fn run(global: &Global, options: &Options, is_rollback: bool, boot_timeout: u64) -> Result<()> {
+    run_with(global, options, is_rollback, boot_timeout, false)
+}
+
+/// Like [`run`]. Only with `allow_docker_upgrade` may the baked image change Docker's major version.
+pub fn run_with(
+    global: &Global,
+    options: &Options,
+    is_rollback: bool,
+    boot_timeout: u64,
+    allow_docker_upgrade: bool,
+) -> Result<()> {
     let folder = SiteFolder::open(global)?;
     let architecture = folder.stage(global)?.image.architecture();
     let baked = (!is_rollback)
@@ -76,7 +87,18 @@ pub fn run(global: &Global, options: &Options, is_rollback: bool, boot_timeout: 
         return Ok(());
     }
     if let Some((image, contents)) = &baked {
-        review(&mut rollout, image, contents)?;
+        let docker = review(&mut rollout, image, contents)?;
+        if let Some(change) = docker.filter(|_| !allow_docker_upgrade) {
+            let stage = rollout.context.stage.name;
+            let advice = format!(
+                "back up the stage, then run `hive -s {stage} upgrade --allow-docker-upgrade`, with -l for one host first"
+            );
+            if !options.is_plan() {
+                let error = anyhow!("{change}, which --yes does not confirm; no host was upgraded");
+                return Err(CommandError::from(error).hint(advice));
+            }
+            output::say(&format!("This upgrade needs a flag: {advice}."));
+        }
     }
     if rollout.confirm(if is_rollback { "rollback" } else { "upgrade" })? {
         if let Some((image, _)) = &baked {
@@ -130,9 +152,9 @@ fn receivers(rollout: &Rollout<'_>) -> Vec<String> {
     targets.map(|(name, _)| name.clone()).collect()
 }
 
-/// Shows the changes, and refuses those that a host cannot take.
-fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()> {
-    let mut shown = BTreeSet::new();
+/// Shows the changes, and refuses those that a host cannot take. Returns any change of Docker's major version.
+fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<Option<String>> {
+    let (mut shown, mut docker) = (BTreeSet::new(), None);
     for name in receivers(rollout) {
         let Some(state) = rollout.seen.host(&name) else {
             continue;
@@ -157,9 +179,9 @@ fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()
         }
         if shown.insert(&state.image) {
             if let Some((from, to)) = changes::docker_major(&old, new) {
+                let change = docker.insert(format!("Docker changes from version {from} to {to}"));
                 output::warn(&format!(
-                    "Docker changes from version {from} to {to}. It does not support downgrading its \
-                     data, so a rollback may fail; try one host first with -l"
+                    "{change}. It does not support downgrading its data, so a rollback may fail"
                 ));
             }
             if let Some(warning) = changes::secure_boot_warning(&old, new) {
@@ -178,7 +200,7 @@ fn review(rollout: &mut Rollout<'_>, image: &Image, new: &Contents) -> Result<()
             ))?;
         }
     }
-    Ok(())
+    Ok(docker)
 }
 
 fn stage(rollout: &mut Rollout<'_>, image: &Image) -> Result<()> {

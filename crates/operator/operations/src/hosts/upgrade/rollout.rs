@@ -39,6 +39,10 @@ pub struct Options {
 }
 
 impl Options {
+    pub(super) fn is_plan(&self) -> bool {
+        self.plan
+    }
+
     /// The defaults, for a restart of all hosts that the operator has already confirmed.
     pub(super) fn confirmed() -> Self {
         Self {
