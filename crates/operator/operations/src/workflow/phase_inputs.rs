@@ -172,16 +172,12 @@ impl Inputs {
                 ImageBase::Reference(_) => Vec::new(),
                 ImageBase::Dockerfile(directory) => files(context, vec![root.join(directory)]),
                 ImageBase::Packages(_) => {
-                    let set = oci::set_name(stage.name(), &name);
-                    let packages = Lock::load(root)?.unwrap_or_default().packages.into_iter();
                     // Without node binaries, the build reports their absence.
                     let program =
                         (name == https::SERVICE).then(|| images::proxy_program(context.stage));
-                    packages
-                        .filter(|package| package.sets.contains(&set))
-                        .map(|package| package.sha256)
-                        .chain(program.and_then(Result::ok).map(hash))
-                        .collect()
+                    let mut inputs = locked(context, &name)?;
+                    inputs.extend(program.and_then(Result::ok).map(hash));
+                    inputs
                 }
             };
             self.add(name, (build, base, role_files(context, &build.roles)));
@@ -226,6 +222,15 @@ impl Inputs {
         }
         Ok(())
     }
+}
+
+/// What the lock contributes to an image that is built from packages.
+fn locked(context: &Context<'_>, image: &str) -> Result<Vec<String>> {
+    let set = oci::set_name(context.stage.name.name(), image);
+    let lock = Lock::load(&context.folder.root)?.unwrap_or_default();
+    let packages = lock.packages.iter().filter(|it| it.sets.contains(&set));
+    let digests = packages.map(|package| package.sha256.clone());
+    Ok(digests.chain(lock.last_update(&set)).collect())
 }
 
 /// A damaged file counts as no record.
