@@ -224,9 +224,9 @@ fn on_terminal(site: &Site, command: &str, typed: &str) -> String {
         ])
         .env("HIVE_CACHE", site.path("cache"))
         .current_dir(site.path(""))
-        .stdin(std::fs::File::open(site.path("typed")).unwrap())
+        .stdin(std::fs::File::open(site.path("typed")).expect("the input was written"))
         .output()
-        .unwrap();
+        .expect("`script` is installed");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

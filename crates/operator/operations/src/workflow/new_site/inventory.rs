@@ -44,7 +44,9 @@ pub(super) fn common_network(addresses: &[Ipv4Addr]) -> Option<Ipv4Net> {
 pub(super) fn stages(name: &str, addresses: &[Ipv4Addr], proposal: &Proposal) -> String {
     let hosts = if addresses.len() == 1 { 1 } else { 3 };
     let is_mirrored = |storage: &&Storage| matches!(storage, Storage::Mirrored(_));
-    let pool = 4 + VOLUME_SIZE * proposal.volumes.values().filter(is_mirrored).count();
+    let volumes = VOLUME_SIZE * proposal.volumes.values().filter(is_mirrored).count();
+    // Backups may use half of `/var`. The VMs' disks are sparse files.
+    let (pool, disk) = (4 + volumes, 24 + 2 * volumes);
     let image = match Architecture::NATIVE {
         Architecture::Amd64 => String::new(),
         other => format!("    image: {{architecture: {other}}}\n"),
@@ -63,7 +65,7 @@ stages:
     number_of_hosts: {hosts}
     separate_repository: false
     memory_size: 2048
-    disk_size: 24
+    disk_size: {disk}
     mirrored_disk_size: {pool}
     drbd: {{module: kernel}}
 "
