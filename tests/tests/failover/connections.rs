@@ -17,7 +17,7 @@ for name in first second; do
 done
 docker run -d --name load --network inner -v /usr:/usr:ro --sysctl net.ipv4.tcp_tw_reuse=1 \
     --sysctl 'net.ipv4.ip_local_port_range=10240 65535' empty sh -c '
-    for name in first second; do wrk -t 1 -c 8 -d 300 --timeout 1 -H "Connection: close" http://$name/ >/$name & done
+    for name in first second; do wrk -t 1 -c 8 -d 300 --timeout 1 -H "Connection: close" http://$name:80/ >/$name & done
     wait; cat /first /second'
 "#;
 

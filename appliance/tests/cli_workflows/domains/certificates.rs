@@ -44,12 +44,18 @@ fn a_missing_certificate_is_reported_and_requested_again() {
     let metrics = || site.0.stage.sh(2, "hived repository metrics");
     let expiry =
         r#"hive_https_certificate_expiry_seconds{domain="www.example.com",host="p-hive0"} 8"#;
-    assert_has(&metrics(), &[&format!("{problem} 1"), expiry]);
+    // Each host reads its proxy's status at its own time.
+    let await_problem = |value: u8| {
+        let condition = format!("hived repository metrics | grep -F '{problem} {value}'");
+        site.0.stage.wait_until(2, &condition);
+    };
+    await_problem(1);
+    assert_has(&metrics(), &[expiry]);
 
     spare_the_ca_until_every_address_works(&site);
     site.run("eventually 'get elsewhere.example.com -f'; eventually 'hive plan'");
     site.run("eventually '! hive status | grep certificate'");
-    assert_has(&metrics(), &[&format!("{problem} 0")]);
+    await_problem(0);
 
     serve_without_the_issuer(&site);
 }
