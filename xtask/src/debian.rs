@@ -213,6 +213,12 @@ pub const TO_TEST: &[Need] = &[
     program_of("ping", "iputils-ping", "fills neighbor tables"),
     program_of("iptables", "iptables", "emulates Docker's packet filter"),
     program_of("mdadm", "mdadm", "a member of somebody's RAID"),
+    file_of(
+        "/usr/lib/systemd/systemd-networkd",
+        "systemd",
+        "applies the hosts' network files",
+    ),
+    program_of("script", "bsdutils", "a terminal for `hive init`"),
     program_of("ip", "iproute2", "networks of their own"),
     program_of("nft", "nftables", "packet filters of virtual IPs"),
     program_of("conntrack", "conntrack", "flows that are older than they"),

@@ -17,6 +17,8 @@ pub struct Selection {
     pub program: &'static str,
     /// A substring of the test names; empty selects all.
     pub filter: &'static str,
+    /// A prefix of the test names that other suites run.
+    pub excluded: Option<&'static str>,
     /// The cores that several emulated VMs need to keep up with real time. With fewer, the clock is scaled.
     pub cores: Option<f64>,
     /// Whether the suite's next selection runs at the same time.
@@ -29,6 +31,7 @@ const fn all(program: &'static str) -> Selection {
     Selection {
         program,
         filter: "",
+        excluded: None,
         cores: None,
         overlaps_next: false,
         environment: &[],
@@ -38,6 +41,13 @@ const fn all(program: &'static str) -> Selection {
 impl Selection {
     const fn only(self, filter: &'static str) -> Self {
         Self { filter, ..self }
+    }
+
+    const fn without(self, prefix: &'static str) -> Self {
+        Self {
+            excluded: Some(prefix),
+            ..self
+        }
     }
 
     const fn cluster(self) -> Self {
@@ -217,7 +227,7 @@ pub const SUITES: &[Suite] = &[
         all("repository repository"),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
-        all("tests repository"),
+        all("tests repository").without("growth::"),
     ]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
@@ -246,7 +256,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
     suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()])
-        .covers(&["examples/https", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
+        .covers(&["examples/https", "crates/host/proxy", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "tests/tests/failover/https.rs"]),
     suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()])
         .covers(&["examples/compose", "crates/operator/site/src/stacks", "crates/operator/compose/src/project",
@@ -310,7 +320,7 @@ pub const SUITES: &[Suite] = &[
     suite("domains", "engines in namespaces with Caddy and Pebble: routes, certificates and updates under requests", &[
         all("appliance cli_workflows").only("domains::"),
     ])
-        .covers(&["crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
+        .covers(&["crates/host/proxy", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "crates/operator/operations/src/workloads/deployment",
             "appliance/tests/cli_workflows/domains"]),
     suite("usage", "daemons in namespaces: `hive top`, its metrics and the capacity warning", &[
@@ -336,6 +346,16 @@ pub const SUITES: &[Suite] = &[
     suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
             "crates/host/repository/src/backup/saving/freeze.rs", "tests/tests/services/volumes/one_host"]),
+    suite("single", "one VM: a volume with one replica is created, grown and removed; invalid input; a pool with leaked blocks", &[all("tests services").only("one_host::lifecycle::")])
+        .covers(&["appliance/src/volumes/drbd", "appliance/src/volumes/reconcile", "tests/tests/services/volumes/one_host"]),
+    suite("conversion", "one VM of release 0.4.0: upgrade, `hive volumes convert`, rollback", &[all("tests repository").only("growth::local_volumes")]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/operator/operations/src/storage/conversion", "crates/operator/operations/src/swarm/single_node.rs"]),
+    suite("growth", "one VM with PostgreSQL grows to three under a writer, and loses power", &[all("tests repository").only("growth::one_host").cluster()]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/operator/seeds/src/growth.rs", "tests/tests/repository/growth.rs"]),
+    suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key", &[all("appliance membership").only("absence::")])
+        .covers(&["appliance/src/swarm/gossip.rs", "appliance/tests/membership/absence.rs"]),
+    suite("docker", "engines in namespaces: an upgrade to Debian testing's Docker and back, under a writer", &[all("appliance membership").only("docker_versions::")])
+        .covers(&["appliance/tests/membership/docker_versions.rs"]),
     suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[

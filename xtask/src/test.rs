@@ -67,7 +67,7 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if suite.name == "arm64" {
         build::static_hive(Architecture::Arm64, "quick")?;
     }
-    if suite.name == "failover" && debian::is_root()? {
+    if ["failover", "docker"].contains(&suite.name) && debian::is_root()? {
         engine::install_others()?;
     }
     let commit = results::commit().filter(|_| filter.is_empty());
@@ -203,7 +203,8 @@ fn names(programs: &[Program], tests: &Selection, filter: &str) -> Result<Vec<St
             tests.program, tests.filter
         ));
     }
-    names.retain(|name| name.contains(filter));
+    let is_excluded = |name: &str| tests.excluded.is_some_and(|it| name.starts_with(it));
+    names.retain(|name| name.contains(filter) && !is_excluded(name));
     Ok(names)
 }
 
@@ -278,6 +279,7 @@ pub fn failover_benchmark() -> Result {
     let faults = Selection {
         program: "tests failover",
         filter: "sick::",
+        excluded: None,
         // Hosts that are running already keep the clock that `hive run` gave them.
         cores: (env::var_os("HIVE_CLUSTER").is_none()).then_some(CLUSTER_CORES),
         overlaps_next: false,
