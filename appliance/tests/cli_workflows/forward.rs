@@ -9,7 +9,7 @@ const SERVICES: &str = r#"services:
     networks: [inner]
     endpoint_mode: dnsrr
     stop_grace_period: 1s
-    command: [sh, -c, 'busybox hostname >/tmp/index.html; busybox httpd -p 127.0.0.1:8000 -h /tmp; exec busybox nc -ll -p 9000 -e busybox sha256sum']
+    command: [sh, -c, 'busybox hostname >/dev/index.html; busybox httpd -p 127.0.0.1:8000 -h /dev; exec busybox nc -ll -p 9000 -e busybox sha256sum']
 networks:
   inner: {}
 "#;

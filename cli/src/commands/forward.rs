@@ -82,11 +82,14 @@ impl Forward {
     async fn serve(&self, cluster: &Cluster, client: TcpStream) -> Result<()> {
         let manager = cluster.manager().await;
         let (link, container) = match timeout(MANAGER_TIMEOUT, find(cluster, &self.service)).await {
-            Ok(found) if found.is_ok() || manager.is_up() => found?,
-            _ => {
+            Ok(Ok(found)) => found,
+            // A drained manager still responds after its demotion, but only with errors.
+            failed => {
                 // Another connection may have changed the manager meanwhile.
-                if cluster.manager().await.host() == manager.host() {
-                    cluster.next_manager().await?;
+                if cluster.manager().await.host() == manager.host()
+                    && let Err(error) = cluster.next_manager().await
+                {
+                    return Err(failed.ok().and_then(Result::err).unwrap_or(error));
                 }
                 find(cluster, &self.service).await?
             }
