@@ -313,8 +313,10 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
             samples.add_usage(host, usage);
         }
         for certificate in &report.certificates {
-            // A new domain's first certificate takes a while.
-            if !is_deploying || certificate.problem != Some(Problem::Missing) {
+            // A new domain's first certificate takes a while, but an error of the CA counts at once.
+            let is_awaited =
+                certificate.problem == Some(Problem::Missing) && certificate.error.is_none();
+            if !(is_deploying && is_awaited) {
                 samples.add_certificate(host, certificate, now);
             }
         }
