@@ -9,7 +9,7 @@ const SERVICES: &str = r#"services:
     networks: [inner]
     endpoint_mode: dnsrr
     stop_grace_period: 1s
-    command: [sh, -c, 'busybox hostname >/dev/index.html; busybox httpd -p 127.0.0.1:8000 -h /dev; exec busybox nc -ll -p 9000 -e busybox sha256sum']
+    command: [sh, -c, 'busybox cat /proc/sys/kernel/random/uuid >/dev/index.html; busybox httpd -p 127.0.0.1:8000 -h /dev; exec busybox nc -ll -p 9000 -e busybox sha256sum']
 networks:
   inner: {}
 "#;
@@ -21,7 +21,7 @@ const FUNCTIONS: &str = r#"trap 'kill $(jobs -p) $pids 2>/dev/null || :' EXIT
         until grep -qs Forwarding log; do kill -0 $!; sleep 0.2; done
         address=$(grep -o '127[^ ]*' log)
     }
-    host_name() { hive exec web -- busybox hostname; }
+    page() { hive exec web -- busybox cat /dev/index.html; }
 "#;
 
 #[test]
@@ -36,7 +36,7 @@ fn a_private_port_is_reachable_wherever_its_task_runs() {
 
     // More connections than an ssh server allows sessions, and a second command whose port is taken.
     run(r#"forward web 8000; [ $address = 127.0.0.1:8000 ]
-        seq 15 | xargs -P 15 -I _ curl -fsS $address >pages; [ "$(uniq -c pages | xargs)" = "15 $(host_name)" ]
+        seq 15 | xargs -P 15 -I _ curl -fsS $address >pages; [ "$(uniq -c pages | xargs)" = "15 $(page)" ]
         forward web.1 8000; [ $address != 127.0.0.1:8000 ]; curl -fsS $address
         hive forward web 8000 -p 8000 2>&1 | grep 'choose another'"#);
 
@@ -53,7 +53,7 @@ fn a_private_port_is_reachable_wherever_its_task_runs() {
     // The task moves.
     run(r#"forward web 8000; before=$(curl -fsS $address)
         hive docker node update --availability drain $(hive docker service ps web -f desired-state=running --format '{{.Node}}')
-        until after=$(curl -fsS $address) && [ $after != $before ]; do sleep 1; done; [ $after = $(host_name) ]"#);
+        until after=$(curl -fsS $address) && [ $after != $before ]; do sleep 1; done; [ $after = $(page) ]"#);
 
     team.fails("alice", "hive forward wbe 8000", "web");
     team.fails("alice", "hive forward web 0", "PORT");

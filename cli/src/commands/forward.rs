@@ -81,19 +81,13 @@ impl Forward {
 
     async fn serve(&self, cluster: &Cluster, client: TcpStream) -> Result<()> {
         let manager = cluster.manager().await;
-        let (link, container) = match timeout(MANAGER_TIMEOUT, find(cluster, &self.service)).await {
-            Ok(Ok(found)) => found,
-            // A drained manager still responds after its demotion, but only with errors.
-            failed => {
-                // Another connection may have changed the manager meanwhile.
-                if cluster.manager().await.host() == manager.host()
-                    && let Err(error) = cluster.next_manager().await
-                {
-                    return Err(failed.ok().and_then(Result::err).unwrap_or(error));
-                }
-                find(cluster, &self.service).await?
-            }
-        };
+        // A drained manager still responds after its demotion, but only with errors.
+        let swarm = timeout(MANAGER_TIMEOUT, manager.docker().inspect_swarm()).await;
+        // Another connection may have changed the manager meanwhile.
+        if !matches!(swarm, Ok(Ok(_))) && cluster.manager().await.host() == manager.host() {
+            cluster.next_manager().await?;
+        }
+        let (link, container) = find(cluster, &self.service).await?;
         let port = self.port.get();
         Ok(cluster.forward(&link, &container, port, client).await?)
     }
