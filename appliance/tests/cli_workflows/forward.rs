@@ -55,7 +55,9 @@ fn a_private_port_is_reachable_wherever_its_task_runs() {
         hive docker node update --availability drain $(hive docker service ps web -f desired-state=running --format '{{.Node}}')
         until after=$(curl -fsS $address) && [ $after != $before ]; do sleep 1; done; [ $after = $(page) ]"#);
 
-    team.fails("alice", "hive forward wbe 8000", "web");
-    team.fails("alice", "hive forward web 0", "PORT");
+    for (arguments, message) in [("wbe 8000", "it has web"), ("web 0", "PORT")] {
+        let output = run(&format!("hive forward {arguments} || echo status $?"));
+        assert_has(&output, &[message, "status 2"]);
+    }
     team.fails("vera", "hive forward web 8000", "admin");
 }
