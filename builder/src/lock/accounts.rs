@@ -1,6 +1,6 @@
 //! The user and group IDs of images that are built from packages.
 //!
-//! Package scripts allocate them anew in each build, while the files on a volume keep their owners.
+//! Package scripts allocate them again in each build, while the files on a volume keep their owners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
