@@ -81,7 +81,7 @@ fn health_check(spec: &mut ServiceSpec) -> Option<&mut HealthConfig> {
 }
 
 /// Fills in what the service leaves unset. Returns the plan's paths of the settings whose change restarts tasks.
-pub(crate) fn apply_defaults(spec: &mut ServiceSpec) -> Vec<&'static str> {
+pub fn apply_defaults(spec: &mut ServiceSpec) -> Vec<&'static str> {
     if !gets_defaults(spec) {
         return Vec::new();
     }
@@ -95,7 +95,10 @@ pub(crate) fn apply_defaults(spec: &mut ServiceSpec) -> Vec<&'static str> {
     if is_evictable {
         let placement = task.placement.get_or_insert_default();
         let constraints = placement.constraints.get_or_insert_default();
-        constraints.push(format!("node.labels.{EVICTION_LABEL} != {EVICTED}"));
+        let own = format!("node.labels.{EVICTION_LABEL} != {EVICTED}");
+        if !constraints.contains(&own) {
+            constraints.push(own);
+        }
     }
     let restart = task.restart_policy.get_or_insert_default();
     // A shorter delay would use up a limited number of attempts sooner.

@@ -17,7 +17,7 @@ pub mod convergence;
 pub mod desired;
 pub mod engine;
 pub mod error;
-mod failover;
+pub mod failover;
 pub mod from_site;
 pub mod images;
 pub mod logins;

@@ -54,7 +54,7 @@ pub(super) fn start(spec: &mut ServiceSpec) {
     }
 }
 
-/// Gives the mounts of `volume` the driver and the constraint that a deployment would.
+/// Gives the mounts of `volume` the driver, the constraint and the defaults that a deployment would.
 pub(super) fn mirror(spec: &mut ServiceSpec, volume: &str) {
     let containers = spec
         .task_template
@@ -76,6 +76,8 @@ pub(super) fn mirror(spec: &mut ServiceSpec, volume: &str) {
             .position(|it| it.starts_with(&prefix) && *it > own);
         all.insert(next.unwrap_or(all.len()), own);
     }
+    // Otherwise the next deployment would restart the service for them.
+    hive_deploy::failover::apply_defaults(spec);
 }
 
 /// Applies `change`, which may be repeated, to the present definition of each service.
@@ -120,6 +122,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_converted_service_gets_the_failover_defaults_once() {
+        let container = json!({"Mounts": [{"Source": "db"}]});
+        let spec = json!({"Labels": {"HIVE_VIP": "192.0.2.9"}, "TaskTemplate": {"ContainerSpec": container}});
+        let mut spec = serde_json::from_value(spec).unwrap();
+        mirror(&mut spec, "db");
+        let converted = spec.clone();
+        assert!(hive_deploy::failover::apply_defaults(&mut spec).is_empty());
+        assert_eq!(spec, converted);
+    }
 
     #[test]
     fn a_service_starts_as_it_was_after_repeated_stops() {
