@@ -106,17 +106,17 @@ fn postgresql_survives_a_power_cut_of_a_follower_and_of_the_leader() {
     let site = new_site();
     let ours = median_gaps(&site, &[]);
     println!("medians: {ours:.1?}");
-    // An election that hive starts fails these rounds.
-    let rounds = ["--chaos", "--scenario", "busy,pause-docker", "--reuse"];
-    let report = site.test(&rounds, 0);
-    let cases = report["cases"].as_array().unwrap().iter();
-    let passed = cases.filter(|case| case["group"] == "chaos" && case["result"] == "passed");
-    assert_eq!(passed.count(), 2);
-    drop(site);
     let Ok(program) = std::env::var("HIVE_BASELINE") else {
+        // An election that hive starts fails these rounds.
+        let rounds = ["--chaos", "--scenario", "busy,pause-docker", "--reuse"];
+        let report = site.test(&rounds, 0);
+        let cases = report["cases"].as_array().unwrap().iter();
+        let passed = cases.filter(|case| case["group"] == "chaos" && case["result"] == "passed");
+        assert_eq!(passed.count(), 2);
         println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
         return;
     };
+    drop(site);
     let baseline = median_gaps(&new_site(), &["--bake-with", &program]);
     for (cut, (ours, baseline)) in CUTS.iter().zip(ours.iter().zip(baseline)) {
         for (probe, (ours, baseline)) in PROBES.iter().zip(ours.iter().zip(baseline)) {
