@@ -98,6 +98,7 @@ fn policy(command: &Command) -> (Need, Effect) {
     const VIEWER: Need = Need::Role(Role::Viewer);
     const ADMIN: Need = Need::Role(Role::Admin);
     match command {
+        C::Test(test) if test.restore => (Keys, Unlocked),
         C::Init(_)
         | C::Check(_)
         | C::Lock(_)

@@ -8,6 +8,7 @@ use hive_operations::deployment::waiting::PATIENCE;
 use hive_operations::site_folder::SiteFolder;
 use hive_operations::variables::Source;
 use hive_operations::variables::definition::PHASES;
+use hive_operations::workloads::checkpoints::Waiver;
 use hive_operations::{sequence, zones};
 
 use crate::error::Result;
@@ -27,6 +28,8 @@ pub struct All {
     /// Start at this phase [default: where the last run stopped]
     #[arg(short = 'S', long, alias = "start_phase", value_name = "PHASE", value_parser = PossibleValuesParser::new(PHASES))]
     start_phase: Option<String>,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Stop waiting for services after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
     timeout: u64,
@@ -38,6 +41,7 @@ impl All {
     /// # Errors
     /// What the first phase that fails says, and how to go on.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        self.snapshot.apply();
         let global = &zones::for_sequence(global, self.start_phase.as_deref())?;
         let folder = SiteFolder::open(global)?;
         let kept = folder.variables.get("start_phase");

@@ -8,6 +8,7 @@ use hive_operations::deployment::reveal::Reveal;
 use hive_operations::deployment::waiting::PATIENCE;
 use hive_operations::plan::{self, Plan};
 use hive_operations::site_folder::SiteFolder;
+use hive_operations::workloads::checkpoints::Waiver;
 use hive_operations::{apply, zones};
 
 use crate::error::Result;
@@ -34,6 +35,8 @@ pub struct Apply {
     timeout: u64,
     #[command(flatten)]
     reveal: Reveal,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -45,6 +48,7 @@ pub struct Apply {
 impl Apply {
     /// Plans, asks and applies.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        self.snapshot.apply();
         session::exit_on_signal_between_parts("interrupted; run the command again to finish")?;
         let options = plan::Options {
             prune: self.prune,

@@ -116,6 +116,14 @@ pub struct Restore {
     /// Overwrite mirrored volumes without taking a snapshot first
     #[arg(long, conflicts_with_all = ["undo", "abort"])]
     no_undo: bool,
+    /// Leave out these targets, separated by commas
+    #[arg(
+        long,
+        value_name = "TARGETS",
+        value_delimiter = ',',
+        conflicts_with = "abort"
+    )]
+    except: Vec<String>,
     /// Leave out the other volumes that were backed up together with the selected ones
     #[arg(long, conflicts_with = "abort")]
     only: bool,
@@ -157,7 +165,19 @@ impl Restore {
         if self.only && has_sets {
             plan = Request::Only(Box::new(plan));
         }
-        let steps: Vec<RestoreStep> = remote.query(&plan)?;
+        let mut steps: Vec<RestoreStep> = remote.query(&plan)?;
+        for target in &self.except {
+            if steps.iter().all(|step| step.target != *target) {
+                output::warn(&format!(
+                    "--except {target}: it would not be restored anyway"
+                ));
+            }
+        }
+        steps.retain(|step| !self.except.contains(&step.target));
+        if steps.is_empty() {
+            output::say("--except leaves nothing to restore");
+            return Ok(ExitCode::SUCCESS);
+        }
         let list: String = steps
             .iter()
             .map(|step| format!("\n  {}: {}", step.target, step.file))

@@ -8,6 +8,7 @@ use hive_operations::args::Global;
 use hive_operations::deployment::waiting::PATIENCE;
 use hive_operations::phases::Context;
 use hive_operations::site_folder::SiteFolder;
+use hive_operations::workloads::checkpoints::Waiver;
 
 use crate::error::Result;
 
@@ -22,6 +23,8 @@ pub struct Deploy {
     /// A service and its new tag, optionally followed by @sha256:DIGEST
     #[arg(required = true, value_name = "SERVICE=TAG")]
     targets: Vec<Target>,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Stop waiting for the tasks after this many seconds
     #[arg(long, value_name = "SECONDS", default_value_t = PATIENCE)]
     timeout: u64,
@@ -30,6 +33,7 @@ pub struct Deploy {
 impl Deploy {
     /// Updates the services.
     pub fn run(self, global: &Global, lock_timeout: u64) -> Result<ExitCode> {
+        self.snapshot.apply();
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
         release::deploy(&context, self.targets, self.timeout, lock_timeout)?;

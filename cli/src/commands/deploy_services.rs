@@ -8,6 +8,7 @@ use hive_operations::deployment::reveal::Reveal;
 use hive_operations::deployment::services::{How, deploy, deploy_locked};
 use hive_operations::deployment::waiting::Waiting;
 use hive_operations::phases::{self, Options};
+use hive_operations::workloads::checkpoints::Waiver;
 
 use super::phase_options::ServiceLimit;
 use crate::error::Result;
@@ -36,6 +37,8 @@ pub struct DeployServices {
     waiting: Waiting,
     #[command(flatten)]
     reveal: Reveal,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
@@ -50,6 +53,7 @@ impl DeployServices {
     /// # Errors
     /// The inventory has mistakes, something is in the way, or a service does not come to run.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        self.snapshot.apply();
         let options = Options::new(self.plan, self.destroy, self.limit.names);
         let how = How {
             waiting: self.waiting,

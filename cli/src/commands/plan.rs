@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use hive_operations::args::Global;
 use hive_operations::deployment::reveal::Reveal;
+use hive_operations::workloads::checkpoints::Waiver;
 use hive_operations::{plan, zones};
 
 use crate::error::Result;
@@ -25,6 +26,8 @@ pub struct Plan {
     prune: bool,
     #[command(flatten)]
     reveal: Reveal,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Print the plan as JSON
     #[arg(long)]
     json: bool,
@@ -33,6 +36,7 @@ pub struct Plan {
 impl Plan {
     /// Prints the plan.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        self.snapshot.apply();
         let options = plan::Options {
             prune: self.prune,
             upgrade: false,

@@ -1,18 +1,22 @@
-//! `hive rollback`: a service back to its definition before the last update.
+//! `hive rollback`: a service back to its definition before the last update, or with `--data` to a snapshot.
 
 use std::process::ExitCode;
 
+use hive_access::checkpoints::Wanted;
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
 use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring, is_runner};
 use hive_operations::args::Global;
-use hive_operations::cluster::{self, json, session};
+use hive_operations::cluster::{self, Cluster, json, session};
 use hive_operations::deployment::account::{Account, State};
 use hive_operations::deployment::connected::{Connected, told};
 use hive_operations::deployment::failure;
 use hive_operations::deployment::waiting::{self, Waiting};
 use hive_operations::names;
+use hive_operations::phases::Context;
+use hive_operations::site_folder::SiteFolder;
 use hive_operations::workflow::image_updates;
+use hive_operations::workloads::checkpoints::rollback as with_data;
 use hive_site::service::https::CADDYFILE_LABEL;
 use serde_json::Value;
 
@@ -24,12 +28,28 @@ use crate::output;
 #[command(
     after_help = "A second rollback restores the newer definition. If only the image's digest differs, hive.lock \
      pins the restored one. The inventory is not changed: `hive apply` asks before it undoes the rollback, and \
-     `hive deploy-services` does not."
+     `hive deploy-services` does not. With --data, the same command resumes an interrupted rollback, and does nothing \
+     after a finished one."
 )]
 pub struct Rollback {
-    /// Service name
+    /// Service name, or with --data also a stack
     #[arg(value_name = "SERVICE", add = names::services())]
     service: String,
+    /// Return definitions, images and mirrored volumes to the snapshot from before the last update, discarding later writes
+    #[arg(long, conflicts_with_all = ["detach", "timeout"])]
+    data: bool,
+    /// Use this snapshot
+    #[arg(long, value_name = "ID", requires = "data")]
+    snapshot: Option<String>,
+    /// Return to the state before the last rollback with --data
+    #[arg(long, requires = "data", conflicts_with = "snapshot")]
+    undo: bool,
+    /// Take no snapshot of the present data, which needs no free space in the thin pool
+    #[arg(long, requires = "data")]
+    no_undo: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long, requires = "data")]
+    yes: bool,
     #[command(flatten)]
     waiting: Waiting,
 }
@@ -40,6 +60,9 @@ impl Rollback {
     /// # Errors
     /// There is no such service, nothing to go back to, or its tasks do not come to run.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        if self.data {
+            return self.with_data(global).map(|()| ExitCode::SUCCESS);
+        }
         let account = Account::default();
         let words = || match account.is_at_rest() {
             true => account.words(),
@@ -47,6 +70,34 @@ impl Rollback {
         };
         session::run_part(self.back(global, &account), words)?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn with_data(&self, global: &Global) -> Result<()> {
+        session::exit_on_signal_between_parts(
+            "interrupted; a rollback that has started continues, and the same command completes it",
+        )?;
+        let folder = SiteFolder::open(global)?;
+        let options = with_data::Options {
+            name: &self.service,
+            wanted: match &self.snapshot {
+                Some(id) => Wanted::Id(id),
+                None if self.undo => Wanted::Undo,
+                None => Wanted::LastUpdate,
+            },
+            no_undo: self.no_undo,
+            yes: self.yes,
+        };
+        let services = with_data::run(&Context::outside_phase(global, &folder)?, options)?;
+        let record = async {
+            let cluster = cluster::of_stage(global).await?;
+            for name in &services {
+                record_image(global, &cluster, name).await;
+            }
+            Ok(())
+        };
+        session::run_part(record, || {
+            "interrupted; hive.lock may lack the restored images".into()
+        })
     }
 
     /// Twice would lead to the newer definition again.
@@ -113,15 +164,7 @@ impl Rollback {
         output::say(&format!(
             "  service {name} is rolling back to its previous definition"
         ));
-        match image_updates::record_rollback(global, &cluster, name).await {
-            Ok(changes) => changes.iter().for_each(|change| {
-                output::say(&format!("hive.lock: {change}; keep it in version control"));
-            }),
-            Err(error) => output::warn(&format!(
-                "hive.lock was not updated ({}); run `hive lock --keep-running {name}`",
-                error.last_cause()
-            )),
-        }
+        record_image(global, &cluster, name).await;
         if self.waiting.detach {
             return Ok(());
         }
@@ -130,6 +173,18 @@ impl Rollback {
         let swarm = &mut connected.swarm;
         let states = waiting::wait(swarm, &services, &Default::default(), seconds, account).await?;
         failure::judge(&cluster, &states).await
+    }
+}
+
+async fn record_image(global: &Global, cluster: &Cluster, name: &str) {
+    match image_updates::record_rollback(global, cluster, name).await {
+        Ok(changes) => changes.iter().for_each(|change| {
+            output::say(&format!("hive.lock: {change}; keep it in version control"));
+        }),
+        Err(error) => output::warn(&format!(
+            "hive.lock was not updated ({}); run `hive lock --keep-running {name}`",
+            error.last_cause()
+        )),
     }
 }
 

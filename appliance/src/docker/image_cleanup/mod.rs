@@ -1,4 +1,4 @@
-//! Removes container images that no current or previous service definition needs.
+//! Removes container images that no current or previous service definition needs, nor a rollback to a snapshot.
 //!
 //! Workers cannot list services, so they ask a manager. Nothing is removed unless a manager responds.
 
@@ -67,7 +67,9 @@ async fn service_images(socket: &Path) -> Option<BTreeSet<String>> {
     let services: Vec<Service> = spawn_blocking(list).await.ok()?.ok()?;
     let specs = services.into_iter().flat_map(|s| [s.spec, s.previous_spec]);
     let images = specs.filter_map(|spec| spec?.task_template.container_spec?.image);
-    Some(images.collect())
+    let engine = hive_access::Engine(socket.to_owned());
+    let kept = spawn_blocking(move || hive_access::checkpoints::images(&engine));
+    Some(images.chain(kept.await.ok()?.ok()?).collect())
 }
 
 /// Serves [`PATH`].

@@ -7,6 +7,7 @@ use hive_operations::deployment::reveal::Reveal;
 use hive_operations::deployment::waiting::Waiting;
 use hive_operations::stack::deploy::{Deployment, ResolveImage};
 use hive_operations::stack::sources::{Selection, Sources};
+use hive_operations::workloads::checkpoints::Waiver;
 
 use super::files::Files;
 use crate::error::Result;
@@ -49,6 +50,8 @@ pub struct Deploy {
     waiting: Waiting,
     #[command(flatten)]
     reveal: Reveal,
+    #[command(flatten)]
+    snapshot: Waiver,
     /// Print the plan and the result as JSON
     #[arg(long)]
     json: bool,
@@ -68,6 +71,7 @@ fn docker_flag(flag: clap::Arg) -> clap::Arg {
 impl Deploy {
     /// Deploys the stack.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
+        self.snapshot.apply();
         let (files, global) = self.files.resolve(global);
         let deployment = Deployment {
             plan: self.plan,

@@ -1,6 +1,7 @@
 //! `hive test`: the site's tests on a temporary copy of a stage.
 
 mod prepare;
+mod restore;
 
 use std::fs;
 use std::path::{PathBuf, absolute};
@@ -59,6 +60,17 @@ pub struct Test {
     /// Run these named rounds, comma-separated, such as `busy`, `election` or `both-disks-fail`
     #[arg(long, value_name = "NAME", requires = "chaos", value_delimiter = ',')]
     scenario: Vec<Scenario>,
+    /// Restore the stage's newest off-site backup in the copy, and apply the working tree to it before the tests
+    #[arg(long, conflicts_with_all = ["online", "reuse", "clean", "list"])]
+    pub restore: bool,
+    /// Leave these mirrored volumes empty, comma-separated
+    #[arg(
+        long,
+        value_name = "VOLUME",
+        requires = "restore",
+        value_delimiter = ','
+    )]
+    without: Vec<String>,
     /// Use this many hosts, all of them swarm nodes
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=32))]
     hosts: Option<u8>,
@@ -174,7 +186,12 @@ impl Test {
         let needs_network = |case: &Case| {
             matches!(case.outcome, Outcome::Failed(_)) && PHASES[1..].contains(&case.name.as_str())
         };
-        if !settings.online && report.cases.iter().any(needs_network) {
+        if self.restore && !keep && report.failed() > 0 {
+            output::say(
+                "hint: the logs were removed with the copy, since they may quote real data; --keep leaves both",
+            );
+        }
+        if !settings.online && !self.restore && report.cases.iter().any(needs_network) {
             output::say(
                 "hint: the hosts have no route out; if they pull images or packages, use --online",
             );
@@ -216,7 +233,14 @@ impl Test {
         (scripts, chaos): (&[String], Option<&Chaos>),
         report: &mut Report,
     ) -> Result<()> {
-        let folder = prepare::copy(copy, settings, real, global)?;
+        let working_tree = || prepare::copy(copy, settings, (real, real), global);
+        let download = || restore::Recovery::download(copy, global, &self.without);
+        let recovery = self.restore.then(download).transpose()?;
+        let folder = match &recovery {
+            Some(recovery) => recovery.prepare(copy, settings, real, global)?,
+            None => working_tree()?,
+        };
+        copy.clear_results()?;
         let stage = folder.stage(global)?;
         let managers = stage.hosts().iter().filter(|host| host.may_manage).count();
         if self.injects_faults() && managers < 3 {
@@ -239,7 +263,15 @@ impl Test {
             verbose: real.is_true("verbose"),
         };
         let cuts = Vec::from_iter(self.cut.iter().map(|cut| Cut::from(cut.as_str())));
-        run.execute_with(&cuts, report).await?;
+        match recovery {
+            Some(recovery) => {
+                let update = || working_tree().map(drop);
+                let deploy =
+                    async |report: &mut Report| recovery.run(&run, &folder, update, report).await;
+                run.execute_after(deploy, &cuts, report).await?;
+            }
+            None => run.execute_with(&cuts, report).await?,
+        }
         match chaos {
             Some(chaos) => {
                 chaos
@@ -272,6 +304,8 @@ impl Test {
         words.extend(before.into_iter().filter_map(option).flatten());
         words.extend(["test", "--chaos"].map(String::from));
         words.extend(self.names.iter().cloned());
+        words.extend(self.restore.then(|| "--restore".into()));
+        words.extend(self.without.iter().map(|name| format!("--without={name}")));
         words.extend(settings.online.then(|| "--online".into()));
         words.extend(after.into_iter().filter_map(option).flatten());
         Ok(shlex::try_join(words.iter().map(String::as_str)).context("quoting the arguments")?)

@@ -27,24 +27,28 @@ const STATE: [&str; 7] = [
     "repository_docker_socket",
 ];
 
-/// Creates or refreshes the copy, and reads and checks its inventory.
+fn context_of(variables: &Variables) -> ContextFolder {
+    variables.directory("context_dir").map_or_else(
+        || ContextFolder::of(variables.root(), variables.stage()),
+        ContextFolder::at,
+    )
+}
+
+/// Creates or refreshes the copy from `source`, which is the `real` site or its backup, and reads and checks its inventory.
 pub fn copy(
     copy: &TestCopy,
     settings: &Settings,
-    real: &Variables,
+    (source, real): (&Variables, &Variables),
     global: &Global,
 ) -> Result<SiteFolder> {
-    let context = real.directory("context_dir");
+    let context = source.directory("context_dir");
     let mut excluded = Vec::from_iter(context.iter().chain(&global.cache).cloned());
     for stage in StageName::ALL {
-        excluded.extend(Variables::load(real.root(), stage)?.directory("context_dir"));
+        excluded.extend(Variables::load(source.root(), stage)?.directory("context_dir"));
     }
-    let context = context.map_or_else(
-        || ContextFolder::of(real.root(), real.stage()),
-        ContextFolder::at,
-    );
-    copy.update(settings, &context, &excluded)?;
-    variables(&copy.root(), settings, real)?;
+    let site = (source.root(), &context_of(source));
+    copy.copy_site(site, settings, &context_of(real), &excluded)?;
+    variables(&copy.root(), settings, source)?;
     // Creates the key now. Later, the operator's own files in secrets/ would look like a lost key.
     Vault::open(&copy.context(), copy.context().path("secrets"), true)?;
     let global = Global {
@@ -52,7 +56,7 @@ pub fn copy(
         ..Global::default()
     };
     let folder = SiteFolder::open(&global)?;
-    secrets::supply_placeholders(&Context::outside_phase(&global, &folder)?, real.root())?;
+    secrets::supply_placeholders(&Context::outside_phase(&global, &folder)?, source.root())?;
     check::require(&global, PHASES[0])?;
     Ok(folder)
 }

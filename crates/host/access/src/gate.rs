@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -21,7 +22,7 @@ use crate::lock::{Attempt, EXPIRY, Holder, Lock, POLL, RENEWAL};
 use crate::operators::{Operator, Role, authorized_keys_file};
 use crate::read_only;
 use crate::release::{self, Released, Target};
-use crate::{host_key_proof, key_list};
+use crate::{checkpoints, host_key_proof, key_list};
 
 /// Succeeds on a host that has the gate.
 pub const SUPPORTED: &str = "hived access supported";
@@ -55,6 +56,17 @@ pub struct Release {
     pub commit: Option<String>,
     /// How long to wait for the stage lock, in seconds.
     pub lock_timeout: u64,
+}
+
+/// A [`Release`] with the options that the hosts of release 0.4.0 ignore.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReleaseWithOptions {
+    /// What all hosts read.
+    #[serde(flatten)]
+    pub release: Release,
+    /// Take no snapshot before it.
+    #[serde(default)]
+    pub no_snapshot: bool,
 }
 
 /// Runs `hived access ARGUMENTS` with all paths below `root`.
@@ -195,7 +207,43 @@ fn relay(command: &str, input: Option<Vec<u8>>) -> Result<ExitCode> {
     Ok(ExitCode::from(code.unwrap_or(1)))
 }
 
-fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()> {
+/// Takes the snapshots that a release needs. Returns whether there are any.
+fn snapshot(engine: &Engine, targets: &[Target]) -> Result<bool> {
+    let send = |request| {
+        let mut words = REPOSITORY.split(' ');
+        let program = Program::new(words.next().unwrap_or_default()).args(words);
+        let input = serde_json::to_vec(&serde_json::json!({"snapshot": request}))?;
+        match program.stdin(input).output() {
+            Ok(output) => Ok(serde_json::from_slice(&output.stdout)?),
+            Err(Failure::Failed { stderr, .. }) => Err(Error::Refused(stderr.trim().into())),
+            Err(error) => Err(Error::Refused(error.to_string())),
+        }
+    };
+    let planned = checkpoints::plan(engine, &release::updates(engine, targets)?)?;
+    let has_any = !planned.is_empty();
+    for checkpoint in planned {
+        let line = (checkpoint.take(engine, false, send))
+            .map_err(|error| Error::Refused(format!("{error}; {}", checkpoints::WAIVE)))?;
+        writeln!(io::stderr(), "  {line}")?;
+    }
+    Ok(has_any)
+}
+
+/// Records the outcome for the snapshots, and prints the ways back after a failure.
+fn settle(engine: &Engine, targets: &[Target], outcome: Outcome) -> Result<()> {
+    let names = Vec::from_iter(targets.iter().map(|it| it.service().to_owned()));
+    let failed = match outcome {
+        Outcome::Succeeded => &[][..],
+        _ => &names,
+    };
+    for offer in checkpoints::settle(engine, &names, failed)? {
+        writeln!(io::stderr(), "for an administrator, {offer}")?;
+    }
+    Ok(())
+}
+
+fn release(engine: &Engine, operator: &Operator, request: ReleaseWithOptions) -> Result<()> {
+    let (no_snapshot, request) = (request.no_snapshot, request.release);
     let mut services = request.targets.iter().map(Target::service);
     if let Some(service) = services.find(|service| {
         !operator
@@ -226,7 +274,9 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
         }
     }
     let (mut entry, mut done) = (Entry::new(lock.holder(), Outcome::Failed), Vec::new());
+    let mut has_snapshots = false;
     let result = release::prepare(engine, &request.targets).and_then(|jobs| {
+        has_snapshots = !no_snapshot && snapshot(engine, &request.targets)?;
         for job in jobs {
             entry.changes.push(job.note());
             pre_deploy(engine, job, &mut lock, &mut client)?;
@@ -254,7 +304,10 @@ fn release(engine: &Engine, operator: &Operator, request: Release) -> Result<()>
         Ok(())
     });
     entry.changes.extend(done.iter().filter_map(Released::note));
-    let recorded = history::append(engine, &entry, false);
+    let mut recorded = history::append(engine, &entry, false);
+    if has_snapshots {
+        recorded = recorded.and(settle(engine, &request.targets, entry.outcome));
+    }
     result.and(lock.release(engine)).and(recorded)
 }
 

@@ -2,8 +2,9 @@
 //!
 //! Seeds list the [`operators`] in a [`key_list`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
 //! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
-//! [`jobs`] run before a release, on a schedule or on request.
+//! [`jobs`] run before a release, on a schedule or on request, and [`checkpoints`] record the state before an update.
 
+pub mod checkpoints;
 mod client;
 mod engine;
 pub mod gate;

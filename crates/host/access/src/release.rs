@@ -5,6 +5,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::checkpoints::Update;
 use crate::engine::{Engine, Error, Result};
 use crate::jobs::{Execution, Service};
 use crate::operators::is_name;
@@ -181,6 +182,23 @@ pub fn prepare(engine: &Engine, targets: &[Target]) -> Result<Vec<Execution>> {
         }
     }
     Ok(jobs)
+}
+
+/// The services that would change.
+pub fn updates(engine: &Engine, targets: &[Target]) -> Result<Vec<Update>> {
+    let mut updates = Vec::new();
+    for target in targets {
+        let mut service = Service::named(engine, &target.service)?;
+        let released = service.released(target);
+        if released.changed {
+            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = released.image.into();
+            updates.push(Update {
+                spec: service.spec,
+                may_migrate: true,
+            });
+        }
+    }
+    Ok(updates)
 }
 
 /// Updates each service and adds it to `done`.

@@ -65,6 +65,8 @@ pub struct Report {
     pub sessions: bool,
     /// Whether an undo can keep the blocks that files share.
     pub clones: bool,
+    /// Whether the agent takes and restores the snapshots before an update.
+    pub checkpoints: bool,
     /// `None` unless the host is a manager with quorum.
     pub volume_records: Option<Vec<declared::Spec>>,
     /// By service, the Unix time of the oldest image that it runs on the host.
@@ -106,6 +108,7 @@ impl Report {
             accepts_imports: backup::transfer::receiver::is_available(host),
             sessions: true,
             clones: true,
+            checkpoints: true,
             ..Self::default()
         };
         report.machine = Some(Machine::local(host, report.status.as_ref()));

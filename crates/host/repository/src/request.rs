@@ -4,12 +4,15 @@ use std::io::{self, Write as _};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hive_access::checkpoints;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::RestoreOptions;
+use crate::backup::checkpoint::{instant, rollback};
+use crate::backup::restoring::journal::Journal;
 use crate::backup::restoring::{apply, restore, retrieve};
 use crate::backup::sets::Scope;
 use crate::backup::storage::offsite;
+use crate::backup::{RestoreOptions, declared};
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Result};
 use crate::host::{CONFIG, Host};
@@ -91,6 +94,14 @@ pub enum Request {
     ConfigureRepeatedAlerts(Box<alerts::Settings>),
     /// Print an [`alerts::Alert`] for each condition that holds. Every host accepts this request.
     Alerts(()),
+    /// Take the snapshots before an update, and print a [`checkpoints::Response`]. Managers accept this request.
+    Snapshot(checkpoints::Request),
+    /// Print the unfinished [`backup::Rollback`], or `null`.
+    PendingRollback(()),
+    /// Succeed if the rollback is possible.
+    CheckRollback(Box<backup::Rollback>),
+    /// Start this rollback, or else resume the unfinished one.
+    RollBack(Option<Box<backup::Rollback>>),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -135,6 +146,7 @@ impl Request {
                 | Self::ConfigureExtendedAlerts(_)
                 | Self::ConfigureRepeatedAlerts(_)
                 | Self::Alerts(())
+                | Self::Snapshot(_)
                 | Self::TestAlerts
         ) {
             host.require_repository()?;
@@ -195,6 +207,13 @@ impl Request {
                 alerts::configure(host, Some(*settings))
             }
             Self::Alerts(()) => print(&alerts::open(host)),
+            Self::Snapshot(request) => {
+                print(&instant::take(host, &declared::gather(host), &request)?)
+            }
+            Self::PendingRollback(()) => print(&rollback::pending(&Journal::load(&host.root)?)),
+            Self::CheckRollback(it) => rollback::check(host, &declared::gather(host), &it),
+            Self::RollBack(Some(it)) => rollback::start(host, *it),
+            Self::RollBack(None) => rollback::resume(host),
             Self::TestAlerts => alerts::test(host),
             Self::Transfer(transfer) => transfer.serve(host),
         }

@@ -15,6 +15,29 @@ use serde::{Deserialize, Serialize};
 use crate::{files, process};
 
 const SETTINGS: &str = ".hive/test-copy.json";
+/// Marks a copy that has the real stage's data and secrets.
+const RESTORED: &str = ".hive/restored-copy";
+/// Where the repository host of such a copy has the backups.
+pub const RESTORE_REPOSITORY: &str = "/var/lib/hive/restore-source";
+/// Of that repository. It protects nothing, since the same disks hold the restored data.
+pub const RESTORE_PASSWORD: &str = "test-copy";
+/// Prefixes of the keys and state in a stage's private directory. The other files there are the key of `secrets/` and the
+/// site's own, such as the passwords of lookups.
+const STATE: [&str; 9] = [
+    ".",
+    "id_",
+    "identity",
+    "known_hosts",
+    "recovery_secret",
+    "registry_p",
+    "seed",
+    "ssh_config",
+    "alerts_configured",
+];
+/// The same by their whole names.
+const STATE_DIRECTORIES: [&str; 8] = [
+    "ansible", "ca", "hosts", "images", "isolated", "payload", "replaced", "run",
+];
 /// Inputs in a stage's private directory, as opposed to its keys and state.
 const INPUTS: [&str; 4] = ["bundle", "roles", "collections", "tag-mapping.json"];
 /// Prefixes of the environment variables that lead to a provider or a real engine.
@@ -27,6 +50,11 @@ const HIDDEN: [&str; 7] = [
     "DOCKER_HOST",
     "DOCKER_CONTEXT",
 ];
+
+/// Whether the site in `root` is a copy of `hive test --restore`.
+pub fn is_restored(root: &Path) -> bool {
+    root.join(RESTORED).exists()
+}
 
 /// Marks a site as a test copy.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -118,7 +146,33 @@ impl TestCopy {
         real: &ContextFolder,
         excluded: &[PathBuf],
     ) -> Result<()> {
+        self.copy_site((&self.original, real), settings, real, excluded)?;
+        self.clear_results()
+    }
+
+    /// Marks the copy as one with real data. Returns a new directory for downloads, which is removed with it.
+    pub fn mark_restored(&self) -> Result<PathBuf> {
+        self.context().made()?;
+        write(&self.root().join(RESTORED), 0o600, b"")?;
+        fs::create_dir(self.downloads())?;
+        Ok(self.downloads())
+    }
+
+    fn downloads(&self) -> PathBuf {
+        self.directory.join("downloads")
+    }
+
+    /// Replaces the copy's files with those of a site. A restored copy also gets the secrets in that site and in its
+    /// private directory.
+    pub fn copy_site(
+        &self,
+        (site, private): (&Path, &ContextFolder),
+        settings: &Settings,
+        real: &ContextFolder,
+        excluded: &[PathBuf],
+    ) -> Result<()> {
         let (root, context) = (self.root(), self.context().made()?);
+        let has_secrets = is_restored(&root);
         // First, so that an interrupted copy is never taken for a real site.
         write(&root.join(SETTINGS), 0o600, &serde_json::to_vec(settings)?)?;
         if !settings.online {
@@ -130,13 +184,29 @@ impl TestCopy {
             .flat_map(fs::canonicalize)
             .collect();
         files::Transfer {
-            from: &self.original,
+            from: &fs::canonicalize(site)?,
             to: &root,
             excluded: &excluded,
+            has_secrets,
         }
         .run()?;
-        for name in INPUTS {
-            let (from, to) = (real.path(name), context.path(name));
+        let mut sources = Vec::from(INPUTS.map(|name| (real.path(name), name.to_owned())));
+        if has_secrets {
+            for entry in fs::read_dir(private.path(""))? {
+                let name = entry?.file_name().to_string_lossy().into_owned();
+                let is_state = STATE.iter().any(|prefix| name.starts_with(prefix))
+                    || STATE_DIRECTORIES
+                        .iter()
+                        .chain(&INPUTS)
+                        .any(|it| *it == name)
+                    || [".json", ".lock"].iter().any(|end| name.ends_with(end));
+                if !is_state || name == "recovered_images.json" {
+                    sources.push((private.path(&name), name));
+                }
+            }
+        }
+        for (from, name) in sources {
+            let to = context.path(&name);
             files::remove(&to)?;
             if from.is_dir() {
                 fs::create_dir(&to)?;
@@ -144,12 +214,18 @@ impl TestCopy {
                     from: &fs::canonicalize(from)?,
                     to: &to,
                     excluded: &[],
+                    has_secrets,
                 }
                 .run()?;
             } else if from.exists() {
                 fs::copy(from, to)?;
             }
         }
+        Ok(())
+    }
+
+    /// Prepares the copy for a run.
+    pub fn clear_results(&self) -> Result<()> {
         for directory in [self.results(), self.directory.join("bin")] {
             files::remove(&directory)?;
             fs::create_dir(directory)?;
@@ -184,10 +260,14 @@ impl TestCopy {
         command
     }
 
-    /// Kills the VMs and deletes the copy. The results stay.
+    /// Kills the VMs and deletes the copy. The results stay, unless they may quote real data.
     pub fn remove(&self) -> Result<()> {
         process::kill_machines(&self.context().path("run"))?;
         files::remove(&self.directory.join("bin"))?;
+        files::remove(&self.downloads())?;
+        if is_restored(&self.root()) {
+            files::remove(&self.results())?;
+        }
         Ok(files::remove(&self.root())?)
     }
 }

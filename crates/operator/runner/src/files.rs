@@ -24,6 +24,8 @@ pub struct Transfer<'a> {
     pub from: &'a Path,
     pub to: &'a Path,
     pub excluded: &'a [PathBuf],
+    /// Whether the copy gets the real stage's secrets.
+    pub has_secrets: bool,
 }
 
 impl Transfer<'_> {
@@ -72,7 +74,7 @@ impl Transfer<'_> {
             symlink(target, to)?;
         } else if from.is_dir() {
             self.directory(relative)?;
-        } else if from.is_file() && !(is_secret && is_encrypted(&from)?) {
+        } else if from.is_file() && (self.has_secrets || !(is_secret && is_encrypted(&from)?)) {
             remove(&to)?;
             fs::copy(from, to)?;
         }

@@ -19,7 +19,7 @@ pub enum Outcome {
 /// A phase, a script or a power cut.
 #[derive(Debug, Clone, Serialize)]
 pub struct Case {
-    /// `phases`, `tests`, `failover` or `chaos`.
+    /// `phases`, `restore`, `tests`, `failover` or `chaos`.
     pub group: &'static str,
     /// The phase, file or host.
     pub name: String,

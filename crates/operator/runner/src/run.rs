@@ -57,6 +57,36 @@ impl Run<'_> {
 
     /// Like [`Self::execute`], with these power cuts. If there are none, each host is cut once.
     pub async fn execute_with(&self, cuts: &[Cut], report: &mut Report) -> Result<()> {
+        let phases = [&["bake"], self.phases].concat();
+        let deploy =
+            async |report: &mut Report| self.deploy(&mut report.cases, &phases, true).await;
+        self.execute_after(deploy, cuts, report).await
+    }
+
+    /// Runs these phases, unless an earlier step has failed. Returns whether all have passed.
+    pub async fn deploy(
+        &self,
+        cases: &mut Vec<Case>,
+        phases: &[&str],
+        mut can_run: bool,
+    ) -> Result<bool> {
+        for phase in phases {
+            // A copy that is reused would otherwise get newer images than the stage.
+            let locked = (*phase == "deploy-services").then_some("--locked");
+            let arguments = Vec::from_iter([*phase].into_iter().chain(locked));
+            let work = async |directory: &Path| self.hive(&arguments, directory).await;
+            can_run = self.case(cases, "phases", phase, can_run, work).await?;
+        }
+        Ok(can_run)
+    }
+
+    /// Like [`Self::execute_with`], with `deploy` in place of the phases. That returns whether it has passed.
+    pub async fn execute_after(
+        &self,
+        deploy: impl AsyncFnOnce(&mut Report) -> Result<bool>,
+        cuts: &[Cut],
+        report: &mut Report,
+    ) -> Result<()> {
         let probes = match self.failover {
             true => probe::scripts(&self.copy.root())?,
             false => Vec::new(),
@@ -71,10 +101,6 @@ impl Run<'_> {
                 return Err(Usage(message).into());
             }
         }
-        let Report {
-            cases,
-            failover: outages,
-        } = report;
         // A reused copy may still have faults.
         for host in self.stage.hosts() {
             let context = self.copy.context();
@@ -84,11 +110,11 @@ impl Run<'_> {
                 fault::undo(&context, host).await?;
             }
         }
-        let mut deployed = true;
-        for phase in ["bake"].iter().chain(self.phases) {
-            let work = async |directory: &Path| self.hive(phase, directory).await;
-            deployed = self.case(cases, "phases", phase, deployed, work).await?;
-        }
+        let deployed = deploy(report).await?;
+        let Report {
+            cases,
+            failover: outages,
+        } = report;
         for name in self.scripts {
             let work = async |directory: &Path| self.script(name, directory).await;
             self.case(cases, "tests", name, deployed, work).await?;
@@ -129,7 +155,7 @@ impl Run<'_> {
     }
 
     /// Runs and records a step. Returns whether it passed.
-    pub(crate) async fn case(
+    pub async fn case(
         &self,
         cases: &mut Vec<Case>,
         group: &'static str,
@@ -200,16 +226,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn hive(&self, subcommand: &str, directory: &Path) -> Result<Outcome> {
-        let program = if subcommand == "bake" {
+    /// Runs the CLI in the copy, with its output in `directory`.
+    pub async fn hive(&self, arguments: &[&str], directory: &Path) -> Result<Outcome> {
+        let program = if arguments == ["bake"] {
             &self.baker
         } else {
             &self.copy.hive()
         };
-        // A copy that is reused would otherwise get newer images than the stage.
-        let locked = (subcommand == "deploy-services").then_some("--locked");
-        let arguments = Vec::from_iter([subcommand].into_iter().chain(locked));
-        self.program(program, &arguments, directory, self.phase_timeout)
+        self.program(program, arguments, directory, self.phase_timeout)
             .await
     }
 

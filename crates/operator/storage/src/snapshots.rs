@@ -61,6 +61,8 @@ pub fn text(entries: &[Entry]) -> String {
             (Kind::Former, true) => "former replica",
             (Kind::Former, false) => "former replica, inconsistent",
             (Kind::Resync, _) => "before a resync",
+            _ if entry.name.to_string().starts_with("hive-update-") => "before an update",
+            _ if entry.name.to_string().starts_with("hive-rollback-") => "before a rollback",
             (_, false) => "manual, incomplete",
             _ => "manual",
         };

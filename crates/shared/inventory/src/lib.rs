@@ -7,6 +7,7 @@
 //! site may choose about its image.
 
 pub mod architecture;
+pub mod checkpoints;
 pub mod cloud;
 pub mod disk;
 pub mod encryption;

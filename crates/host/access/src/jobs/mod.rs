@@ -26,4 +26,4 @@ pub use overview::{Overview, overview};
 pub use schedule::{Schedule, ScheduleError};
 pub use state::{MissCause, Missed, Outcome, Run};
 
-pub(crate) use objects::Service;
+pub(crate) use objects::{Service, labels};

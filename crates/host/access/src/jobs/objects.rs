@@ -68,7 +68,7 @@ impl Service {
     }
 }
 
-pub(super) fn labels(spec: &Value) -> BTreeMap<String, String> {
+pub(crate) fn labels(spec: &Value) -> BTreeMap<String, String> {
     BTreeMap::deserialize(&spec["Labels"]).unwrap_or_default()
 }
 

@@ -10,6 +10,7 @@ use rustls::{ClientConnection, StreamOwned};
 use serde::de::DeserializeOwned;
 
 use super::{Call, PORT, tls};
+use crate::backup::checkpoint::instant::{self, Order};
 use crate::backup::saving::session::Reply;
 use crate::error::{Context as _, Result, fail};
 use crate::host::Host;
@@ -75,6 +76,13 @@ pub fn snapshots(host: &Host, peer: &Peer, volumes: &[&str]) -> Result<(Reply, S
     let volumes = volumes.iter().map(|name| name.to_string()).collect();
     call(host, peer, &Call::Snapshots(volumes), SNAPSHOT_TIMEOUT)
         .context(format_args!("querying hive-agent on {}", peer.host))
+}
+
+pub fn checkpoint(host: &Host, peer: &Peer, order: Order) -> Result<Stream> {
+    let response = call::<()>(host, peer, &Call::Checkpoint(order), instant::TIMEOUT);
+    Ok(response
+        .context(format_args!("querying hive-agent on {}", peer.host))?
+        .1)
 }
 
 pub fn snapshot(host: &Host, peer: &Peer, volume: &str) -> Result<Stream> {

@@ -1,6 +1,6 @@
 //! Calls for restores and alerts, and the agent's background work.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use hive_inventory::seed::Peer;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, client, may_control};
+use crate::backup::checkpoint::{local, rollback};
 use crate::backup::restoring::undo::{self, Action};
 use crate::backup::saving::{coverage, schedule, snapshot};
 use crate::backup::storage::incremental;
@@ -37,12 +38,21 @@ pub enum Operation {
     Alerts,
     /// The response is whether the host can read restic snapshots.
     HasRestic,
+    /// Reads a volume's snapshot of the checkpoint with this ID.
+    Checkpoint(String, String, Action),
+    /// The response is an error message or `null`.
+    Change(rollback::Change),
 }
 
 impl Operation {
     pub fn serve(&self, host: &Host, out: &mut dyn Write) -> Result {
         match self {
             Self::Undo(volume, action) => undo::serve(host, volume, *action, out),
+            Self::Checkpoint(volume, id, action) => local::serve(host, volume, id, *action, out),
+            Self::Change(change) => {
+                let error = change.apply(host).err().map(|error| error.to_string());
+                Ok(writeln!(out, "{}", serde_json::to_string(&error)?)?)
+            }
             Self::HasRestic => Ok(writeln!(out, "{}", incremental::has_restic())?),
             Self::Alerts => {
                 let shared = serde_json::to_string(&alerts::Shared::load(&host.root))?;
@@ -52,13 +62,34 @@ impl Operation {
     }
 }
 
-pub fn undo(host: &Host, peer: &Peer, volume: &str, action: Action) -> Result<impl Read + use<>> {
-    let call = Call::Operation(Operation::Undo(volume.to_owned(), action));
+/// For an operation whose response starts with an error message or `null`. `subject` precedes that message.
+fn call(host: &Host, peer: &Peer, operation: Operation, subject: &str) -> Result<client::Stream> {
+    let call = Call::Operation(operation);
     let response = client::call::<Option<String>>(host, peer, &call, UNDO_TIMEOUT);
     match response.context(format_args!("querying hive-agent on {}", peer.host))? {
         (None, stream) => Ok(stream),
-        (Some(error), _) => fail!("the snapshot of volume {volume} on {}: {error}", peer.host),
+        (Some(error), _) => fail!("{subject}on {}: {error}", peer.host),
     }
+}
+
+pub fn undo(host: &Host, peer: &Peer, volume: &str, action: Action) -> Result<client::Stream> {
+    let subject = format!("the snapshot of volume {volume} ");
+    call(host, peer, Operation::Undo(volume.into(), action), &subject)
+}
+
+pub fn checkpoint(
+    host: &Host,
+    peer: &Peer,
+    volume: &str,
+    id: &str,
+    action: Action,
+) -> Result<client::Stream> {
+    let operation = Operation::Checkpoint(volume.into(), id.into(), action);
+    call(host, peer, operation, "")
+}
+
+pub fn change(host: &Host, peer: &Peer, change: rollback::Change) -> Result {
+    call(host, peer, Operation::Change(change), "").map(drop)
 }
 
 pub fn has_restic(host: &Host, peer: &Peer) -> Result<bool> {
@@ -86,6 +117,7 @@ pub fn start_background(host: &Arc<Host>) {
         });
     };
     repeat(SNAPSHOT_INTERVAL, Box::new(undo::expire));
+    repeat(SNAPSHOT_INTERVAL, Box::new(local::expire));
     repeat(SNAPSHOT_INTERVAL, Box::new(snapshot::remove_unused));
     repeat(SMART_INTERVAL, Box::new(machine::check_disks));
     if host.me.member.is_some() {

@@ -15,6 +15,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::exporter::Exporter;
 use super::{Call, METRICS_PORT, PORT, PROTOCOL, may_control, tls};
+use crate::backup::checkpoint::instant;
 use crate::backup::saving::session;
 use crate::backup::saving::snapshot::Snapshots;
 use crate::backup::storage::incremental::gateway;
@@ -23,7 +24,8 @@ use crate::host::{DOCKER_SOCKET, Host};
 use crate::report::Report;
 
 const MAX_CONNECTIONS: usize = 128;
-const MAX_CALL_BYTES: u64 = 64 << 10;
+/// The largest calls have the definitions of a stack.
+const MAX_CALL_BYTES: u64 = 2 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A stalled client must not hold a snapshot forever.
@@ -158,6 +160,7 @@ fn respond(host: &Host, call: &Call, out: &mut BlockingStream) -> Result {
         )?),
         Call::Operation(operation) => operation.serve(host, out),
         Call::Snapshot(volume) => Snapshots::serve_archive(host, volume, out),
+        Call::Checkpoint(order) => instant::serve(host, order, out),
         Call::Snapshots(volumes) => session::serve(host, volumes, out),
     }
 }

@@ -1,7 +1,8 @@
 //! Backups of services, mirrored volumes and the repository host's own data.
 //!
-//! Start reading at `saving`, `restoring` or `storage`. The other modules are used by all three.
+//! Start reading at `saving`, `restoring`, `storage` or `checkpoint`. The other modules are shared.
 
+pub(crate) mod checkpoint;
 pub(crate) mod declared;
 mod job;
 pub(crate) mod restoring;
@@ -16,11 +17,13 @@ pub(crate) mod storage;
 pub mod transfer;
 pub(crate) mod volume;
 
+pub use checkpoint::instant::outdated as predates_checkpoints;
+pub use checkpoint::rollback::Rollback;
 pub use restoring::restore::{RestoreOptions, RestoreStep, Selection};
 pub(crate) use saving::create::{accept, follow_renames, run, run_scheduled};
 pub(crate) use state::health;
 pub use state::{Health, notices};
-pub use storage::copies::{OffsiteSnapshot, offsite_snapshots};
+pub use storage::copies::{OffsiteSnapshot, offsite_snapshots, volume_snapshots};
 pub use storage::listing::{BackupFile, Listing, Location, OffsiteFile, receive};
 pub(crate) use storage::listing::{list, list_offsite, send};
 pub use storage::offsite::{KIT_FILE, Kit};

@@ -10,6 +10,7 @@ use hive_inventory::seed::Peer;
 use hive_system::Program;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::agent::may_control;
 use crate::error::{Result, fail};
@@ -75,6 +76,19 @@ impl Mount {
 pub enum Scale {
     Replicas(u64),
     Global,
+}
+
+/// Changes a specification as [`Swarm::stop`] and [`Swarm::mark`] would, and returns its scale.
+pub fn stop_specification(spec: &mut Value) -> Scale {
+    spec["Labels"][PAUSED_LABEL] = "".into();
+    if spec["Mode"]["Global"].is_object() {
+        let constraints = &mut spec["TaskTemplate"]["Placement"]["Constraints"];
+        let own = constraints.as_array().cloned().unwrap_or_default();
+        *constraints = own.into_iter().chain([NO_NODE.into()]).collect();
+        return Scale::Global;
+    }
+    let replicas = std::mem::replace(&mut spec["Mode"]["Replicated"]["Replicas"], 0.into());
+    Scale::Replicas(replicas.as_u64().unwrap_or(1))
 }
 
 pub struct Service {

@@ -84,6 +84,18 @@ pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> 
     }
 }
 
+/// The other hosts whose replica is up to date, and connected to one that is.
+pub fn standby_replicas<'a>(stage: &'a Stage, name: &'a str, source: &Peer) -> Vec<&'a Peer> {
+    let is_standby = |(peer, volume): &(&Peer, &VolumeReport)| {
+        let mut own = volume.resource.iter().filter(|it| it.disk == "UpToDate");
+        *peer != source && own.any(|own| own.peers.values().any(|it| it.disk == "UpToDate"))
+    };
+    (reports(stage, name)
+        .filter(is_standby)
+        .map(|(peer, _)| peer))
+    .collect()
+}
+
 /// Reads the archive of one volume, with the call that agents of all releases know.
 pub fn archive(host: &Host, stage: &Stage, name: &str, sink: Sink<'_>) -> Result {
     let peer = current_replica(stage, name)?;

@@ -1,9 +1,10 @@
 //! Secrets and configs. A new content has a new name; the one that was used until now stays for a
-//! rollback, older ones go.
+//! rollback, and so do those of the snapshots before updates. Older ones go.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bollard::models::ServiceSpec;
+use hive_inventory::checkpoints::KEEPS_LABEL;
 
 use super::network::reason;
 use super::{Action, Kind, Leftover, Request, Step, owned};
@@ -106,6 +107,12 @@ pub fn removals(
 ) -> (Vec<Step>, Vec<Leftover>) {
     let mut removals = Vec::new();
     let mut leftovers = Vec::new();
+    let labels = actual.configs.values().flat_map(|it| &it.spec.labels);
+    let kept = Vec::from_iter(labels.filter_map(|labels| labels.get(KEEPS_LABEL)));
+    // A deployment may drop the record of a snapshot. What that kept goes with a later update, not in a plan of its own.
+    let is_idle = !(steps.iter()).any(|it| it.kind == Kind::Service && it.target.spec.is_some());
+    let is_kept =
+        |name: &str| (kept.iter()).any(|names| is_idle || names.split(' ').any(|it| it == name));
     for kind in [Kind::Secret, Kind::Config] {
         if !request.has(kind) {
             continue;
@@ -149,7 +156,8 @@ pub fn removals(
             // What services have now is what a rollback goes back to. Where none changes, it is most likely the newest.
             let known = there.iter().any(|there| before.contains(there.name));
             there.retain(|there| !before.contains(there.name));
-            removals.extend(there.iter().skip(usize::from(!known)).map(|there| {
+            let superseded = there.iter().skip(usize::from(!known));
+            removals.extend(superseded.filter(|it| !is_kept(it.name)).map(|there| {
                 let why = format!("superseded by {}", current.name);
                 let step = Step::new(kind, there.name, Action::Remove { why });
                 step.at(there.id, there.version)

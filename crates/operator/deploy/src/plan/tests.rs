@@ -152,6 +152,32 @@ fn a_new_content_has_a_new_name_and_the_last_one_stays_for_a_rollback() {
 }
 
 #[test]
+fn a_secret_stays_while_a_snapshot_needs_it() {
+    let (site, mut contents) = (site(), from_site::tests::contents());
+    let mut actual = deployed(&desired(&site));
+    let first = actual.secrets.keys().next().unwrap().clone();
+    for (content, kept, stays) in [
+        ("second", &*first, true),
+        ("third", &first, true),
+        // The record is gone, but a plan that changes no service must stay empty.
+        ("third", "", true),
+        ("fourth", "", false),
+    ] {
+        let record = actual
+            .configs
+            .entry("hive.checkpoint.a".into())
+            .or_default();
+        let label = hive_inventory::checkpoints::KEEPS_LABEL;
+        record.spec.labels = Some([(label.into(), kept.into())].into());
+        contents.secrets.insert("password".into(), content.into());
+        let desired = from_site::desired(&site, &contents).unwrap();
+        let plan = planned(&desired, &actual, &Request::services());
+        daemon::apply(&plan, &desired, &mut actual);
+        assert_eq!(actual.secrets.contains_key(&first), stays, "{content}");
+    }
+}
+
+#[test]
 fn a_network_in_use_that_differs_blocks_and_tells_the_way_out() {
     let mut site = site();
     let mut actual = deployed(&desired(&site));

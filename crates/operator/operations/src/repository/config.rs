@@ -247,6 +247,17 @@ pub(crate) fn resend(context: &Context<'_>, host: &Host) -> Result<()> {
     Ok(())
 }
 
+/// Gives a repository host that has no settings yet the address of the off-site repository.
+pub(super) fn send_offsite(context: &Context<'_>, remote: &Remote) -> Result<()> {
+    let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let config = Config {
+        restic: super::restic::read(&Variables::new(context, &evaluation))?,
+        ..Config::default()
+    };
+    remote.call(&Request::Configure(Box::new(config)))?;
+    Ok(())
+}
+
 fn send_policy(context: &Context<'_>, remote: &Remote) -> Result<()> {
     let Some(policy) = stored::<Policy>(context, DEPLOYED_POLICY)? else {
         return Ok(());

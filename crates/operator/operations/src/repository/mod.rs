@@ -228,6 +228,7 @@ pub fn update_kit(context: &Context<'_>) -> bool {
 
 fn update_offsite(context: &Context<'_>, send: fn(&Context<'_>, &Remote) -> Result<()>) -> bool {
     let deliver = || match own_repository(context.stage) {
+        _ if hive_runner::copy::is_restored(&context.folder.root) => Ok(()),
         Some(host) if config::deployed(context)?.is_some_and(|config| config.restic.is_some()) => {
             send(context, &Remote::new(&context.private, host))
         }

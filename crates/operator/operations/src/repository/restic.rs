@@ -21,6 +21,11 @@ fn split(address: &str) -> (&str, &str) {
         .unwrap_or(("local", address))
 }
 
+/// Whether the repository is a directory of the repository host.
+pub(super) fn is_local(address: &str) -> bool {
+    split(address).0 == "local"
+}
+
 /// Why restic would reject an address, or take it for another than the one that is meant.
 pub(super) fn address_problem(address: &str) -> Option<String> {
     let (backend, location) = split(address);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hive_runner::copy::Settings;
+use hive_runner::copy::{self, Settings};
 use hive_site::service::{Kept, SingleNode};
 use hive_site::{Evaluation, Injected, OnDisk, Outside, Site};
 
@@ -31,6 +31,14 @@ pub fn of(variables: &Variables) -> Result<Outside> {
     let mut injected = injected(variables);
     if let Some(copy) = Settings::of(variables.root())? {
         injected = injected.with_test_copy(copy.overrides());
+    }
+    if copy::is_restored(variables.root()) {
+        let restic = serde_json::json!({
+            "repository": copy::RESTORE_REPOSITORY,
+            "password": copy::RESTORE_PASSWORD,
+        });
+        injected =
+            (injected.with_json("hive_backup_restic", &restic)).with("hive_backup_schedule", ());
     }
     let disk = OnDisk::new(variables.root())
         .with_vault_password_file(vault_password_file(variables).as_deref());

@@ -1,5 +1,6 @@
 //! Container images, services and stacks.
 
+pub mod checkpoints;
 pub mod deployment;
 pub mod desired;
 pub mod hive_wide;

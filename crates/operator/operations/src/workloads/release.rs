@@ -6,6 +6,7 @@ use std::io;
 use anyhow::{Context as _, anyhow};
 use bollard::models::ServiceSpec;
 use hive_access::history::Outcome;
+use hive_access::jobs::Execution;
 use hive_access::lock::RENEWAL;
 use hive_access::release::{self, Released, Target, repository};
 use hive_access::{Engine, gate};
@@ -21,6 +22,7 @@ use crate::error::{CommandError, Result};
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::{Cluster, session};
 use crate::swarm::{checkout, claim, history};
+use crate::workloads::checkpoints;
 use crate::workloads::deployment::account::Account;
 use crate::workloads::deployment::connected::{Connected, told};
 use crate::workloads::deployment::{failure, waiting};
@@ -45,23 +47,22 @@ pub fn deploy(
         );
         declared::warn_of_unreleased_one_shots(&link.docker(), &targets).await;
         if !ssh_files::is_restricted(&config) {
-            for job in release::prepare(&Engine(link.socket().to_owned()), &targets)? {
-                follow::pre_deploy(&cluster, job).await?;
-            }
-            claim::before_change()?;
-            let link = cluster.manager().await;
-            let mut done = Vec::new();
-            let result = release::run(&Engine(link.socket().to_owned()), &targets, &mut done);
-            done.iter()
-                .filter_map(Released::note)
-                .for_each(history::note);
-            result?;
-            return wait(context, &cluster, &done, timeout).await;
+            let engine = Engine(link.socket().to_owned());
+            let jobs = release::prepare(&engine, &targets)?;
+            let updates = release::updates(&engine, &targets)?;
+            let taken = checkpoints::before(context, &cluster, updates, None).await?;
+            let result = directly(context, &cluster, (jobs, &targets), timeout).await;
+            let services = targets.iter().map(|it| it.service().to_owned()).collect();
+            return taken.settle(&cluster, services, result).await;
         }
-        let request = gate::Release {
+        let release = gate::Release {
             targets,
             commit: checkout::commit(&context.folder.root),
             lock_timeout,
+        };
+        let request = gate::ReleaseWithOptions {
+            release,
+            no_snapshot: checkpoints::is_waived(),
         };
         through_gate(context, &cluster, link.host(), &request, timeout).await
     };
@@ -71,12 +72,33 @@ pub fn deploy(
     })
 }
 
+/// An administrator's release.
+async fn directly(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    (jobs, targets): (Vec<Execution>, &[Target]),
+    timeout: u64,
+) -> Result<()> {
+    for job in jobs {
+        follow::pre_deploy(cluster, job).await?;
+    }
+    claim::before_change()?;
+    let link = cluster.manager().await;
+    let mut done = Vec::new();
+    let result = release::run(&Engine(link.socket().to_owned()), targets, &mut done);
+    done.iter()
+        .filter_map(Released::note)
+        .for_each(history::note);
+    result?;
+    wait(context, cluster, &done, timeout).await
+}
+
 /// A deployer's release, which `host` carries out.
 async fn through_gate(
     context: &Context<'_>,
     cluster: &Cluster,
     host: &str,
-    request: &gate::Release,
+    request: &gate::ReleaseWithOptions,
     timeout: u64,
 ) -> Result<()> {
     let config = ssh_files::config_file(&context.private);

@@ -18,6 +18,7 @@ stack:
   volumes: [map of string/stack_volume, "For each volume or path in the file, and each `SERVICE:PATH` that an image declares: a size to mirror it, `local`, `files` or `none`"]
   ignore: [string or list of string, "What to leave out of the file, as `SERVICE` or `SERVICE.KEY`"]
   one_shot: [string or list of string, Services that run once when they change]
+  snapshot_before_update: [boolean, "Snapshot its mirrored volumes before an image changes or a job migrates; default true"]
   services: [map of service, "Attributes to add or override, by the name in the file"]
   available_on: [string or list of string, Stages that have this stack]
 
@@ -85,6 +86,7 @@ service:
   backup_scripts: [list of backup, What to back up and how to restore it]
   initialize_roles: [string or list of string, Ansible roles to apply in the running service]
   pre_deploy: [string or list of string or pre_deploy, Command that must succeed in the new image before the service changes]
+  snapshot_before_update: [boolean, "Snapshot its mirrored volumes, and those of `needs`, before its image changes or `pre_deploy` runs; default false, and true in a stack"]
   jobs: [map of job, Scheduled jobs by name]
 
 pre_deploy:

@@ -72,6 +72,7 @@ pub(crate) const OTHERS: &[&str] = &[
     "jobs",
     "ports",
     "pre_deploy",
+    "snapshot_before_update",
     "volumes",
 ];
 
@@ -256,6 +257,10 @@ pub(crate) fn read(
     }
     let mut needs = jobs::of_stack(&mut service, definition.place);
     needs.extend(jobs::read(&fields, name, &mut service.labels, report));
+    if let Some(wanted) = fields.flag("snapshot_before_update", report) {
+        let label = hive_access::checkpoints::SETTING_LABEL.to_owned();
+        service.labels.insert(label, wanted.to_string());
+    }
     let has_image = image.is_some();
     service.image = image.unwrap_or(service.image);
     let routes = routes::read(&fields, &mut service, &ports, report);

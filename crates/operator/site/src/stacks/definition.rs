@@ -16,6 +16,7 @@ const KEYS: &[&str] = &[
     "one_shot",
     "profiles",
     "services",
+    "snapshot_before_update",
     "variables",
     "volumes",
 ];

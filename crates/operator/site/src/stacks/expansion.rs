@@ -182,7 +182,8 @@ fn add(tree: &mut Node, written: &Entry, settings: &Entry, expansion: &Expansion
             .and_then(|all| all.node.get(name));
         let place = overrides.unwrap_or(written).place.generated();
         let mut node = Node::from_json(attributes, place);
-        for attribute in overrides.iter().flat_map(|entry| entry.node.entries()) {
+        let inherited = written.node.get("snapshot_before_update").into_iter();
+        for attribute in inherited.chain(overrides.iter().flat_map(|entry| entry.node.entries())) {
             merge(&mut node, attribute.clone());
         }
         push(

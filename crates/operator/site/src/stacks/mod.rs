@@ -19,7 +19,7 @@ use crate::yaml::report::Report;
 use crate::{Diagnostic, Diagnostics, Evaluation, Site, Surroundings};
 
 /// The label that lists the services that a deployment starts first, separated by spaces.
-pub const DEPENDS_ON_LABEL: &str = "hive.depends-on";
+pub const DEPENDS_ON_LABEL: &str = hive_inventory::checkpoints::DEPENDS_ON_LABEL;
 /// The label of a service that has no task, and whose command is its `pre_deploy` job.
 pub const ONE_SHOT_LABEL: &str = "hive.one-shot";
 /// The label that lists those of [`DEPENDS_ON_LABEL`] that Docker Compose would only wait to be started.

@@ -16,6 +16,7 @@ use super::journal::{self, Entry, Journal, Progress};
 use super::place::{self, Place};
 use super::restore::SNAPSHOT;
 use super::{fit, undo};
+use crate::backup::checkpoint::rollback::{self, is_rollback};
 use crate::backup::declared;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::services::{Scale, Swarm};
@@ -45,7 +46,7 @@ pub(crate) struct Restore<'a> {
     /// This run's steps. The journal may also hold unfinished restores of other targets.
     steps: &'a [RestoreStep],
     /// Whether this run or the one that it resumes has changed data.
-    changed: bool,
+    pub changed: bool,
     _running: LockFile,
     backup_lock: Option<Lock>,
 }
@@ -53,19 +54,7 @@ pub(crate) struct Restore<'a> {
 pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions) -> Result {
     let mut restore = Restore::open(host, steps)?;
     restore.record(options)?;
-    let Err(error) = restore.run() else {
-        return Ok(());
-    };
-    if !restore.changed {
-        restore.close(|_| true).unwrap_or_else(log);
-        return Err(error).context("nothing was restored");
-    }
-    for index in restore.indices() {
-        let entry = &restore.journal.entries[index];
-        log(entry.message());
-        restore.offer_undo(entry);
-    }
-    Err(error)
+    restore.complete()
 }
 
 /// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
@@ -159,7 +148,7 @@ fn wait(timeout: Duration, mut pending: impl FnMut() -> Result<Option<String>>) 
 }
 
 impl<'a> Restore<'a> {
-    fn open(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
+    pub fn open(host: &'a Host, steps: &'a [RestoreStep]) -> Result<Self> {
         Ok(Self {
             backup_lock: Some(Lock::acquire(&host.root)?),
             ..Self::beside_backups(host, steps)?
@@ -179,7 +168,10 @@ impl<'a> Restore<'a> {
         })
     }
 
-    pub fn save(&self) -> Result {
+    pub fn save(&mut self) -> Result {
+        if rollback::pending(&self.journal).is_none() {
+            self.journal.rollback = None;
+        }
         self.journal.save(&self.host.root)
     }
 
@@ -218,6 +210,23 @@ impl<'a> Restore<'a> {
         self.save()
     }
 
+    /// Runs the recorded steps. If that fails before data has changed, the services start again.
+    pub fn complete(mut self) -> Result {
+        let Err(error) = self.run() else {
+            return Ok(());
+        };
+        if !self.changed {
+            self.close(|_| true).unwrap_or_else(log);
+            return Err(error).context("nothing was restored");
+        }
+        for index in self.indices() {
+            let entry = &self.journal.entries[index];
+            log(entry.message());
+            self.offer_undo(entry);
+        }
+        Err(error)
+    }
+
     fn run(&mut self) -> Result {
         let mut pending = self.indices();
         pending.retain(|&index| self.journal.entries[index].progress < Progress::Written);
@@ -231,6 +240,7 @@ impl<'a> Restore<'a> {
             };
             sizes.push(match step.file.as_str() {
                 SNAPSHOT => 0,
+                _ if is_rollback(step) => 0,
                 file => download::verify(
                     self.host,
                     &self.store,
@@ -242,7 +252,11 @@ impl<'a> Restore<'a> {
                 .context(format_args!("{file} is unusable"))?,
             });
         }
-        for index in self.prepare(pending, sizes)? {
+        let pending = self.prepare(pending, sizes)?;
+        if (pending.iter()).any(|&index| is_rollback(&self.journal.entries[index].step)) {
+            rollback::begin(self.host, self)?;
+        }
+        for index in pending {
             self.write(index)?;
         }
         self.close(|entry| entry.progress == Progress::Written)?;
@@ -336,6 +350,10 @@ impl<'a> Restore<'a> {
             let service = services.ok().and_then(|mut all| all.remove(name));
             let mounts = service.into_iter().flat_map(|service| service.mounts);
             entry.volumes = &mounts.map(|m| m.source).collect() & &volume::names(stage);
+        }
+        if is_rollback(&entry.step) {
+            let services = rollback::recorded(&self.journal)?.target.services.keys();
+            entry.services.extend(services.cloned());
         }
         let is_undo = entry.step.file == SNAPSHOT;
         if is_undo {
@@ -509,7 +527,10 @@ impl<'a> Restore<'a> {
             let held = place.mount_points();
             let mut args = vec![place::ROOT, &place.directory, method, attempt];
             args.extend(held.iter().map(String::as_str));
-            let snapshot = Stored::find(host, &self.store, &entry.step.file)?;
+            let snapshot = match is_rollback(&entry.step) {
+                true => None,
+                false => Stored::find(host, &self.store, &entry.step.file)?,
+            };
             if let Some(snapshot) = &snapshot
                 && snapshot.is_readable_by(stage, peer)?
             {
@@ -520,9 +541,11 @@ impl<'a> Restore<'a> {
                 return snapshot.with_archive(|input| shell.run(tools::UNPACK, &args, input));
             }
             return match &job.source {
-                Source::Volume(name) if entry.step.file == SNAPSHOT => {
-                    let (mut archive, has_clones) =
-                        undo::archive(host, stage, &self.journal, name, peer)?;
+                Source::Volume(name) if entry.step.file == SNAPSHOT || is_rollback(&entry.step) => {
+                    let (mut archive, has_clones) = match is_rollback(&entry.step) {
+                        true => (rollback::archive(host, &self.journal, name)?, true),
+                        false => undo::archive(host, stage, &self.journal, name, peer)?,
+                    };
                     if has_clones {
                         args[2] = "clones";
                     }
@@ -571,6 +594,13 @@ impl<'a> Restore<'a> {
             self.journal.entries.iter().cloned().partition(is_closed);
         for entry in closed.iter().filter(|e| e.progress == Progress::Written) {
             self.journal.supersede(entry);
+        }
+        let of_rollback = |all: &[Entry]| {
+            let own = all.iter().filter(|entry| is_rollback(&entry.step));
+            own.map(|entry| entry.progress).min()
+        };
+        if of_rollback(&open).is_none() && of_rollback(&closed) == Some(Progress::Written) {
+            rollback::finish(self.host, &self.journal)?;
         }
         let mut started = self.journal.stopped.clone();
         started.retain(|name, _| !open.iter().any(|entry| entry.services.contains(name)));

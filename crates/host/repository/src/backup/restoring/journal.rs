@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::place::Place;
+use crate::backup::checkpoint::rollback::{self, Rollback};
 use crate::backup::job::{Job, Source};
 use crate::backup::services::Scale;
 use crate::backup::{RestoreOptions, RestoreStep};
@@ -74,7 +75,8 @@ impl Entry {
     }
 
     pub fn message(&self) -> String {
-        if let Some(message) = crate::backup::transfer::import::message(self) {
+        let import = crate::backup::transfer::import::message(self);
+        if let Some(message) = import.or_else(|| rollback::message(self)) {
             return message;
         }
         let RestoreStep { target, file, .. } = &self.step;
@@ -107,6 +109,9 @@ pub struct Journal {
     pub undo: BTreeMap<String, Undo>,
     /// The restores that were ended with partly written data, until that is replaced or accepted.
     pub aborted: Vec<Entry>,
+    /// What the entries of a rollback share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Rollback>,
 }
 
 impl Journal {

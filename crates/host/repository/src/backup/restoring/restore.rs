@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::choice::{self, Candidates, Origin};
 use super::journal::Journal;
+use crate::backup::checkpoint::rollback::is_rollback;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
@@ -71,6 +72,7 @@ pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreS
 pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
     let (store, journal) = (Store::open(host)?, Journal::load(&host.root)?);
     let key = |step: &RestoreStep| match step.file.as_str() {
+        _ if is_rollback(step) => Some(step.file.clone()),
         _ if scope == Scope::Only => None,
         SNAPSHOT => journal
             .undo
@@ -142,7 +144,10 @@ pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<V
 /// Prints the age of each step's backup, which the CLI shows before it asks.
 pub(crate) fn with_ages(steps: Vec<RestoreStep>) -> Vec<RestoreStep> {
     let now = jiff::Zoned::now().datetime();
-    for step in steps.iter().filter(|step| step.file != SNAPSHOT) {
+    for step in steps
+        .iter()
+        .filter(|step| step.file != SNAPSHOT && !is_rollback(step))
+    {
         log(choice::age(step, now));
     }
     steps

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::time::Duration;
 
 use hive_inventory::seed::Peer;
@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::journal::{Journal, Undo};
+use crate::agent::client::Stream;
 use crate::agent::operations;
 use crate::backup::saving::freeze;
 use crate::backup::saving::snapshot::{self, MAX_POOL_USAGE, Replica};
@@ -40,33 +41,50 @@ pub enum Action {
 
 /// Refuses unless each pool can take the given bytes of its volumes while snapshots keep the old ones.
 pub(crate) fn check_space(stage: &Stage, needed: impl Iterator<Item = (String, u64)>) -> Result {
-    let mut totals = BTreeMap::<[&str; 3], u64>::new();
     let needed = Vec::from_iter(needed);
+    let mut by_host = BTreeMap::<&str, (&Peer, Vec<_>)>::new();
     for (name, bytes) in &needed {
         let peer = volume::current_replica(stage, name)?;
+        let (_, own) = by_host.entry(&peer.host).or_insert((peer, Vec::new()));
+        own.push((name.as_str(), *bytes));
+    }
+    for (peer, needed) in by_host.into_values() {
+        if let Err(error) = check_pools(stage, peer, needed.into_iter()) {
+            fail!("{error}, or pass --no-undo");
+        }
+    }
+    Ok(())
+}
+
+/// The same for the pools of one host.
+pub(crate) fn check_pools<'a>(
+    stage: &Stage,
+    peer: &Peer,
+    needed: impl Iterator<Item = (&'a str, u64)>,
+) -> Result {
+    let mut totals = BTreeMap::<[&str; 2], u64>::new();
+    for (name, bytes) in needed {
         let report = stage
             .reports()
             .find(|(other, _)| *other == peer && stage.is_current(peer));
         let (Some((_, report)), Some(record)) = (report, stage.1.get(name)) else {
             continue;
         };
-        let total = totals
-            .entry([&peer.host, &record.group, &record.pool])
-            .or_default();
-        *total += record.size.min(*bytes);
+        let total = totals.entry([&record.group, &record.pool]).or_default();
+        *total += record.size.min(bytes);
         let mut pools = report.pools();
         let Some(pool) = pools.find(|own| own.group == record.group && own.pool == record.pool)
         else {
             continue;
         };
         let free = pool.bytes / 10_000 * u64::from(MAX_POOL_USAGE.saturating_sub(pool.used));
-        if *total > free {
+        if *total > free || pool.used.max(pool.notes_used) > MAX_POOL_USAGE {
             fail!(
-                "the thin pool {}/{} on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it, or pass --no-undo",
+                "the thin pool {}/{} on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it",
                 pool.group,
                 pool.pool,
                 peer.host,
-                free >> 20,
+                if *total > free { free >> 20 } else { 0 },
                 total.div_ceil(1 << 20)
             );
         }
@@ -107,7 +125,7 @@ pub(crate) fn replace(
     Ok(())
 }
 
-fn request(host: &Host, undo: &Undo, name: &str, action: Action) -> Result<impl Read + use<>> {
+fn request(host: &Host, undo: &Undo, name: &str, action: Action) -> Result<Stream> {
     match host.peers.iter().find(|peer| peer.host == undo.host) {
         Some(peer) => operations::undo(host, peer, name, action),
         None => fail!("the snapshot was on {}, which has left", undo.host),
@@ -136,7 +154,7 @@ pub(crate) fn archive(
     journal: &Journal,
     name: &str,
     writer: &Peer,
-) -> Result<(impl Read + use<>, bool)> {
+) -> Result<(Stream, bool)> {
     let undo = recorded(journal, name)?;
     let has_clones = stage.keeps_clones(&undo.host) && stage.keeps_clones(&writer.host);
     let action = if has_clones {

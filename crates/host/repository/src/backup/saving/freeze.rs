@@ -69,30 +69,45 @@ pub fn mount_point(host: &Host, volume: &str) -> PathBuf {
     host.path("/var/lib/hive/volumes").join(volume)
 }
 
-/// Runs `work` while all of these file systems are frozen. Fails if one of them was thawed before it ended.
-pub fn while_frozen(directories: &[PathBuf], work: impl FnOnce() -> Result) -> Result {
-    let freezers = directories.iter().map(|path| Freezer::start(path));
-    let mut freezers = freezers.collect::<Result<Vec<_>>>()?;
-    freezers.iter_mut().try_for_each(Freezer::confirm)?;
-    if !directories.is_empty() {
-        // Otherwise writers would wait for all dirty pages.
-        let sync = Program::new("sync").arg("--file-system");
-        sync.args(directories).within(SYNC_TIMEOUT).output()?;
-    }
-    freezers.iter_mut().for_each(Freezer::advance);
-    let frozen = freezers.iter_mut().try_for_each(Freezer::confirm);
-    let outcome = frozen.and_then(|()| work());
-    freezers.iter_mut().for_each(Freezer::advance);
-    outcome?;
-    for freezer in &mut freezers {
-        if !freezer.process.wait()?.success() {
-            fail!(
-                "{} was thawed before the snapshots were complete (the limit is {MAX_SECONDS} s)",
-                freezer.directory.display()
-            );
+/// File systems that can be frozen without delay.
+pub struct Prepared<'a>(Vec<Freezer<'a>>);
+
+impl<'a> Prepared<'a> {
+    pub fn new(directories: &'a [PathBuf]) -> Result<Self> {
+        let freezers = directories.iter().map(|path| Freezer::start(path));
+        let mut freezers = freezers.collect::<Result<Vec<_>>>()?;
+        freezers.iter_mut().try_for_each(Freezer::confirm)?;
+        if !directories.is_empty() {
+            // Otherwise writers would wait for all dirty pages.
+            let sync = Program::new("sync").arg("--file-system");
+            sync.args(directories).within(SYNC_TIMEOUT).output()?;
         }
+        Ok(Self(freezers))
     }
-    Ok(())
+
+    /// Runs `work` while all are frozen. Fails if one of them was thawed before it ended.
+    pub fn run(self, work: impl FnOnce() -> Result) -> Result {
+        let Self(mut freezers) = self;
+        freezers.iter_mut().for_each(Freezer::advance);
+        let frozen = freezers.iter_mut().try_for_each(Freezer::confirm);
+        let outcome = frozen.and_then(|()| work());
+        freezers.iter_mut().for_each(Freezer::advance);
+        outcome?;
+        for freezer in &mut freezers {
+            if !freezer.process.wait()?.success() {
+                fail!(
+                    "{} was thawed before the snapshots were complete (the limit is {MAX_SECONDS} s)",
+                    freezer.directory.display()
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Runs `work` while all of these file systems are frozen.
+pub fn while_frozen(directories: &[PathBuf], work: impl FnOnce() -> Result) -> Result {
+    Prepared::new(directories)?.run(work)
 }
 
 /// `hived repository freeze`. Volumes that are not mounted on this host need no freeze.

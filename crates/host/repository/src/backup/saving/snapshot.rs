@@ -44,10 +44,12 @@ const ARCHIVE_WITH_CLONES: &str = concat!(
 static IN_USE: Mutex<()> = Mutex::new(());
 
 /// This host's replica of a mirrored volume.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub struct Replica {
     name: String,
     pub group: String,
     file_system: String,
+    #[serde(skip)]
     has_remote_primary: bool,
 }
 
@@ -91,6 +93,16 @@ impl Replica {
             );
         }
         Ok(pool.name.clone())
+    }
+
+    /// The tag by which hived recognizes the logical volumes of this mirrored volume.
+    pub fn instance_tag(&self) -> Result<String> {
+        let all = logical_volumes(&self.group)?.into_iter();
+        let mut tags = all.filter(|it| it.name == self.name).flat_map(|it| it.tags);
+        match tags.find(|tag| tag.starts_with("hive.volume.")) {
+            Some(tag) => Ok(tag),
+            None => fail!("volume {} has no replica on this host", self.name),
+        }
     }
 
     /// Creates the logical volume `snapshot`.

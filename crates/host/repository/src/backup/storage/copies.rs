@@ -1,14 +1,16 @@
 //! The snapshots of the site in the off-site repository: their order, their files, and which of them are kept.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hive_system::Program;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 
-use super::record;
+use super::incremental::{Listed, TAG};
+use super::record::{self, Record};
 use super::retention::Rule;
+use crate::backup::job::Job;
 use crate::error::Result;
 
 /// This tag counts how often the host's clock was set back, since times are comparable only between those events.
@@ -36,6 +38,11 @@ impl OffsiteSnapshot {
         self.tags.iter().find_map(parse).unwrap_or(0)
     }
 
+    /// Whether it has a backup of the site registry.
+    pub fn has_registry(&self) -> bool {
+        (self.names().iter()).any(|name| name.starts_with("backup-hive-registry-"))
+    }
+
     /// The names of its files, with each record under the name of its backup.
     pub(crate) fn names(&self) -> BTreeSet<String> {
         let names = self.paths.iter().filter_map(|path| path.rsplit('/').next());
@@ -54,6 +61,32 @@ pub fn offsite_snapshots(restic: &Program) -> Result<Vec<OffsiteSnapshot>> {
     let mut all = serde_json::from_str::<Option<Vec<OffsiteSnapshot>>>(&json)?.unwrap_or_default();
     sort(&mut all);
     Ok(all)
+}
+
+/// The volumes that a snapshot of the site has, each with the IDs of the other snapshots that hold its data.
+///
+/// # Errors
+/// The repository cannot be read.
+pub fn volume_snapshots(
+    restic: &Program,
+    site: &OffsiteSnapshot,
+) -> Result<BTreeMap<String, Vec<String>>> {
+    let (mut volumes, all) = (BTreeMap::new(), Listed::all(restic.clone(), TAG)?);
+    for file in site.names() {
+        let Some(volume) = Job::volume_of_file(&file) else {
+            continue;
+        };
+        let ids: &mut Vec<String> = volumes.entry(volume.to_owned()).or_default();
+        let name = format!("/{}", record::name_of(&file));
+        if site.paths.iter().any(|path| path.ends_with(&name)) {
+            let dump = ["--no-lock", "dump", &site.short_id, &name];
+            let record: Record = serde_json::from_str(&restic.clone().args(dump).text()?)?;
+            let data =
+                (record.snapshot).and_then(|own| all.iter().find(|it| it.origin() == own.id));
+            ids.extend(data.map(|it| it.id.clone()));
+        }
+    }
+    Ok(volumes)
 }
 
 pub(crate) fn sort(snapshots: &mut [OffsiteSnapshot]) {

@@ -1,6 +1,7 @@
 //! The encrypted copy of the site directory that goes off site, and recreating the directory from it.
 
 mod archive;
+pub mod drill;
 mod packages;
 pub(crate) mod releases;
 pub mod secret;
@@ -316,25 +317,47 @@ pub fn recover_with(
         );
         return Err(CommandError::from(error).hint("name a new directory"));
     }
-    let restic = Program::new("env")
-        .args([
-            "-u",
-            "RESTIC_PASSWORD_FILE",
-            "-u",
-            "RESTIC_PASSWORD_COMMAND",
-            "-u",
-            "RESTIC_REPOSITORY_FILE",
-        ])
-        .args(["restic", "--no-cache"])
-        .env("RESTIC_REPOSITORY", repository)
+    let restic = (restic_client()?.env("RESTIC_REPOSITORY", repository))
         .env("RESTIC_PASSWORD", secret.restic_password());
+    let cache = Cache::open(cache)?;
+    let (snapshot, archive) = download(&restic, secret, id)?;
+    let directory = std::path::absolute(directory)?;
+    let stage = recover_into(&directory, &restic, (&snapshot, &archive), &cache)?;
+    let chosen = id
+        .map(|_| format!(" --snapshot {}", snapshot.short_id))
+        .unwrap_or_default();
+    output::say(&format!(
+        "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive build-infra\n  \
+         hive setup-hosts\n  hive backup restore --offsite{chosen} -l hive-registry\n  hive all\n  \
+         hive backup restore --offsite{chosen}\n  hive backup accept --offsite",
+        directory.display(),
+        snapshot.short_id,
+        snapshot.time
+    ));
+    Ok(())
+}
+
+/// restic on this machine, without the operator's own repository and password.
+fn restic_client() -> Result<Program> {
     Program::new("restic")
         .package("restic")
         .arg("version")
         .output()?;
-    let cache = Cache::open(cache)?;
-    let (snapshot, archive) = download(&restic, secret, id)?;
-    let directory = std::path::absolute(directory)?;
+    let names = ["PASSWORD_FILE", "PASSWORD_COMMAND", "REPOSITORY_FILE"];
+    let names = names.map(|name| ["RESTIC", "RESTIC_FROM"].map(|it| format!("{it}_{name}")));
+    let unset = names.iter().flatten().flat_map(|name| ["-u", name]);
+    Ok(Program::new("env")
+        .args(unset)
+        .args(["restic", "--no-cache"]))
+}
+
+/// Unpacks a snapshot's site into an absolute path, and returns the name of its stage.
+fn recover_into(
+    directory: &Path,
+    restic: &Program,
+    (snapshot, archive): (&OffsiteSnapshot, &[u8]),
+    cache: &Cache,
+) -> Result<String> {
     let parent = directory.parent().context("the directory has no parent")?;
     fs::create_dir_all(parent)?;
     let scratch = tempfile::Builder::new()
@@ -342,7 +365,7 @@ pub fn recover_with(
         .tempdir_in(parent)?;
     let root = scratch.path().join("site");
     fs::create_dir(&root)?;
-    archive::unpack(&archive, &root).context("extracting the site directory")?;
+    archive::unpack(archive, &root).context("extracting the site directory")?;
     let stage = fs::read_to_string(root.join(STAGE_FILE))?;
     fs::remove_file(root.join(STAGE_FILE))?;
     if let Ok(release) = fs::read_to_string(root.join(RELEASE_FILE)) {
@@ -373,21 +396,10 @@ pub fn recover_with(
     })?;
     let private = root.join(".hive").join(&stage);
     context_folder::write(&private.join(SHOWN), 0o600, b"")?;
-    releases::recover(&restic, &snapshot.short_id, &private)?;
-    if let Err(error) = packages::recover(&restic, &snapshot.short_id, (&root, &stage), &cache) {
+    releases::recover(restic, &snapshot.short_id, &private)?;
+    if let Err(error) = packages::recover(restic, &snapshot.short_id, (&root, &stage), cache) {
         warn(error);
     }
-    fs::rename(&root, &directory).with_context(|| format!("creating {}", directory.display()))?;
-    let chosen = id
-        .map(|_| format!(" --snapshot {}", snapshot.short_id))
-        .unwrap_or_default();
-    output::say(&format!(
-        "Recreated stage {stage} in {} from snapshot {} of {:.0}.\nNext, in that directory:\n  hive bake\n  hive build-infra\n  \
-         hive setup-hosts\n  hive backup restore --offsite{chosen} -l hive-registry\n  hive all\n  \
-         hive backup restore --offsite{chosen}\n  hive backup accept --offsite",
-        directory.display(),
-        snapshot.short_id,
-        snapshot.time
-    ));
-    Ok(())
+    fs::rename(&root, directory).with_context(|| format!("creating {}", directory.display()))?;
+    Ok(stage)
 }

@@ -101,6 +101,7 @@ impl Plan {
             .extend(crate::access::operators::problem(&setup)?);
         plan.container_images(&context(Phase::BuildImages)?, &statuses)?;
 
+        plan.facts.approval.uses_copies = hive_runner::copy::is_restored(&folder.root);
         plan.facts.approval.adds_hosts = plan.has(&[Kind::Machine, Kind::Seed]);
         plan.facts.approval.sets_up_hosts = plan.has(&[
             Kind::Machine,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hive_access::checkpoints::WAIVE;
 use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
@@ -26,9 +27,9 @@ use crate::workloads::deployment::missing::{self, Needs};
 use crate::workloads::deployment::{local_data, missing_images, waiting};
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
-use crate::workloads::jobs;
 use crate::workloads::pins::{self, Selection};
 use crate::workloads::stack::conflicts;
+use crate::workloads::{checkpoints, jobs};
 use crate::{repository, site_status};
 
 /// Compares the site with the running swarm.
@@ -94,10 +95,21 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let planned = (&services, &wanted.desired, &actual, &images);
         let rebuilt = selection.sharing(&plan.rebuilt());
         plan.facts.reverts = selection.reverts(&cluster, planned, &rebuilt).await?;
+        let repeats = checkpoints::repeats(&cluster, &services, &actual, &rebuilt).await?;
+        plan.facts.reverts.extend(repeats);
+        let rebuilt = &rebuilt | &selection.sharing(&Pending::load(&context.private)?.deploy);
+        let updates = checkpoints::updates(&services, &actual, &rebuilt)?;
+        match checkpoints::preview(context, &cluster, updates).await {
+            Ok(lines) => plan.notes.extend(lines),
+            Err(error) => plan.changes.push(
+                Change::new(Action::Blocked, Kind::Volume, "(snapshot)")
+                    .with([error.last_cause(), format!("fix: {WAIVE}")]),
+            ),
+        }
         for change in plan
             .changes
             .iter_mut()
-            .filter(|it| (it.action, it.kind) == (Action::Update, Kind::Service))
+            .filter(|it| it.kind == Kind::Service && it.action != Action::Initialize)
         {
             let revert = plan.facts.reverts.get(&change.name);
             change

@@ -25,11 +25,11 @@ use crate::site::phase_context::Context;
 use crate::swarm::cluster::{Cluster, session};
 use crate::swarm::confirmation;
 use crate::workloads::desired::{self, Purpose, Wanted};
-use crate::workloads::https;
 use crate::workloads::jobs::{self, deployment::Deployment};
 use crate::workloads::pins::{Selection, Tags};
 use crate::workloads::release;
 use crate::workloads::stack::{conflicts, declared};
+use crate::workloads::{checkpoints, https};
 use crate::{output, repository};
 
 /// How a deployment went, for programs.
@@ -157,29 +157,28 @@ async fn in_swarm(
     run.report.planned_ms = start.elapsed().as_millis();
     run.show(&planned.plan)?;
     run.validate(&planned).await?;
+    let updates = checkpoints::updates(&planned.plan, &planned.actual, &BTreeSet::new())?;
     if options.check {
+        let snapshots = checkpoints::preview(context, &cluster, updates).await?;
+        snapshots.iter().for_each(|line| output::say(line));
         return run.show_notes(&planned);
     }
     if options.destroy && !planned.plan.is_empty() {
         confirm(context, how, &planned.plan).await?;
     }
     approval::require(&planned.plan, &run.described(&planned.plan)).await?;
+    let taken = checkpoints::before(context, &cluster, updates, Some(&planned.actual)).await?;
     run.prepare_volumes(&planned).await?;
     if let Some(config) = &repository_config {
         repository::config::deploy(context, config, &run.wanted.services)?;
     }
     run.record_new_services(&planned.actual)?;
-    let applied = run.apply(&planned).await;
-    run.record_images(&planned).await;
-    if let Err(error) = applied {
-        return Err(https::load_despite(&mut run.connected, &planned.plan, error).await);
-    }
-    let waited = run.wait(&planned).await;
-    if waited.is_err() {
-        // Swarm may have rolled an update back.
-        run.record_images(&planned).await;
-    }
-    waited
+    let result = run.apply_and_wait(&planned).await;
+    let services = waiting::awaited(&planned.plan, &planned.actual).into_iter();
+    let services = services
+        .map(|(name, _)| name)
+        .chain(planned.plan.touched_services());
+    taken.settle(&cluster, services.collect(), result).await
 }
 
 /// The services of `-l`. The proxy does not start without the certificates of its issuer.
@@ -411,6 +410,20 @@ impl Run<'_> {
         Pending::update(&self.context.private, |pending| {
             pending.initialize.extend(names)
         })
+    }
+
+    async fn apply_and_wait(&mut self, planned: &Planned) -> Result<()> {
+        let applied = self.apply(planned).await;
+        self.record_images(planned).await;
+        if let Err(error) = applied {
+            return Err(https::load_despite(&mut self.connected, &planned.plan, error).await);
+        }
+        let waited = self.wait(planned).await;
+        if waited.is_err() {
+            // Swarm may have rolled an update back.
+            self.record_images(planned).await;
+        }
+        waited
     }
 
     async fn apply(&mut self, planned: &Planned) -> Result<()> {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use bollard::auth::DockerCredentials;
+use hive_access::jobs::Job;
 use hive_deploy::desired::Desired;
 use hive_deploy::from_site;
 use hive_deploy::from_site::mirrored::{self, Reach};
@@ -123,12 +124,29 @@ pub(crate) fn convert(
             .flat_map(|service| &mut service.spec.task_template);
         tasks.for_each(|task| task.placement = None);
     }
+    if hive_runner::copy::is_restored(&context.folder.root) {
+        remove_schedules(&mut desired)?;
+    }
     mirrored::complete(&mut desired, is_mirrored, reach(context.stage));
     Ok(Wanted {
         services: reading.services,
         desired,
         credentials,
     })
+}
+
+/// Leaves the jobs to `hive job run`.
+fn remove_schedules(desired: &mut Desired) -> Result<()> {
+    for labels in (desired.services.iter_mut()).flat_map(|service| &mut service.spec.labels) {
+        let own = BTreeMap::from_iter(labels.clone());
+        for name in Job::names(&own) {
+            if let Some(mut job) = Job::read(&own, name)? {
+                job.schedule = None;
+                labels.extend(job.labels(name));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The owners of the stage's declared volumes.

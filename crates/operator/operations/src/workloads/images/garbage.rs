@@ -100,7 +100,7 @@ fn list<T: DeserializeOwned>(manager: &mut Manager, objects: &str) -> Result<Vec
     })
 }
 
-/// The images of all services, which include jobs and stacks, and of their rollbacks. After failed updates, a task may
+/// The images of all services, which include jobs and stacks, and of their rollbacks and snapshots. After failed updates, a task may
 /// run an even older one.
 fn swarm_images(manager: &mut Manager) -> Result<BTreeSet<String>> {
     let services = list::<Service>(manager, "services")?.into_iter();
@@ -109,7 +109,12 @@ fn swarm_images(manager: &mut Manager) -> Result<BTreeSet<String>> {
     let tasks = tasks.filter(|task| task.desired_state == Some(TaskState::RUNNING));
     let templates = (specs.map(|spec| spec?.task_template)).chain(tasks.map(|task| task.spec));
     let images = templates.filter_map(|template| template?.container_spec?.image);
-    Ok(images.collect())
+    let kept = manager.block_on(async |link| {
+        let engine = hive_access::Engine(link.socket().to_owned());
+        let read = move || hive_access::checkpoints::images(&engine);
+        Ok(tokio::task::spawn_blocking(read).await??)
+    })?;
+    Ok(images.chain(kept).collect())
 }
 
 fn delete(

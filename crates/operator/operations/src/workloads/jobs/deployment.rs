@@ -69,7 +69,7 @@ fn published_ports(spec: &ServiceSpec) -> BTreeSet<i64> {
 }
 
 /// Whether the change concerns the service's containers or its `pre_deploy` command.
-fn is_release(action: &Action) -> bool {
+pub(crate) fn is_release(action: &Action) -> bool {
     let is_relevant = |path: &str| match path.split('.').next() {
         Some("labels") => path == format!("labels.{COMMAND_PREFIX}{PRE_DEPLOY}"),
         first => !matches!(first, Some("replicas" | "update" | "rollback")),

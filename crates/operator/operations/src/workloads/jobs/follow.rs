@@ -16,7 +16,7 @@ use crate::swarm::{claim, history};
 const RETRIES: usize = 3;
 
 /// Makes a blocking request, and repeats it through another manager after a transient error.
-pub(super) async fn call<T: Send + 'static>(
+pub(crate) async fn call<T: Send + 'static>(
     mut cluster: &Cluster,
     request: impl Fn(&Engine) -> hive_access::Result<T> + Send + Sync + 'static,
 ) -> Result<T> {

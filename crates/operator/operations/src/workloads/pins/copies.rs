@@ -10,6 +10,7 @@ use bollard::Docker;
 use bollard::query_parameters::{PushImageOptions, TagImageOptions};
 use futures_util::TryStreamExt as _;
 use hive_access::release::repository;
+use hive_builder::cache::Cache;
 use hive_builder::lock::images::{ImageLock, short};
 use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{self, HostImages, Pull, PullState};
@@ -22,6 +23,7 @@ use crate::error::{CommandError, Result};
 use crate::output;
 use crate::site::phase_context::Context;
 use crate::site::{credentials, outside};
+use crate::workloads::images::sources::Sources;
 use crate::workloads::images::{imported, mirrored, registry};
 
 /// What Docker says if a registry responds and lacks the image.
@@ -97,6 +99,54 @@ pub(super) fn use_imported(
     Ok(names.into_keys().collect())
 }
 
+/// The hosts of `hive test --restore` have no route out, so this machine copies the images of other registries to the
+/// site's. A tag is then set on the hosts, and [`rescue`] substitutes the copy of a pinned image.
+pub(crate) async fn supply(
+    context: &Context<'_>,
+    engines: &BTreeMap<String, Docker>,
+    logins: &Logins,
+    images: &BTreeSet<String>,
+) -> Result<()> {
+    if !hive_runner::copy::is_restored(&context.folder.root) {
+        return Ok(());
+    }
+    let address = registry::address(context)?;
+    let prefix = format!("{address}/");
+    for image in images.iter().filter(|it| !it.starts_with(&prefix)) {
+        let copy = mirrored(image, &address)?;
+        let transfer = || {
+            let scratch = Cache::open(context.global.cache.as_deref())?.scratch("images")?;
+            let pulled = Sources::default().pull(context, image, scratch.path())?;
+            let name = copy.strip_prefix(&prefix).unwrap_or(&copy);
+            registry::push(&registry::connect(context)?, &pulled.image, name)
+        };
+        // The registry's client blocks, which the runtime's thread does not allow.
+        let transferred = std::thread::scope(|scope| scope.spawn(transfer).join());
+        (transferred.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).map_err(
+            |error| {
+                error.about(&format!(
+                    "fetching {image} for the copy, which has no route out"
+                ))
+            },
+        )?;
+        if !image.contains('@') {
+            provide(engines, image, &copy, logins).await?;
+            for docker in engines.values() {
+                docker.tag_image(&copy, Some(tag_options(image))).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn tag_options(image: &str) -> TagImageOptions {
+    let name = repository(image);
+    TagImageOptions {
+        repo: Some(name.to_owned()),
+        tag: image[name.len()..].strip_prefix(':').map(str::to_owned),
+    }
+}
+
 /// Provides a copy of each pinned image that a host could not pull because its registry no longer has it. Returns the
 /// copies by original.
 ///
@@ -108,7 +158,8 @@ pub(crate) async fn rescue(
     lock: &ImageLock,
     pulled: &[Pull],
 ) -> Result<BTreeMap<String, String>> {
-    let is_absent = |pull: &&Pull| matches!(&pull.state, PullState::Failed { why } if ABSENT.iter().any(|text| why.contains(text)));
+    let is_supplied = hive_runner::copy::is_restored(&context.folder.root);
+    let is_absent = |pull: &&Pull| matches!(&pull.state, PullState::Failed { why } if is_supplied || ABSENT.iter().any(|text| why.contains(text)));
     let mut copies = BTreeMap::new();
     for image in BTreeSet::from_iter(pulled.iter().filter(is_absent).map(|pull| &pull.image)) {
         let (name, Some(digest)) = split_image(image) else {
@@ -135,7 +186,9 @@ pub(crate) async fn rescue(
                 .hint(format!("take the tag's current image with `hive lock --update {services}`"))
                 .hint(format!("or, with a `docker save` archive of the image, run `hive images push FILE {copy}`")));
         }
-        output::warn(&format!("{vanished}; the site registry has a copy"));
+        if !is_supplied {
+            output::warn(&format!("{vanished}; the site registry has a copy"));
+        }
         copies.insert(image.clone(), copy);
     }
     Ok(copies)
@@ -174,11 +227,7 @@ async fn push(
     logins: &Logins,
 ) -> Result<(), bollard::errors::Error> {
     let (repository, tag) = copy.rsplit_once(':').unwrap_or_default();
-    let target = TagImageOptions {
-        repo: Some(repository.to_owned()),
-        tag: Some(tag.to_owned()),
-    };
-    docker.tag_image(image, Some(target)).await?;
+    docker.tag_image(image, Some(tag_options(copy))).await?;
     let options = PushImageOptions {
         tag: Some(tag.to_owned()),
         ..PushImageOptions::default()

@@ -47,13 +47,16 @@ impl Selection {
             .iter()
             .map(|it| self.services[*it].reference.clone());
         let engines = connected.service_engines();
-        let mut pulled = pulls::attempt(&engines, references.collect(), logins).await;
+        let references = references.collect();
+        copies::supply(context, &engines, logins, &references).await?;
+        let mut pulled = pulls::attempt(&engines, references, logins).await;
         self.accept_tags(&resolved, &mut pulled);
 
         let mut digests = BTreeSet::from_iter(selected.iter().filter_map(|it| self.fixed(it)));
         digests.retain(|image| image.contains('@'));
         let present = digests.extract_if(.., |image| self.hosts.is_everywhere(image));
         let present = Vec::from_iter(present);
+        copies::supply(context, &engines, logins, &digests).await?;
         pulled.extend(pulls::attempt(&engines, digests, logins).await);
         let copied = copies::rescue(context, &engines, &self.lock, &pulled).await?;
         if !copied.is_empty() || !resolved.is_empty() {

@@ -28,7 +28,7 @@ use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::reveal::Reveal;
 use crate::workloads::deployment::waiting::{self, Waiting};
 use crate::workloads::deployment::{carrying_out, failure, local_data, plan_text, pulls};
-use crate::workloads::{desired, hive_wide};
+use crate::workloads::{checkpoints, desired, hive_wide};
 
 /// A deployment of a stack.
 #[derive(Debug)]
@@ -234,14 +234,17 @@ impl Deployment {
         }
         carrying_out::refuse_blocked(&plan)?;
         crate::workloads::https::checks::refuse_shared_names(&plan, &actual)?;
-        for first in first_mount::of(&plan, &actual, &owners) {
-            match self.plan {
-                true => first.note().iter().for_each(|note| output::say(note)),
-                false => first.prepare(context, &cluster, &mut connected).await?,
-            }
-        }
+        let updates = checkpoints::updates(&plan, &actual, &Default::default())?;
+        let first_mounts = first_mount::of(&plan, &actual, &owners);
         if self.plan {
+            let snapshots = checkpoints::preview(context, &cluster, updates).await?;
+            let notes = first_mounts.iter().filter_map(|first| first.note());
+            notes.chain(snapshots).for_each(|note| output::say(&note));
             return Ok(());
+        }
+        let taken = checkpoints::before(context, &cluster, updates, Some(&actual)).await?;
+        for first in first_mounts {
+            first.prepare(context, &cluster, &mut connected).await?;
         }
         let inputs = Inputs {
             desired: &desired,
@@ -253,6 +256,7 @@ impl Deployment {
         let done = &mut report.steps;
         carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
         let awaited = waiting::awaited(&plan, &actual);
+        let services = Vec::from_iter(awaited.iter().map(|(name, _)| name.clone()));
         if self.waiting.detach {
             if !awaited.is_empty() {
                 output::say(&format!(
@@ -260,13 +264,14 @@ impl Deployment {
                     report.stack
                 ));
             }
-            return Ok(());
+            return taken.settle(&cluster, services, Ok(())).await;
         }
         let swarm = &mut connected.swarm;
         let timeout = self.waiting.timeout;
         let new = waiting::new_services(&plan, &actual);
         report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-        failure::judge(&cluster, &report.services).await
+        let result = failure::judge(&cluster, &report.services).await;
+        taken.settle(&cluster, services, result).await
     }
 }
 

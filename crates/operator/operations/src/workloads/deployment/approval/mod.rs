@@ -60,6 +60,8 @@ pub(crate) struct Approval {
     pub sets_up_hosts: bool,
     /// Whether hosts are added or started first. The volumes then extend to them.
     pub adds_hosts: bool,
+    /// Whether services run the site registry's copies of their pinned images, as in `hive test --restore`.
+    pub uses_copies: bool,
 }
 
 /// The name of a secret or config without the hash of its content. A plan hides the content, and one that is generated
@@ -167,6 +169,9 @@ impl Approval {
         let covers = |change: &Change| match change.path.strip_prefix("labels.") {
             _ if expected.contains(&comparable(change)) => true,
             Some(logins::LABEL) => is_creation(step) && self.sets_up_hosts,
+            None if change.path == "image" && self.uses_copies => {
+                is_unresolved || expected.iter().any(|shown| shown.path == "image")
+            }
             None if change.path == "image" && is_unresolved => {
                 let image = expected.iter().find(|shown| shown.path == "image");
                 let (old, new) = image.map_or((&change.old, &change.old), |it| (&it.old, &it.new));
