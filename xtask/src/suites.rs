@@ -17,8 +17,8 @@ pub struct Selection {
     pub program: &'static str,
     /// A substring of the test names; empty selects all.
     pub filter: &'static str,
-    /// A prefix of the test names that other suites run.
-    pub excluded: Option<&'static str>,
+    /// Prefixes of the test names that other suites run.
+    pub excluded: &'static [&'static str],
     /// The cores that several emulated VMs need to keep up with real time. With fewer, the clock is scaled.
     pub cores: Option<f64>,
     /// Whether the suite's next selection runs at the same time.
@@ -31,7 +31,7 @@ const fn all(program: &'static str) -> Selection {
     Selection {
         program,
         filter: "",
-        excluded: None,
+        excluded: &[],
         cores: None,
         overlaps_next: false,
         environment: &[],
@@ -43,11 +43,8 @@ impl Selection {
         Self { filter, ..self }
     }
 
-    const fn without(self, prefix: &'static str) -> Self {
-        Self {
-            excluded: Some(prefix),
-            ..self
-        }
+    const fn without(self, excluded: &'static [&'static str]) -> Self {
+        Self { excluded, ..self }
     }
 
     const fn cluster(self) -> Self {
@@ -227,7 +224,7 @@ pub const SUITES: &[Suite] = &[
         all("repository repository"),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
-        all("tests repository").without("growth::"),
+        all("tests repository").without(&["growth::", "updates::"]),
     ]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository", "crates/operator/operations/src/repository",
             "crates/operator/operations/src/provisioning/audit", "tests/tests/repository"]),
@@ -352,6 +349,13 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/operations/src/storage/conversion", "crates/operator/operations/src/swarm/single_node.rs"]),
     suite("growth", "one VM with PostgreSQL grows to three under a writer, and loses power", &[all("tests repository").only("growth::one_host").cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/operator/seeds/src/growth.rs", "tests/tests/repository/growth.rs"]),
+    suite("updates", "two VMs: Trac's destructive migration is rehearsed, applied and rolled back; a major upgrade of PostgreSQL; a full pool", &[all("tests repository").only("updates::a_destructive")]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/host/access/src/checkpoints", "crates/host/repository/src/backup/checkpoint", "cli/src/commands/test",
+            "crates/operator/operations/src/workloads/checkpoints", "crates/operator/operations/src/repository/kit", "tests/tests/repository/updates"]),
+    suite("rollback", "three VMs: `hive rollback --data` of volumes on different hosts, after a failover", &[all("tests repository").only("updates::failover::").cluster()]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/host/repository/src/backup/checkpoint", "tests/tests/repository/updates/failover.rs"]),
+    suite("calendar", "one VM after a day, a week, 91 days and 400 days, with a package archive and a tag that move", &[all("tests calendar").only("year::")])
+        .covers(&["crates/host/repository/src/alerts", "builder/src/lock", "builder/src/oci", "examples/weekly-update.sh", "tests/tests/calendar"]),
     suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key", &[all("appliance membership").only("absence::")])
         .covers(&["appliance/src/swarm/gossip.rs", "appliance/tests/membership/absence.rs"]),
     suite("docker", "engines in namespaces: an upgrade to Debian testing's Docker and back, under a writer", &[all("appliance membership").only("docker_versions::")])

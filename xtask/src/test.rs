@@ -203,7 +203,7 @@ fn names(programs: &[Program], tests: &Selection, filter: &str) -> Result<Vec<St
             tests.program, tests.filter
         ));
     }
-    let is_excluded = |name: &str| tests.excluded.is_some_and(|it| name.starts_with(it));
+    let is_excluded = |name: &str| tests.excluded.iter().any(|it| name.starts_with(it));
     names.retain(|name| name.contains(filter) && !is_excluded(name));
     Ok(names)
 }
@@ -279,7 +279,7 @@ pub fn failover_benchmark() -> Result {
     let faults = Selection {
         program: "tests failover",
         filter: "sick::",
-        excluded: None,
+        excluded: &[],
         // Hosts that are running already keep the clock that `hive run` gave them.
         cores: (env::var_os("HIVE_CLUSTER").is_none()).then_some(CLUSTER_CORES),
         overlaps_next: false,
@@ -292,7 +292,7 @@ pub fn failover_benchmark() -> Result {
         let power_failures = Selection {
             filter: "postgresql::",
             cores: Some(suites::LOADED_CLUSTER_CORES),
-            environment: &[("HIVE_ROUNDS", "3")],
+            environment: &[],
             ..faults
         };
         return run_selections(&[power_failures], "");

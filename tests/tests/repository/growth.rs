@@ -16,7 +16,7 @@ use hive_tests::{Site, has, hive_program, said, skipped};
 
 use crate::total_loss::IMAGE;
 
-const FIRST: &str = HOSTS[0];
+pub const FIRST: &str = HOSTS[0];
 const SERVICES: &str = r#"plugin: hive_services
 services:
   db:
@@ -52,7 +52,7 @@ fn print_pauses(what: &str, times: &[f64]) {
     println!("{count} {what} in {seconds:.0} s; longest pauses and their Unix times: {pauses:.2?}");
 }
 
-fn cli(cluster: &Cluster, program: &Path, line: &str) -> Command {
+pub fn cli(cluster: &Cluster, program: &Path, line: &str) -> Command {
     println!("$ hive {line}");
     let mut command = Command::new(program);
     command.args(line.split(' ')).current_dir(cluster.path(""));
@@ -69,7 +69,7 @@ fn run(cluster: &Cluster, program: &Path, line: &str) {
 
 /// Runs a command, and returns both outputs.
 #[track_caller]
-fn expect(cluster: &Cluster, line: &str, status: i32, texts: &[&str]) -> String {
+pub fn expect(cluster: &Cluster, line: &str, status: i32, texts: &[&str]) -> String {
     let output = cli(cluster, &hive_program(), line).output().unwrap();
     let text = said(&output);
     println!("{text}");
@@ -80,14 +80,14 @@ fn expect(cluster: &Cluster, line: &str, status: i32, texts: &[&str]) -> String 
     text
 }
 
-fn edit(cluster: &Cluster, file: &str, from: &str, to: &str) {
+pub fn edit(cluster: &Cluster, file: &str, from: &str, to: &str) {
     let path = cluster.path(&format!("inventory/{file}"));
     let text = fs::read_to_string(&path).unwrap();
     assert!(text.contains(from) || text.contains(to), "{text}");
     fs::write(path, text.replacen(from, to, 1)).unwrap();
 }
 
-fn query(cluster: &Cluster, host: &str, sql: &str) -> String {
+pub fn query(cluster: &Cluster, host: &str, sql: &str) -> String {
     let script = format!("inside db psql -qAtc '{sql}'");
     cluster.eventually("PostgreSQL", 300, || cluster.try_sh(host, &script))
 }
@@ -157,13 +157,7 @@ fn require_rows(cluster: &Cluster, host: &str, acknowledged: &BTreeSet<u64>) {
     println!("all {} acknowledged rows are on {host}", acknowledged.len());
 }
 
-fn create(cluster: &Cluster, program: &Path) {
-    edit(
-        cluster,
-        "hive.yml",
-        "number_of_hosts: 3",
-        "number_of_hosts: 1",
-    );
+pub fn write_site(cluster: &Cluster) {
     fs::write(cluster.path("inventory/services.yml"), SERVICES).unwrap();
     fs::create_dir_all(cluster.path("inventory/group_vars")).unwrap();
     fs::write(cluster.path("inventory/group_vars/all.yml"), SETTINGS).unwrap();
@@ -174,6 +168,16 @@ fn create(cluster: &Cluster, program: &Path) {
             .status();
         assert!(image.unwrap().success());
     }
+}
+
+fn create(cluster: &Cluster, program: &Path) {
+    edit(
+        cluster,
+        "hive.yml",
+        "number_of_hosts: 3",
+        "number_of_hosts: 1",
+    );
+    write_site(cluster);
     run(cluster, program, "apply --yes");
     query(
         cluster,
@@ -336,10 +340,10 @@ fn grow_and_lose_the_first_host(cluster: &Cluster) {
     require_page(cluster, second);
 }
 
-type Step<'a> = (&'a str, &'a dyn Fn(&Cluster));
+pub type Step<'a> = (&'a str, &'a dyn Fn(&Cluster));
 
 /// Runs the selected steps on a site that `program` has initialized.
-fn run_steps(program: &Path, steps: &[Step<'_>]) {
+pub fn run_steps(program: &Path, steps: &[Step<'_>]) {
     if !has("pg_ctlcluster") {
         return skipped("PostgreSQL is not installed");
     }

@@ -7,6 +7,7 @@ mod history;
 mod import;
 mod large_volumes;
 mod total_loss;
+mod updates;
 
 use std::fs::{self, File};
 use std::time::{Duration, Instant};

@@ -36,7 +36,7 @@ const COMPOSE: &str = "services:
 pub const IMAGE: &str = r#"mkdir -p postgres/root/bin postgres/root/etc; cd postgres
 lib=$(ls -d /usr/lib/postgresql/* | tail -1)
 files="$lib/bin/postgres $lib/bin/initdb $lib/bin/psql $lib/lib/plpgsql.so $lib/lib/dict_snowball.so"
-cp -rL --parents $files $(ldd $files | grep -o '[[:space:]]/[^ ]*' | sort -u) /usr/share/postgresql/${lib##*/} root
+cp -rL --parents $files $(LD_PRELOAD= ldd $files | grep -o '[[:space:]]/[^ ]*' | sort -u) /usr/share/postgresql/${lib##*/} root
 rm -rf root/usr/share/postgresql/*/man
 cp /bin/busybox root/bin; for name in sh cat; do ln -s busybox root/bin/$name; done
 echo postgres:x:70:70::/tmp:/bin/sh >root/etc/passwd
