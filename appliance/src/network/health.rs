@@ -39,6 +39,8 @@ type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 const CHECKED: &str = "hive/health-checked";
 /// Below `/run`: exists while the host shuts down.
 const STOPPING: &str = "hive/health-stopping";
+/// The check for ports that do not depend on the HTTPS proxy.
+const NODE_PATH: &str = "/node";
 const POLL: Duration = Duration::from_secs(3);
 /// Without a health check for this long, there is no load balancer.
 const IDLE: Duration = Duration::from_secs(60);
@@ -147,7 +149,7 @@ async fn work(paths: &Paths) -> Result<()> {
         }
     };
     let handover = paths.root().join(HANDOVER.trim_start_matches('/'));
-    let failure = || {
+    let failure = |includes_proxy: bool| {
         drop(fs::write(paths.run(CHECKED), "\n"));
         if paths.run(STOPPING).exists() {
             Some("shutting down")
@@ -156,7 +158,7 @@ async fn work(paths: &Paths) -> Result<()> {
         } else if is_drained.get() || handover.exists() {
             Some("drained")
         } else {
-            lacks_proxy.get().then_some("hive-proxy is not serving")
+            (includes_proxy && lacks_proxy.get()).then_some("hive-proxy is not serving")
         }
     };
     let connections = stream::repeat(()).then(|()| listener.accept());
@@ -176,11 +178,15 @@ async fn work(paths: &Paths) -> Result<()> {
     Ok(())
 }
 
-async fn respond(mut client: TcpStream, failure: impl Fn() -> Option<&'static str>) -> Result<()> {
+async fn respond(
+    mut client: TcpStream,
+    failure: impl Fn(bool) -> Option<&'static str>,
+) -> Result<()> {
     // Closing a connection with unread data would reset it.
     let mut lines = BufReader::new((&mut client).take(MAX_REQUEST)).lines();
+    let request = lines.next_line().await?.unwrap_or_default();
     while !(lines.next_line().await?.ok_or("incomplete request")?).is_empty() {}
-    let (status, body) = match failure() {
+    let (status, body) = match failure(request.split(' ').nth(1) != Some(NODE_PATH)) {
         None => ("200 OK", "ok"),
         Some(reason) => ("503 Service Unavailable", reason),
     };

@@ -23,6 +23,7 @@ from moto.elbv2.models import elbv2_backends
 from moto.moto_server.werkzeug_app import create_backend_app
 
 CROSS_ZONE = "load_balancing.cross_zone.enabled"
+TERMINATION = "target_health_state.unhealthy.connection_termination.enabled"
 BLOCK = 512 << 10
 Forward = Callable[[], Response]
 # These name the operator's network or subnets without changing them.
@@ -378,6 +379,8 @@ class Cloud(Emulator):
     def use_balancer_of_0_2(self) -> None:
         for group in self.elb.target_groups.values():
             group.attributes[CROSS_ZONE] = "true"
+            group.attributes[TERMINATION] = "true"
+            group.healthcheck_path = "/"
 
     def balancer(self) -> Json | None:
         for balancer in self.elb.load_balancers.values():
@@ -385,6 +388,10 @@ class Cloud(Emulator):
             assert all(group.attributes["preserve_client_ip.enabled"] == "true" for group in groups)
             # With preserved client addresses, connections through two zones could collide.
             assert all(group.attributes[CROSS_ZONE] != "true" for group in groups)
+            for group in groups:
+                # A stopping proxy must reset no connection, and affect no other port.
+                assert group.protocol != "TCP" or group.attributes[TERMINATION] == "false"
+                assert group.healthcheck_path == ("/" if int(group.port) in (80, 443) else "/node")
             [targets] = {tuple(sorted(target["Id"] for target in group.targets.values())) for group in groups}
             zones = {subnet.availability_zone for subnet in balancer.subnets}
             for launch in self.launched.values():

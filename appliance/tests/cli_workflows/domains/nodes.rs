@@ -67,6 +67,7 @@ fn on_its_own_ports_a_node_knows_ipv6_clients_and_fails_its_check_before_the_pro
         ),
     );
     stage.wait_until(0, &format!("{check} | grep -x 'hive-proxy is not serving'"));
+    assert_eq!(stage.sh(0, &format!("{check}node")), "ok");
     assert_has(&site.run("get www.example.com"), &["v0 / "]);
     stage.wait_until(0, &format!("{check} | grep -x ok"));
 

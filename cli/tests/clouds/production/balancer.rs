@@ -18,7 +18,7 @@ tests! {
 }
 
 fn a_load_balancer_of_release_0_2_is_updated_in_place(site: &Site<'_>) {
-    publish(site, "'80:80'", "");
+    publish(site, "'80:80', '81:81'", "");
     site.stage(3, &format!("{TWO_SUBNETS}\nload_balancer: true"));
     site.ok("build-infra");
     site.cloud.call::<()>(json!(["use_balancer_of_0_2"]));
@@ -26,11 +26,11 @@ fn a_load_balancer_of_release_0_2_is_updated_in_place(site: &Site<'_>) {
         site.changes_nothing("build-infra", "No changes.");
     }
     assert!(!site.ok("build-infra").contains("delete"));
-    assert_balances(site, &["80/tcp"], 3);
+    assert_balances(site, &["80/tcp", "81/tcp"], 3);
     // The fourth host is in the zone of the first, and in the other subnet.
     site.edit("number_of_hosts: 3", "number_of_hosts: 4");
     site.ok("build-infra");
-    assert_balances(site, &["80/tcp"], 4);
+    assert_balances(site, &["80/tcp", "81/tcp"], 4);
     site.changes_nothing("build-infra", "No changes.");
     site.ok(DESTROY);
     assert_eq!(site.counts(), [].into());

@@ -27,6 +27,18 @@ const ATTRIBUTES: [(&str, &str); 2] = [
     (CROSS_ZONE, "use_load_balancer_configuration"),
 ];
 
+/// For TCP. By default AWS resets the connections of a target that fails its check, as a node does before it stops.
+const DRAINING: [(&str, &str); 2] = [
+    (
+        "target_health_state.unhealthy.connection_termination.enabled",
+        "false",
+    ),
+    (
+        "target_health_state.unhealthy.draining_interval_seconds",
+        "120",
+    ),
+];
+
 /// The parameters of a request.
 #[derive(Default)]
 struct Request(Vec<(String, String)>);
@@ -121,7 +133,7 @@ fn port_name(item: &Element) -> String {
 fn target_changes(aws: &Aws<'_>, group: &str) -> Result<[Vec<Ipv4Addr>; 2]> {
     let health = Request::with("TargetGroupArn", group).send(aws, "DescribeTargetHealth")?;
     let present: BTreeSet<Ipv4Addr> = (health.list("TargetHealthDescriptions").iter())
-        .filter(|target| !target.text("State").ends_with("draining"))
+        .filter(|target| target.text("State") != "draining")
         .filter_map(|target| target.text("Id").parse().ok())
         .filter(|ip| {
             aws.spec
@@ -135,13 +147,38 @@ fn target_changes(aws: &Aws<'_>, group: &str) -> Result<[Vec<Ipv4Addr>; 2]> {
     Ok([&wanted - &present, &present - &wanted].map(Vec::from_iter))
 }
 
-/// Whether a group has the setting of release 0.2. A policy written for that release does not allow the query.
-fn forces_cross_zone(aws: &Aws<'_>, group: &str) -> Result<bool> {
+/// Whether a group has the attributes of an earlier release. A policy written for 0.2 does not allow the query.
+fn has_old_attributes(aws: &Aws<'_>, group: &str, is_tcp: bool) -> Result<bool> {
     let response =
         Request::with("TargetGroupArn", group).send(aws, "DescribeTargetGroupAttributes");
-    let response = allow(Class::Denied, response)?.unwrap_or_default();
-    let mut attributes = response.list("Attributes").iter();
-    Ok(attributes.any(|pair| pair.text("Key") == CROSS_ZONE && pair.text("Value") == "true"))
+    let Some(response) = allow(Class::Denied, response)? else {
+        return Ok(false);
+    };
+    let has = |(key, value): (&str, &str)| {
+        let mut attributes = response.list("Attributes").iter();
+        attributes.any(|pair| pair.text("Key") == key && pair.text("Value") == value)
+    };
+    Ok(has((CROSS_ZONE, "true")) || is_tcp && !has(DRAINING[0]))
+}
+
+/// hived leaves the HTTPS proxy out of the check at `/node`. Up to release 0.4.0, it ignores the path.
+fn health_path(port: &str) -> &'static str {
+    if ["80", "443"].contains(&port) {
+        "/"
+    } else {
+        "/node"
+    }
+}
+
+/// A policy written for release 0.4.0 does not allow this, and the group works without it.
+fn update_health_path(aws: &Aws<'_>, group: &Resource, path: &str) -> Result<()> {
+    let request = Request::with("TargetGroupArn", &group.id).and("HealthCheckPath", path);
+    if allow(Class::Denied, request.send(aws, "ModifyTargetGroup"))?.is_none() {
+        crate::output::warn(&format!(
+            "{group} gets no new connections on a node whose HTTPS proxy is stopping; allow `elasticloadbalancing:ModifyTargetGroup`, and run this command again"
+        ));
+    }
+    Ok(())
 }
 
 /// The subnets that the load balancer needs, given that it has the `present` ones: at most one per zone.
@@ -191,8 +228,13 @@ fn observe_listeners(aws: &Aws<'_>, balancer: &str, observed: &mut Observed) -> 
 
 fn apply_group(aws: &Aws<'_>, group: &Resource, observed: &Observed) -> Result<String> {
     let mut id = group.id.clone();
+    let (port, protocol) = port_of(group)?;
+    let draining = if protocol == "TCP" {
+        &DRAINING[..]
+    } else {
+        &[]
+    };
     if id.is_empty() {
-        let (port, protocol) = port_of(group)?;
         let created = Request::with("Name", group_name(aws, &group.name))
             .and("Protocol", protocol)
             .and("Port", port)
@@ -200,6 +242,7 @@ fn apply_group(aws: &Aws<'_>, group: &Resource, observed: &Observed) -> Result<S
             .and("TargetType", "ip")
             .and("HealthCheckProtocol", "HTTP")
             .and("HealthCheckPort", HEALTH_PORT)
+            .and("HealthCheckPath", health_path(port))
             .and("HealthCheckIntervalSeconds", HEALTH_INTERVAL)
             .and("HealthCheckTimeoutSeconds", HEALTH_INTERVAL - 1)
             .and("HealthyThresholdCount", HEALTH_THRESHOLD)
@@ -207,10 +250,13 @@ fn apply_group(aws: &Aws<'_>, group: &Resource, observed: &Observed) -> Result<S
             .tagged(aws)
             .send(aws, "CreateTargetGroup")?;
         id = created.required("TargetGroupArn")?.to_owned();
+    } else if health_path(port) != "/" {
+        update_health_path(aws, group, health_path(port))?;
     }
     let request = || Request::with("TargetGroupArn", &id);
     // Before the targets, because only those show that a group is complete.
-    (request().pairs("Attributes", &ATTRIBUTES)).send(aws, "ModifyTargetGroupAttributes")?;
+    (request().pairs("Attributes", &[&ATTRIBUTES, draining].concat()))
+        .send(aws, "ModifyTargetGroupAttributes")?;
     for (targets, action) in target_changes(aws, &id)?
         .iter()
         .zip(["RegisterTargets", "DeregisterTargets"])
@@ -255,7 +301,8 @@ impl BalancerService for Aws<'_> {
                 && group.text("TargetGroupName") == group_name(self, &port)
             {
                 let is_current = target_changes(self, id)?.iter().all(Vec::is_empty)
-                    && !forces_cross_zone(self, id)?;
+                    && group.text("HealthCheckPath") == health_path(group.text("Port"))
+                    && !has_old_attributes(self, id, group.text("Protocol") == "TCP")?;
                 (observed.resources).push(
                     Resource::new(Kind::TargetGroup, port)
                         .id(id)
