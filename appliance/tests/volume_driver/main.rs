@@ -69,7 +69,7 @@ fn docker_and_the_driver_agree() {
     };
     let engine = engine(&host, "");
     let unknown = engine.creates_volume("other").unwrap_err();
-    assert!(unknown.contains("hive build-volumes -l other"), "{unknown}");
+    assert!(unknown.contains("`hive apply` creates it"), "{unknown}");
     engine.creates_volume("web").unwrap();
     assert_eq!(engine.volumes(), ["drbd web"]);
     let folder = host.folder(&host.record);

@@ -19,7 +19,7 @@ pub fn run(global: &Global) -> Result<ExitCode> {
     let folder = SiteFolder::open(global)?;
     let Some(tunnels) = proxy::forward(&Context::outside_phase(global, &folder)?)? else {
         let error = CommandError::from(anyhow!("the variable http_proxy is not set"));
-        return Err(error.hint("run `hive set http_proxy HOST:PORT`, then `hive setup-hosts`"));
+        return Err(error.hint("run `hive set http_proxy HOST:PORT`, then `hive apply`"));
     };
     output::say("Forwarding the proxy; press Ctrl-C to stop.");
     tunnels.wait()?;

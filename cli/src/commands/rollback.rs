@@ -204,9 +204,8 @@ fn nowhere(name: &str) -> CommandError {
     let told = format!(
         "the previous definition of {name} is the same as the current one: the last update only restarted its tasks"
     );
-    CommandError::from(anyhow::anyhow!(told)).hint(format!(
-        "nothing was changed. Revert the inventory, then run `hive deploy-services -l {name}`"
-    ))
+    CommandError::from(anyhow::anyhow!(told))
+        .hint("nothing was changed. Revert the inventory, then run `hive apply`")
 }
 
 #[cfg(test)]

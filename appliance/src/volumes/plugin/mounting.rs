@@ -206,5 +206,5 @@ fn not_awaited(name: &str) -> String {
 
 /// The error for a volume without a record.
 pub fn unknown(name: &str) -> String {
-    format!("the swarm has no mirrored volume {name}; `hive build-volumes -l {name}` creates it")
+    format!("the swarm has no mirrored volume {name}; `hive apply` creates it")
 }

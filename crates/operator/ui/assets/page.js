@@ -95,7 +95,7 @@ function nothing(snapshot, here, view) {
     return element("p", { class: "empty" }, element("strong", {}, `No matching ${view.thing}`), element("a", { href: address(here.view, {}) }, "Show all"));
   }
   if (here.view === "services") {
-    return element("p", { class: "empty" }, element("strong", {}, "No services yet"), sentence("The swarm is ready for them: `hive deploy-services` deploys those of the site."));
+    return element("p", { class: "empty" }, element("strong", {}, "No services yet"), sentence("The swarm is ready for them: `hive apply` deploys those of the site."));
   }
   return undefined;
 }

@@ -189,7 +189,7 @@ fn send(
 /// Sends one message through each channel, and requests the heartbeat URL.
 pub(crate) fn test(host: &Host) -> Result {
     let Some(settings) = Deployed::load(&host.root).settings else {
-        fail!("this host has no alert settings; set hive_alerts and run `hive setup-hosts`");
+        fail!("this host has no alert settings; set hive_alerts and run `hive apply`");
     };
     let problem = Problem {
         alert: "HiveTest".into(),

@@ -151,7 +151,7 @@ pub fn all_with(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<
         let Some(volume) = target.strip_prefix(VOLUME_PREFIX) else {
             let known: BTreeSet<String> = jobs.iter().map(|job| job.target() + ", ").collect();
             fail!(
-                "unknown backup target {target:?} (targets: {}{VOLUME_PREFIX}NAME); run `hive deploy-services` after changing backup_scripts",
+                "unknown backup target {target:?} (targets: {}{VOLUME_PREFIX}NAME); run `hive apply` after changing backup_scripts",
                 String::from_iter(known)
             );
         };

@@ -163,7 +163,7 @@ pub fn note_pending(context: &Context<'_>, statuses: &mut [HostStatus]) {
         for what in missing_layers(context, host, status) {
             status
                 .notices
-                .push(format!("{what} are pending; run `hive setup-hosts`"));
+                .push(format!("{what} are pending; run `hive apply`"));
         }
     }
 }

@@ -82,7 +82,7 @@ impl Remote {
             .with_context(|| format!("stage {} has no repository host of its own", stage.name))?;
         if !ssh_files::hosts(private)?.contains(&host.name) {
             let error = anyhow!("the repository host {} has not been created", host.name);
-            return Err(CommandError::from(error).hint("run `hive build-infra`"));
+            return Err(CommandError::from(error).hint("run `hive apply`"));
         }
         Ok(Self::new(private, host))
     }

@@ -170,13 +170,13 @@ fn container(said: &str, lower: &str, task: &Circumstances) -> Option<Words> {
             format!(
                 "{host} cannot find one of the service's networks; it may have been recreated."
             ),
-            format!("Run `hive build-networks`, then `hive deploy-services -l {service}`."),
+            "Run `hive apply`.".to_owned(),
         )
     } else if (has("secret") || has("config")) && has("not found") {
         (
             "a secret or config is missing".to_owned(),
             format!("{service} reads a secret or config that the swarm does not have any more."),
-            format!("Run `hive deploy-services -l {service}` to recreate it."),
+            "Run `hive apply` to recreate it.".to_owned(),
         )
     } else if has("context deadline exceeded") || has("i/o timeout") {
         (

@@ -100,7 +100,7 @@ impl Place {
             Err(error) => {
                 let swarm = Swarm::connect(host, stage)?;
                 let Some(spec) = swarm.services()?.remove(service) else {
-                    fail!("service {service} is not deployed; run `hive deploy-services` first");
+                    fail!("service {service} is not deployed; run `hive apply` first");
                 };
                 let mounts = mounts_of(&spec.mounts, &directory);
                 if mounts.is_empty() || mounts.iter().any(|mount| mount.source.contains("{{")) {
@@ -129,7 +129,7 @@ impl Place {
             _ if mounts.iter().all(is_mirrored) => None,
             Some(peer) => Some(peer.host.clone()),
             None => fail!(
-                "service {service} has no task, so the host that has {directory} is unknown; run `hive deploy-services -l {service}` first"
+                "service {service} has no task, so the host that has {directory} is unknown; run `hive apply` first"
             ),
         };
         let place = Self {

@@ -50,7 +50,7 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     let journal = Journal::load(&host.root)?;
     let (mut failed, mut may_prune) = (Vec::new(), true);
     if groups.is_empty() {
-        log("nothing to back up; define backup_scripts and run `hive deploy-services`");
+        log("nothing to back up; define backup_scripts and run `hive apply`");
     }
     for (index, group) in groups.iter().enumerate() {
         let job = &group[0];

@@ -74,7 +74,7 @@ pub(crate) fn settings(host: &Host) -> Result<Restic> {
     match host.config()?.restic {
         Some(settings) => Ok(settings),
         None => fail!(
-            "this stage has no off-site repository; set hive_backup_restic and run `hive deploy-services`"
+            "this stage has no off-site repository; set hive_backup_restic and run `hive apply`"
         ),
     }
 }

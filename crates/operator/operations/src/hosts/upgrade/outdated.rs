@@ -70,7 +70,7 @@ fn notices(context: &Context<'_>, host: &Host, running: &str, probe: Option<Prob
         let parts = changes::of_seed(&old, &new).join(", ");
         if !parts.is_empty() {
             notices.push(format!(
-                "the seed is out of date ({parts}); run `hive setup-hosts`"
+                "the seed is out of date ({parts}); run `hive apply`"
             ));
         }
     }

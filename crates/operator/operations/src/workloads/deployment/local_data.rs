@@ -306,7 +306,7 @@ fn of_mounts(
                 format!(
                     "no host has the external volume {source}, so Docker creates it empty on each node"
                 ),
-                "correct the name, or define the volume in the inventory and run `hive build-volumes`",
+                "correct the name, or define the volume in the inventory and run `hive apply`",
             ),
             (MountType::VOLUME, _) if is_writable && source.is_empty() && is_data(target) => (
                 format!(

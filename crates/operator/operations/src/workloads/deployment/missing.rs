@@ -88,7 +88,7 @@ impl Needs {
         let error =
             anyhow!(missing.join("\n")).context("volumes are missing; nothing was deployed");
         Err(CommandError::from(error).hint(
-            "run `hive build-volumes`, or use `-l` to deploy only the services that do not need them",
+            "run `hive apply`, or use `-l` to deploy only the services that do not need them",
         ))
     }
 }

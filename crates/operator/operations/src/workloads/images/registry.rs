@@ -172,7 +172,7 @@ pub fn connect(context: &Context<'_>) -> Result<Registry> {
             "stage {} has no hosts yet, so its registry is not running",
             context.stage.name
         );
-        return Err(CommandError::from(error).hint("run `hive build-infra` and `hive setup-hosts`"));
+        return Err(CommandError::from(error).hint("run `hive apply`"));
     };
     let settings = Settings::of(context)?;
     let login = settings.login(context)?;

@@ -119,7 +119,7 @@ fn repository<'a>(context: &Context<'a>) -> Result<&'a Host> {
             "the ssh_config of stage {} has no repository host",
             stage.name
         );
-        return Err(CommandError::from(error).hint("run `hive build-infra` first"));
+        return Err(CommandError::from(error).hint("run `hive apply`"));
     };
     Ok(repository)
 }

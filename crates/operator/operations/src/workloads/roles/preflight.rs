@@ -51,7 +51,7 @@ pub fn warn_of_docker_api(context: &Context<'_>) -> Result<()> {
     WARNING.call_once(|| {
         output::warn(&format!(
             "port 2376 is named in {}, but no host serves the Docker API on it; if it is needed, set \
-             `hive_docker_api: true` in inventory/group_vars/hives.yml and run `hive setup-hosts`",
+             `hive_docker_api: true` in inventory/group_vars/hives.yml and run `hive apply`",
             places.join(", ")
         ));
     });

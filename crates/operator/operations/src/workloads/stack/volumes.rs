@@ -52,7 +52,7 @@ pub fn refuse_missing(mirrored: &[String], actual: &Actual) -> Result<()> {
         "mirrored volumes in the inventory do not exist yet: {}; nothing was deployed",
         missing.join(", ")
     );
-    Err(CommandError::from(error).hint("run `hive build-volumes` first"))
+    Err(CommandError::from(error).hint("run `hive apply` first"))
 }
 
 #[cfg(test)]

@@ -70,11 +70,11 @@ fn short(service: &Service, tasks: &[&Task], now: i64) -> Option<Problem> {
             counted(finished.len(), "task"),
             service.restart
         ));
-        problem.next.push(format!(
+        problem.next.push(
             "To keep it running, set the restart condition to any; to run it once more, change \
-             it and run `hive deploy-services -l {}`.",
-            service.name
-        ));
+             it and run `hive apply`."
+                .to_owned(),
+        );
         return Some(problem);
     }
     starting(service, tasks, now, problem)
@@ -255,15 +255,13 @@ fn update(service: &Service) -> Option<Problem> {
             Severity::Error,
             format!("The update of {name} is paused"),
             format!(
-                "Correct the definition and run `hive deploy-services -l {name}`, or go back with `hive rollback {name}`."
+                "Correct the definition and run `hive apply`, or go back with `hive rollback {name}`."
             ),
         ),
         "rollback_paused" => (
             Severity::Error,
             format!("The rollback of {name} is paused"),
-            format!(
-                "The earlier definition fails too. Correct it and run `hive deploy-services -l {name}`."
-            ),
+            "The earlier definition fails too. Correct it and run `hive apply`.".to_owned(),
         ),
         "rollback_completed" => (
             Severity::Warning,
