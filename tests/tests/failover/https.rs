@@ -89,18 +89,17 @@ fn the_example_keeps_its_certificate_and_data_through_a_failover() {
 /// The hosts keep their image, so this also shows that the new proxy works on hosts of that release.
 #[test]
 #[ignore = "suite https"]
-fn a_released_site_gets_a_proxy_on_every_node_and_keeps_its_ca() {
+fn a_released_site_gets_the_new_proxy_and_keeps_its_ca() {
     if !is_root() {
         return skipped("a network namespace requires root");
     }
-    let (old, site) = (released_cli("7ab83a65"), Site::new());
+    let (old, site) = (released_cli("7dc2adb2"), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     copy_example(&site, "https");
     // This fills the cache for both releases, so that the rest needs no route out.
     run(&old, &root, &["bundle", "create", "old.bundle"]);
     run(&old, &root, &["bake"]);
     let old_lock = fs::read(site.path("hive.lock")).unwrap();
-    site.ok(&["lock", "--update", "caddy"]);
     site.ok(&["bundle", "create", "new.bundle"]);
     let new_lock = fs::read(site.path("hive.lock")).unwrap();
     fs::write(site.path("hive.lock"), old_lock).unwrap();
@@ -122,6 +121,5 @@ fn a_released_site_gets_a_proxy_on_every_node_and_keeps_its_ca() {
     assert!(ssh(PAGE).contains("This is visit 2."));
     assert_eq!(authority(), before);
     assert!(ssh("docker service ls -f name=hive-proxy").contains("3/3"));
-    let version = site.ok(&["exec", "hive-proxy", "--", "caddy", "version"]);
-    assert!(!version.starts_with("2.6."), "{version}");
+    site.ok(&["exec", "hive-proxy", "--", "hive-proxy", "proxy", "check"]);
 }

@@ -21,7 +21,7 @@ use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 
-const RELEASE: &str = "7ab83a65";
+const RELEASE: &str = "7dc2adb2";
 const SERVICES: &str = "plugin: hive_services
 services:
   writer:
