@@ -380,7 +380,7 @@ class Cloud(Emulator):
         for group in self.elb.target_groups.values():
             group.attributes[CROSS_ZONE] = "true"
             group.attributes[TERMINATION] = "true"
-            group.healthcheck_path = "/"
+            group.health_check_path = "/"
 
     def balancer(self) -> Json | None:
         for balancer in self.elb.load_balancers.values():
@@ -391,7 +391,7 @@ class Cloud(Emulator):
             for group in groups:
                 # A stopping proxy must reset no connection, and affect no other port.
                 assert group.protocol != "TCP" or group.attributes[TERMINATION] == "false"
-                assert group.healthcheck_path == ("/" if int(group.port) in (80, 443) else "/node")
+                assert group.health_check_path == ("/" if int(group.port) in (80, 443) else "/node")
             [targets] = {tuple(sorted(target["Id"] for target in group.targets.values())) for group in groups}
             zones = {subnet.availability_zone for subnet in balancer.subnets}
             for launch in self.launched.values():

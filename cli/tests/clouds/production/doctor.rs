@@ -68,6 +68,10 @@ fn the_guide_lists_exactly_the_needed_permissions(site: &Site<'_>) {
     publish(site, "'81:80'", NFS_VOLUME);
     site.edit(site.vendor.instance_types[0], site.vendor.instance_types[1]);
     site.write("inventory/group_vars/all.yml", "hive_aws_efs_backup: true");
+    site.edit(
+        "number_of_hosts: 3",
+        "repository_host: p-hive0\n    number_of_hosts: 3",
+    );
     site.record_swarm("first");
     site.ok("build-infra -H");
     site.ok("build-infra");
