@@ -60,7 +60,7 @@ fn update(cluster: &Cluster) {
         cluster,
         "services.yml",
         "echo one >>/data/migrations",
-        "busybox rm /data/upload; exit 1",
+        "busybox rm /data/upload; busybox sync; exit 1",
     );
     for line in ["plan --no-snapshot", "plan"] {
         let start = Instant::now();
@@ -92,7 +92,7 @@ fn roll_back_without_a_host(cluster: &Cluster) {
     expect(cluster, &command, 0, &["is back at snapshot"]);
     assert_eq!(cluster.sh(survivor, "inside app cat /data/upload"), "kept");
     assert_eq!(query(cluster, &host_of(cluster, "db"), "TABLE kept"), "7");
-    expect(cluster, "plan", 1, &["REPEATS an update"]);
+    expect(cluster, "plan", 100, &["REPEATS an update"]);
 }
 
 #[test]
