@@ -176,3 +176,23 @@ fn network_boot() {
     assert_installed(&site, &site.path("disk"), "p-hive1");
     assert_eq!(modified(&site.path("other")), before);
 }
+
+/// This screen has no frame buffer that outlasts the firmware, on amd64 as on arm64.
+#[test]
+fn a_virtio_screen_shows_the_prompts() {
+    let (_turn, site) = site();
+    site.ok(&["build-infra"]);
+    let config = machine(&site, "OTHER").disk(empty_disk(&site, "disk", 8, Interface::Virtio));
+    let mut arguments = cdrom(&site.path("install.iso"));
+    arguments.extend(["-vga", "none", "-device", "virtio-gpu-pci"].map(str::to_owned));
+    let installer = Installer::start(&config, &arguments);
+    let screen = || {
+        installer.vm.screendump(&site.path("screen.ppm")).unwrap();
+        fs::read(site.path("screen.ppm")).unwrap()
+    };
+    installer.expect("type a number");
+    let prompt = screen();
+    installer.answer("type a number", "p-hive2");
+    installer.expect("copying root.erofs");
+    assert!(screen() != prompt, "the screen has not changed");
+}
