@@ -92,6 +92,7 @@ fn replacing_the_scripts_of_release_0_4_fails_no_request_and_keeps_the_certifica
         )
     };
     let before = state();
+    run("cp hive.lock ../old.lock");
 
     let new = std::env::var_os("HIVE").unwrap();
     site.online(Path::new(&new), "bundle create ../new.bundle");
@@ -102,7 +103,8 @@ fn replacing_the_scripts_of_release_0_4_fails_no_request_and_keeps_the_certifica
     run("get shop.internal -f; hive plan; eventually '! hive status | grep certificate'");
     assert_eq!(state(), before);
 
-    // The way back works too.
+    // The way back works too, with the lock that the old CLI can read.
+    run("cp ../old.lock hive.lock");
     run(&format!(
         "under new,slow '{} apply --yes; sleep 20'",
         old.display()
