@@ -111,7 +111,7 @@ async fn what_can_t_be_used_here_is_refused_with_the_reason() {
     let docker = Docker::with(&bench, WELL);
     let unknown = docker.volume("Create", "web", "").await;
     assert!(
-        error(&unknown).contains("`hive build-volumes -l web`"),
+        error(&unknown).contains("`hive apply` creates it"),
         "{unknown}"
     );
     let elsewhere = docker.volume("Create", "other", "").await;
