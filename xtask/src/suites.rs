@@ -252,14 +252,16 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
-    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.3.0", &[all("tests failover").only("https::").cluster()])
+    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.4.0", &[all("tests failover").only("https::").cluster()])
         .covers(&["examples/https", "crates/host/proxy", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "tests/tests/failover/https.rs"]),
     suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()])
         .covers(&["examples/compose", "crates/operator/site/src/stacks", "crates/operator/compose/src/project",
             "crates/operator/operations/src/workloads/deployment/first_mount.rs", "tests/tests/failover/compose.rs"]),
-    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").loaded_cluster()]).needs(debian::FOR_REPOSITORY)
+    suite("tutorial", "three VMs with no route out: the tutorial, from a USB drive to a restore", &[all("tests tutorial").without(&["application::"]).loaded_cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["examples/https", "tests/tests/tutorial"]),
+    suite("application", "three VMs with no route out: from a Compose file to HTTPS in five commands", &[all("tests tutorial").only("application::").cluster()]).needs(debian::FOR_REPOSITORY)
+        .covers(&["crates/operator/operations/src/workflow/new_site", "tests/tests/tutorial"]),
     suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
         .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/secure_boot",
             "tests/tests/upgrade"]),
@@ -358,8 +360,11 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/host/repository/src/alerts", "builder/src/lock", "builder/src/oci", "examples/weekly-update.sh", "tests/tests/calendar"]),
     suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key", &[all("appliance membership").only("absence::")])
         .covers(&["appliance/src/swarm/gossip.rs", "appliance/tests/membership/absence.rs"]),
-    suite("docker", "engines in namespaces: an upgrade to Debian testing's Docker and back, under a writer", &[all("appliance membership").only("docker_versions::")])
-        .covers(&["appliance/tests/membership/docker_versions.rs"]),
+    suite("docker", "engines in namespaces, then one VM: an upgrade to Debian testing's Docker and back, under a writer", &[
+        all("appliance membership").only("docker_versions::"),
+        all("tests calendar").only("docker::"),
+    ])
+        .covers(&["appliance/tests/membership/docker_versions.rs", "tests/tests/calendar/docker.rs"]),
     suite("packages", "no VM: the files of `cargo xtask dist` bake and deploy", &[all("appliance cli_workflows").only("packages::")])
         .covers(&["xtask/src/dist", "builder/build.rs", "appliance/tests/cli_workflows/packages.rs"]),
     suite("balancer", "daemons in namespaces: the health check for a cloud's load balancer", &[

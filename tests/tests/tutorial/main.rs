@@ -1,10 +1,12 @@
-//! Runs the tutorial's commands against three VMs, and prints their output for the page.
+//! Runs the commands of the tutorial and of the short route against three VMs, and prints their output for the pages.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod application;
 mod lan;
 mod page;
 
 use std::fs;
+use std::path::Path;
 
 use hive_tests::swarm::eventually;
 use hive_tests::{Site, is_root, said, skipped};
@@ -55,7 +57,8 @@ fn three_servers_become_a_site_that_survives_the_rehearsals() {
     }
     let scratch = Site::new();
     fs::write(scratch.path(".curlrc"), CURLRC).unwrap();
-    let page = &mut Page::new(TUTORIAL, &scratch.path(""));
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let page = &mut Page::new(TUTORIAL, &repository, &scratch.path(""));
     page.substitute("~/mysite", scratch.path("mysite").to_str().unwrap());
     page.substitute("https://ntfy.example.com", format!("http://{WEBHOOK}"));
     page.substitute("format: ntfy", "format: ntfy\n  delay_seconds: 20");
@@ -93,17 +96,23 @@ fn describe_and_flash(page: &mut Page) {
     page.also(EDITS);
     page.add_to("inventory/group_vars/production.yml");
     page.run("hive check");
-
-    let drive =
-        LoopDevice(page.also("truncate -s 1000000000 ../drive; losetup -f --show ../drive"));
-    page.substitute("hive flash", "hive flash --yes --allow-fixed");
-    page.substitute("/dev/sdX", &drive.0);
     // The test runs as root, on machines that may lack sudo.
     page.substitute("sudo chown", "chown");
-    page.run("sudo chown");
-    page.run("hive flash");
+    flash(page, |page| {
+        page.run("sudo chown");
+        page.run("hive flash")
+    });
+}
+
+/// Runs the `steps` that write the USB drive, which is a loop device.
+fn flash(page: &mut Page, steps: impl FnOnce(&mut Page) -> String) {
+    let drive =
+        LoopDevice(page.also("truncate -s 1000000000 ../drive; losetup -f --show ../drive"));
+    page.substitute("flash /dev", "flash --yes --allow-fixed /dev");
+    page.substitute("/dev/sdX", &drive.0);
+    steps(page);
     // This fills the cache, so that building the container images needs no route out.
-    page.also("hive bundle create ../site.bundle; rm ../site.bundle");
+    page.also("hive -s production bundle create ../site.bundle; rm ../site.bundle");
 }
 
 /// Returns the number of visits in the backup.

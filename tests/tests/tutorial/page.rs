@@ -14,7 +14,7 @@ const ONLINE: [&str; 2] = ["hive lock", "hive bake"];
 
 #[derive(Debug)]
 enum Step {
-    /// A line that starts with `$` in a `console` block.
+    /// A line of an `sh` block, or one that starts with `$` in a `console` block.
     Command(String),
     /// A `yaml` block, whose first line names the file that it is added to.
     Addition { file: String, text: String },
@@ -32,8 +32,8 @@ pub struct Page {
 }
 
 impl Page {
-    /// Starts in the repository's root. Call it before entering a network namespace.
-    pub fn new(text: &str, curl_home: &Path) -> Self {
+    /// Starts in `directory`. Call it before entering a network namespace.
+    pub fn new(text: &str, directory: &Path, curl_home: &Path) -> Self {
         let mut steps = VecDeque::new();
         for block in text.split("```").skip(1).step_by(2) {
             match block.split_once('\n').unwrap() {
@@ -41,6 +41,7 @@ impl Page {
                     let commands = body.lines().filter_map(|line| line.strip_prefix("$ "));
                     steps.extend(commands.map(|line| Step::Command(line.into())));
                 }
+                ("sh", body) => steps.extend(body.lines().map(|line| Step::Command(line.into()))),
                 ("yaml", body) => {
                     let (file, text) = body.strip_prefix("# ").unwrap().split_once('\n').unwrap();
                     let (file, text) = (file.into(), text.into());
@@ -52,7 +53,7 @@ impl Page {
         Self {
             steps,
             substitutions: Vec::new(),
-            directory: Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
+            directory: directory.into(),
             curl_home: curl_home.into(),
             outer_network: File::open("/proc/thread-self/ns/net").unwrap(),
         }
