@@ -127,6 +127,10 @@ fn the_operators_own_site_passes_the_strict_check() {
                 "mariadb-dump -u \"root\"",
             ],
         );
+        // A single disk has to hold the four volumes and their backups.
+        let stages = std::fs::read_to_string(site.path("shop/inventory/hive.yml")).unwrap();
+        let (_, production) = stages.split_once("  production:\n").unwrap();
+        assert_has(production, &["needs 148 GiB", "disk_size: 104\n"]);
         assert!(!services.contains("hunter2") && !output.contains("hunter2"));
         assert!(site.path("shop/apps/shop/worker/Dockerfile").exists());
         assert!(

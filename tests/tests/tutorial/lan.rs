@@ -92,7 +92,7 @@ impl Lan {
         let rclone = ["--config=", "serve", "restic", "--addr", STORAGE, "storage"];
         Self {
             machines: HOSTS.map(|name| {
-                let disk = empty_disk(site, &format!("{name}.raw"), 32, Interface::Virtio);
+                let disk = empty_disk(site, &format!("{name}.raw"), 64, Interface::Virtio);
                 VmConfig::new(name, site.path(name)).memory(2048).disk(disk)
             }),
             running: Default::default(),

@@ -84,8 +84,12 @@ stages:
     # Every server runs services, and the first also has the registry, backups and logs.
     separate_repository: false
     repository_host: hive0
+    # On a server with one disk, the system gets this many GiB and the mirrored volumes the rest,
+    # so that disk needs {total} GiB. If it is larger, raise this before you install the server.
+    disk_size: {disk}
     drbd: {{module: kernel}}
-"
+",
+        total = disk + pool
     );
     text
 }
