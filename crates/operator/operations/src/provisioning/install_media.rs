@@ -167,7 +167,7 @@ pub fn claim(drive: &Drive, yes: bool) -> Result<File> {
 pub fn report(destination: &Path, stage: &Stage, hosts: &[&Host]) {
     let names: Vec<&str> = hosts.iter().map(|host| host.short_name()).collect();
     output::say(&format!(
-        "{} installs {} and holds their private keys.\nBoot each machine from it. When the machine powers off, remove the media and power it on.\nThen run `hive -s {stage} setup-hosts` to wait for the swarm, and `hive -s {stage} apply`.",
+        "{} installs {} and holds their private keys.\nBoot each machine from it. When the machine powers off, remove the media and power it on.\nThen run `hive -s {stage} apply`, which waits for the swarm.",
         destination.display(),
         names.join(", "),
         stage = stage.name
