@@ -13,6 +13,8 @@ const TEXT: &str = include_str!("../../../docs/guide/start/your-application.md")
 const EDITS: &str = r#"cd inventory
     sed -i 's/^      web:$/&\n        image: {packages: [python3]}/' services.yml
     echo 'hive_https: {certificates: local}' >>group_vars/all.yml"#;
+const APPLY_ON_A_TERMINAL: &str =
+    "TERM=xterm script -qec 'hive -s production apply --yes' /dev/null";
 
 #[test]
 fn five_commands_serve_a_compose_file_with_https() {
@@ -25,7 +27,7 @@ fn five_commands_serve_a_compose_file_with_https() {
     let compose = include_str!("app/compose.yml");
     fs::write(scratch.path("app/compose.yml"), compose).unwrap();
     let page = &mut Page::new(TEXT, &scratch.path(""), &scratch.path(""));
-    page.substitute("production apply", "production apply --yes");
+    page.substitute("hive -s production apply", APPLY_ON_A_TERMINAL);
 
     page.run("hive init");
     page.run("cd");
@@ -37,7 +39,9 @@ fn five_commands_serve_a_compose_file_with_https() {
     let lan = &mut Lan::start(&scratch);
     lan.install(&scratch.path("drive"));
     (0..HOSTS.len()).for_each(|index| lan.power_on(index));
-    page.run("hive -s production apply");
+    let applied = page.run("hive -s production apply");
+    assert!(applied.trim_end().ends_with("https://shop.example.com"));
+    assert!(!applied.contains("log.options"), "settings need -v");
     wait_for(page, "hive volumes");
     let status = page.run("hive -s production status");
     assert!(status.matches("ready").count() >= HOSTS.len(), "{status}");

@@ -63,7 +63,8 @@ pub(crate) async fn attempt(
         return Vec::new();
     }
     let reporter = Reporter::new();
-    reporter.begin(STEP, &format!("{count} on {} hosts", engines.len()));
+    let hosts = if engines.len() == 1 { "host" } else { "hosts" };
+    reporter.begin(STEP, &format!("{count} on {} {hosts}", engines.len()));
     let done = Mutex::new(BTreeSet::new());
     let report = |pull: &Pull| {
         let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);

@@ -314,7 +314,7 @@ impl Run<'_> {
     fn show(&mut self, plan: &Plan) -> Result<()> {
         self.report.plan = Some(self.how.reveal.plan(plan));
         if !self.how.json && self.how.confirmed.is_none() {
-            output::data(&plan_text::text_as_is(&self.described(plan)))?;
+            output::data_detail(&plan_text::text_as_is(&self.described(plan)))?;
         }
         Ok(())
     }
