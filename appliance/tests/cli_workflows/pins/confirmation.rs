@@ -1,9 +1,10 @@
 //! Changes that turn out to be needed after the plan was confirmed.
 
 use std::io::{Read as _, Write as _};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use super::Site;
+use crate::stage::stdout;
 use crate::team::desk::assert_has;
 
 const SERVICES: &str = "services:
@@ -112,4 +113,36 @@ services:
         ));
         site.ok("hive apply --yes; hive plan");
     }
+}
+
+/// PostgreSQL's package creates a cluster with a random ID, so each build without the cache gives another image.
+#[test]
+#[ignore = "suite pins"]
+fn only_planned_and_missing_images_are_built() {
+    let Some(site) = Site::start() else { return };
+    site.services(
+        "services:
+  db: {image: {packages: [postgresql-17], command: [sleep, 1d]}}
+  web: {image: {packages: [busybox], command: [sleep, 2d]}}",
+    );
+    // This fills the cache, since the hosts' namespace has no route to Debian's mirror.
+    let directory = site.team.site("alice");
+    let mut bundle = Command::new(std::env::var_os("HIVE").unwrap());
+    bundle.args(["bundle", "create", "../site.bundle"]);
+    bundle.env("XDG_CACHE_HOME", directory.join("../.cache"));
+    stdout(bundle.current_dir(&directory).output().unwrap());
+    site.ok("hive apply --yes");
+    let tasks = site.tasks("db");
+
+    site.ok("rm -r ~/.cache/hive/steps; sed -i s/2d/3d/ inventory/services.yml");
+    assert_has(&site.ok("hive apply --yes"), &["push image_web"]);
+    site.ok("hive plan");
+    assert_eq!(site.tasks("db"), tasks);
+
+    let remove = "rm -r /var/lib/docker-registry/docker/registry/v2/repositories/image_web";
+    site.team.stage.sh(2, remove);
+    site.ok("sed -i s/1d/4d/ inventory/services.yml");
+    let applied = site.ok("hive apply --yes");
+    assert_has(&applied, &["push image_db", "push image_web"]);
+    site.ok("hive plan");
 }

@@ -148,7 +148,9 @@ impl Apply<'_> {
         // A reinstalled repository host has an empty registry.
         let builds =
             plan.has(&[Kind::ContainerImage]) || (sets_up && facts.usable_hosts.is_empty());
-        self.phase(Phase::BuildImages, builds, roles::build::phase)?;
+        self.phase(Phase::BuildImages, builds, |context| {
+            roles::build::planned(context, &plan.rebuilt())
+        })?;
         let needs = |kinds: &[Kind]| !facts.swarm_compared || plan.has(kinds);
         self.phase(
             Phase::BuildVolumes,

@@ -193,7 +193,7 @@ impl Plan {
     }
 
     /// The names of the container images that are built.
-    fn rebuilt(&self) -> BTreeSet<String> {
+    pub(crate) fn rebuilt(&self) -> BTreeSet<String> {
         let builds = self
             .changes
             .iter()

@@ -1,14 +1,14 @@
 //! The `build-images` phase.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, anyhow};
 use hive_builder::oci;
 use hive_roles::ansible::Ansible;
 use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
 use hive_site::Host;
-use hive_site::service::model::{ImageBuild, Service};
+use hive_site::service::model::{ImageBuild, Service, Services};
 use hive_site::service::{HiveWide, ImageBase, built_name};
 use hive_system::LockFile;
 
@@ -31,6 +31,36 @@ pub fn phase(context: &Context<'_>) -> Result<()> {
 /// Builds and pushes the selected images; with `force`, also those whose inputs are unchanged.
 pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
     let (services, hive) = super::selected(context)?;
+    run_for(context, &services, &hive, force)
+}
+
+/// The phase as `hive apply` runs it. An image from packages is built only if it is `planned` or the registry lacks it,
+/// because the same packages can give another image, which would restart its service.
+pub(crate) fn planned(context: &Context<'_>, planned: &BTreeSet<String>) -> Result<()> {
+    let (mut services, hive) = super::selected(context)?;
+    let imported = images::imported(context)?;
+    let is_unplanned = |service: &&Service| {
+        let reference = format!("{}/{}:latest", hive.registry, built_name(&service.name));
+        let base = service.build_on(context.stage.name).map(ImageBuild::base);
+        matches!(base, Some(ImageBase::Packages(_)))
+            && !planned.contains(&service.name)
+            && imported.references().all(|other| *other != reference)
+    };
+    let unplanned = services.services.values().filter(is_unplanned);
+    let unplanned = Vec::from_iter(unplanned.map(|service| service.name.clone()));
+    if !unplanned.is_empty() {
+        let registry = images::registry::connect(context)?;
+        for name in unplanned {
+            let image = format!("{}:latest", built_name(&name));
+            if registry.digest(&image)?.is_some() {
+                services.services.retain(|other, _| *other != name);
+            }
+        }
+    }
+    run_for(context, &services, &hive, false)
+}
+
+fn run_for(context: &Context<'_>, services: &Services, hive: &HiveWide, force: bool) -> Result<()> {
     let stage = context.stage.name;
     for service in service_names::of_stage(&context.folder.site, stage)? {
         if service.built && !service.is_built_on(stage) {
@@ -40,7 +70,7 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
             ));
         }
     }
-    let published = images::publish(context, &services)?;
+    let published = images::publish(context, services)?;
     let remaining = services
         .services
         .values()
@@ -56,7 +86,7 @@ pub fn run(context: &Context<'_>, force: bool) -> Result<()> {
     }
     let names =
         Vec::from_iter(builds.iter().map(|(Service { name, .. }, _)| name.as_str())).join(", ");
-    build(context, &builds, &hive, force)
+    build(context, &builds, hive, force)
         .map_err(|error| error.about(&format!("building images for {names}")))
 }
 
