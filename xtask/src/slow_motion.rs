@@ -7,24 +7,36 @@ use std::process::Command;
 use std::thread::available_parallelism;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crate::step::Result;
 use crate::test::UNTIL;
 
 /// Processors that keep three emulated hosts in time. With one each, docker does not always write to its Raft in time.
 pub const CLUSTER_CORES: f64 = 6.0;
 
-/// The command with clocks that suit this computer, for itself and all that it starts: as it is where hosts are in time.
-pub fn fitting(command: Command, cores: f64, until: Option<SystemTime>) -> Command {
-    let here = available_parallelism().map_or(1.0, |count| count.get() as f64);
+/// The variable with the number of 2 GHz cores that this machine is worth.
+const CORES: &str = "HIVE_CORES";
+
+/// Scales the clock of `command` and its children if this machine has fewer than `cores` and no accelerator.
+pub fn fitting(command: Command, cores: f64, until: Option<SystemTime>) -> Result<Command> {
+    let here = match env::var_os(CORES) {
+        Some(value) => parse_cores(&value.to_string_lossy())?,
+        None => available_parallelism().map_or(1.0, |count| count.get() as f64),
+    };
     let emulated = env::var_os("HIVE_ACCEL").is_none_or(|accelerator| accelerator == "tcg");
     let speed = here / cores;
     if !emulated || speed >= 1.0 {
-        return command;
+        return Ok(command);
     }
     println!(
         "In slow motion: what takes a second below takes {:.1} s",
         1.0 / speed
     );
-    slowed(&command, speed, until)
+    Ok(slowed(&command, speed, until))
+}
+
+fn parse_cores(value: &str) -> Result<f64> {
+    let cores = value.parse().ok().filter(|cores| *cores >= 1.0);
+    cores.ok_or_else(|| format!("{CORES} is `{value}`; set it to a number of at least 1"))
 }
 
 /// Through faketime(1), whose clock begins at the real time and then goes at this speed.
@@ -65,6 +77,14 @@ mod tests {
         let there = shown_at(at(1600), at(1000), 0.5);
         assert_eq!(there.as_secs(), 1300);
         assert!(shown_at(at(900), at(1000), 0.5).as_secs() <= 1000, "passed");
+    }
+
+    #[test]
+    fn cores_are_a_number_of_at_least_one() {
+        assert_eq!(parse_cores("4.5"), Ok(4.5));
+        for value in ["", "0", "-2", "NaN", "four"] {
+            assert!(parse_cores(value).unwrap_err().contains(CORES), "{value}");
+        }
     }
 
     #[test]

@@ -221,7 +221,7 @@ fn execute(programs: &[Program], tests: &Selection, filter: &str) -> Result<Fini
     let defaults = tests.environment.iter().copied();
     command.envs(defaults.filter(|(name, _)| env::var_os(name).is_none()));
     if let Some(cores) = tests.cores {
-        command = slow_motion::fitting(command, cores, until()?);
+        command = slow_motion::fitting(command, cores, until()?)?;
     }
     let (status, output) =
         programs::tee(command).map_err(|e| format!("running {}: {e}", tests.program))?;
@@ -265,7 +265,7 @@ pub fn benchmark_of(program: &str, name: &str) -> Result {
     let mut command = find(&programs, program)?.command();
     command.args(["--nocapture", "--ignored", "--exact", name]);
     command.env("HIVE_BENCH", "1");
-    step::run(&mut slow_motion::fitting(command, CLUSTER_CORES, None))
+    step::run(&mut slow_motion::fitting(command, CLUSTER_CORES, None)?)
 }
 
 /// Prints the outage of PostgreSQL at native speed, beside release 0.4.0 and plain Swarm.
