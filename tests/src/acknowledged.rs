@@ -167,22 +167,17 @@ while echo; do
         docker ps -q --no-trunc -f {label} -f status=running -f status=exited
         exec docker events --since $since -f type=container -f event=start -f {label} --format "{{{{.ID}}}}"
     )
-    events=$! partial=
-    while :; do
-        read -r -t 2 -u 3 id
-        case $? in
-        0)  id=$partial$id partial=
-            [ -z "${{read[$id]:-}}" ] || continue
-            read[$id]=1
-            follow $id & ;;
-        1)  break ;;
-        # A timeout can occur in the middle of a line.
-        *)  partial+=$id
-            echo || break ;;
-        esac
+    events=$!
+    # Not a timeout of `read`: when that expires, bash can return part of a line or drop its newline.
+    {{ while echo; do sleep 2; done; kill $events; }} &
+    heartbeat=$!
+    while read -r -u 3 id; do
+        [ -z "${{read[$id]:-}}" ] || continue
+        read[$id]=1
+        follow $id &
     done
     exec 3<&-
-    kill $events
+    kill $heartbeat
     sleep 1
 done 2>/dev/null
 kill $(jobs -p)"#
@@ -211,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_is_followed_although_a_timeout_splits_its_id() {
+    fn a_container_is_followed_although_its_id_arrives_in_parts() {
         let docker = r#"#!/bin/sh
 case $1 in
     events) printf abc; sleep 3; echo def ;;
