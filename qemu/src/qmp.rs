@@ -46,7 +46,13 @@ impl Qmp {
             next_id: 0,
         };
         let doing = "greeting";
-        let greeting = qmp.line(doing, Instant::now() + timeout)?;
+        let until = Instant::now() + timeout;
+        let greeting = loop {
+            match qmp.line(doing, until)? {
+                Some(message) if is_event_or_response(&message) => {}
+                greeting => break greeting,
+            }
+        };
         let greeting = greeting.ok_or_else(|| {
             let problem = format!(
                 "no answer within {:.1} s; another program may hold the monitor, or QEMU hangs",
@@ -205,6 +211,12 @@ impl Qmp {
             }
         }
     }
+}
+
+/// An event, such as `RESUME` while QEMU starts, can precede the greeting. A response there is for a previous client.
+fn is_event_or_response(message: &Value) -> bool {
+    let keys = ["event", "return", "error"];
+    keys.iter().any(|key| message.get(key).is_some())
 }
 
 fn broken(command: &str, problem: String) -> Error {

@@ -54,6 +54,19 @@ fn negotiated(steps: Vec<Step>) -> (Qmp, JoinHandle<()>) {
 }
 
 #[test]
+fn events_and_responses_before_the_greeting_are_ignored() {
+    let (stream, thread) = peer(vec![
+        Step::Say("{\"event\": \"RESUME\"}\n{\"return\": {}, \"id\": 0}\n".to_owned()),
+        Step::Say(format!("{{\"error\": {{}}, \"id\": 1}}\n{GREETING}\r\n")),
+        Step::Hear(json!({"execute": "qmp_capabilities", "id": 0})),
+        Step::Say("{\"return\": {}, \"id\": 0}\n{\"event\": \"STOP\"}\n".to_owned()),
+    ]);
+    let mut qmp = Qmp::new(stream, SOON).unwrap();
+    assert_eq!(qmp.event(SOON).unwrap().unwrap().name, "STOP");
+    thread.join().unwrap();
+}
+
+#[test]
 fn events_between_command_and_answer_are_kept() {
     let (mut qmp, thread) = negotiated(vec![
         Step::Hear(json!({"execute": "query-status", "id": 1})),
