@@ -14,7 +14,8 @@ use super::three_managers;
 const TESTING: &str = "/opt/hive-test-engine-testing";
 const STORE: &str = "exec busybox nc -ll -p 9 -e busybox sh -c 'read record; echo $record >>/data/stored; echo $record'";
 const WRITE: &str = "while :; do
-    echo $HOSTNAME-$((number += 1)) | busybox timeout 2 busybox nc store 9 >>/data/acknowledged; busybox sleep 0.3
+    number=$((number + 1))
+    echo $HOSTNAME-$number | busybox timeout 2 busybox nc store 9 >>/data/acknowledged; busybox sleep 0.3
 done";
 
 #[test]
