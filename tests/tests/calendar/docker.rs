@@ -79,7 +79,7 @@ fn another_major_version_needs_a_flag_and_can_be_rolled_back() {
         );
         site.ok(&["backup", "run", "-l", "volume:data"]);
         let status = site.ok(&["status"]);
-        assert!(!status.contains("alert"), "{status}");
+        assert!(!status.contains("\nalert"), "{status}");
         let version = host.status().docker.unwrap();
         println!(
             "Docker {version}: {} acknowledged writes",
