@@ -191,8 +191,12 @@ pub(crate) fn lacks_backports(error: &anyhow::Error) -> bool {
         .any(|words| text.contains(&format!("-backports Release' {words}")))
 }
 
-/// What is said when packages don't go together, or don't exist.
-pub(super) fn resolve_error(failure: Failure, archives: &[Archive]) -> anyhow::Error {
+/// The error for packages that conflict or do not exist, after `install` has failed.
+pub(super) fn resolve_error(
+    install: &Program,
+    failure: Failure,
+    archives: &[Archive],
+) -> anyhow::Error {
     let said = failure.to_string();
     let missing: Vec<&str> = said
         .lines()
@@ -216,8 +220,20 @@ pub(super) fn resolve_error(failure: Failure, archives: &[Archive]) -> anyhow::E
             missing.join(", ")
         );
     }
-    anyhow::Error::new(failure)
-        .context("resolving the package list; apt's output shows which packages conflict")
+    match unmet_dependencies(install) {
+        Some(list) => anyhow::anyhow!(list).context(
+            "the packages have unmet dependencies; under `image:` in inventory/hive.yml, add what is missing or remove the package that conflicts",
+        ),
+        None => anyhow::Error::new(failure).context("resolving the package list"),
+    }
+}
+
+/// Repeats `install`, since apt lists unmet dependencies on standard output, which a [`Failure`] lacks.
+fn unmet_dependencies(install: &Program) -> Option<String> {
+    let stdout = install.command().output().ok()?.stdout;
+    let text = String::from_utf8_lossy(&stdout);
+    let (_, list) = text.split_once("have unmet dependencies:")?;
+    Some(list.trim().to_owned())
 }
 
 fn names(archives: &[Archive]) -> String {

@@ -235,7 +235,7 @@ impl Resolver {
         }
         let listing = install
             .text()
-            .map_err(|e| apt::resolve_error(e, &self.archives))?;
+            .map_err(|e| apt::resolve_error(&install, e, &self.archives))?;
         let mut packages = Vec::new();
         for line in listing.lines().filter(|l| l.starts_with('\'')) {
             let package = self.package(line)?;
@@ -541,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_package_file_of_the_site_wins_over_a_mirror_in_a_folder() {
+    fn a_package_file_of_the_site_wins_over_a_mirror_or_names_its_unmet_dependency() {
         let dir = tempfile::tempdir().unwrap();
         let script = r#"
             set -e
@@ -551,6 +551,8 @@ mod tests {
               dpkg-deb --root-owner-group -b "$1" "$2" > /dev/null
             }
             package 1.0 own.deb
+            echo 'Depends: absent (>= 2)' >> 1.0/DEBIAN/control
+            dpkg-deb --root-owner-group -b 1.0 needy.deb > /dev/null
             index=mirror/dists/trixie/main/binary-amd64
             mkdir -p "$index"
             package 2.0 mirror/greeting.deb
@@ -575,7 +577,7 @@ mod tests {
             components: vec!["main".into()],
             keyring: None,
         };
-        let version = |debs: &[String]| {
+        let resolve = |debs: &[String]| {
             let resolver =
                 Resolver::update(&cache, std::slice::from_ref(&mirror), dir.path(), debs).unwrap();
             let request = Request {
@@ -583,11 +585,16 @@ mod tests {
                 essential: false,
                 only: Vec::new(),
             };
-            let [package] = resolver.resolve(&request, &[]).unwrap().try_into().unwrap();
+            resolver.resolve(&request, &[])
+        };
+        let version = |debs: &[String]| {
+            let [package] = resolve(debs).unwrap().try_into().unwrap();
             (package.archive, package.version)
         };
         assert_eq!(version(&[]), ("debian".into(), "2.0".into()));
         assert_eq!(version(&["own.deb".into()]), (LOCAL.into(), "1.0".into()));
+        let error = format!("{:#}", resolve(&["needy.deb".into()]).unwrap_err());
+        assert!(error.contains("Depends: absent (>= 2)"), "{error}");
     }
 
     #[test]
