@@ -29,7 +29,7 @@ const DOWNLOAD: &str = r#"mkdir -p apt/lists/partial; cd apt
             -o Dir::State::Lists="$PWD/lists" -o Dir::State::status=/dev/null -o APT::Sandbox::User=root "$@"
     }
     apt update --error-on=any
-    for name in docker.io docker-cli containerd; do apt download $name; mv $name*.deb ../$name.deb; done"#;
+    for name in docker.io docker-cli containerd tini tini-static; do apt download $name; mv ${name}_*.deb ../$name.deb; done"#;
 
 #[test]
 #[ignore = "suite docker"]
@@ -97,7 +97,7 @@ fn another_major_version_needs_a_flag_and_can_be_rolled_back() {
             .output()
             .unwrap(),
     );
-    site.image("debs: [docker.io.deb, docker-cli.deb, containerd.deb]");
+    site.image("debs: [docker.io.deb, docker-cli.deb, containerd.deb, tini.deb, tini-static.deb]");
     site.ok(&["bake"]);
     let advice = "`hive -s private upgrade --allow-docker-upgrade`";
     let plan = site.hive(&["upgrade", "--plan"]);
