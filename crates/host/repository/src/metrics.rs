@@ -339,11 +339,12 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
             .iter()
             .flat_map(|status| &status.follow)
             .flat_map(|follow| &follow.addresses);
-        for vip in
-            addresses.filter(|vip| !vip.service.is_empty() && !stage.is_starting(&vip.service))
-        {
-            *samples.at(VIP_HOLDERS, &[&vip.address.to_string()]) +=
-                f64::from(vip.state == AddressState::Held);
+        for vip in addresses.filter(|vip| !vip.service.is_empty()) {
+            // A starting service may have no holder yet, but never two.
+            let is_held = vip.state == AddressState::Held;
+            if is_held || !stage.is_starting(&vip.service) {
+                *samples.at(VIP_HOLDERS, &[&vip.address.to_string()]) += f64::from(is_held);
+            }
         }
         for backup in &report.backups {
             *samples.at(BACKUP_FAILED, &[&backup.name]) = backup.error.is_some().into();
