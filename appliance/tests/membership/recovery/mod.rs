@@ -13,7 +13,7 @@ use super::sample::Authority;
 use super::{address, seed, swarm, three_managers};
 
 /// Hides dockerd's network agent, which otherwise goes missing only when dockerd loses a race.
-/// The counter counts the connection attempts of `hived`.
+/// The counter counts the local connection attempts.
 const CLOSE_GOSSIP_PORT: &str = "add table ip test { chain input { type filter hook input priority 0; \
     iif lo tcp dport 7946 counter reject with tcp reset; }; }";
 
@@ -72,13 +72,23 @@ impl Survivor {
         });
     }
 
+    fn rejected_connections(&self) -> u32 {
+        let rules = self.machine.within(&["nft", "list table ip test"]);
+        let (_, counter) = rules.split_once("counter packets ").unwrap();
+        counter.split(' ').next().unwrap().parse().unwrap()
+    }
+
     /// Requests the recovery, and returns when `hived` has found the gossip port closed.
     fn start_recovery(&self) {
         let (succeeded, output) = self.machine.hived(&["recover"]);
         assert!(succeeded, "{output}");
-        self.wait_unrecovered("a probe of the gossip port", || {
-            let rules = self.machine.within(&["nft", "list table ip test"]);
-            rules.contains("counter packets") && !rules.contains("counter packets 0 ")
+        // The port also gets connections while Docker is still initializing the swarm.
+        self.wait_unrecovered("quorum", || {
+            swarm(&self.machine).is_some_and(|swarm| swarm.quorum == Some(true))
+        });
+        let before = self.rejected_connections();
+        self.wait_unrecovered("repeated probes of the gossip port", || {
+            self.rejected_connections() >= before + 3
         });
     }
 
