@@ -17,6 +17,7 @@ sed -i 's/32M/32M, name: notes/' inventory/notes.yml
 hive apply --yes 2>&1 | tee refusal
 grep 'volume notes is empty' refusal
 eval "$(grep -o 'hive docker service scale[^`]*' refusal)"
+while [ "$(hive ssh -t "$host" -- docker ps -q -f name=notes_app)" ]; do sleep 1; done
 eval "$(grep -o 'hive volumes import[^`]*' refusal | sed "s/HOST/$host/") --yes"
 hive apply --yes
 hive exec notes_app -- sh -c 'ls /notes/kept && grep "^/dev/drbd.* /notes " /proc/mounts && printenv BUILT'

@@ -158,7 +158,7 @@ impl FirstMount {
             "service {service} has its data in {old}, and the mirrored volume {volume} is empty; no service was changed"
         );
         Err(CommandError::from(error)
-            .hint(format!("find its host with `hive ps {service}`, and stop it with `hive docker service scale {service}=0`"))
+            .hint(format!("find its host with `hive ps {service}`, stop it with `hive docker service scale {service}=0`, and wait until its container has exited"))
             .hint(format!(
                 "run `hive volumes import {volume} --from HOST:{old} --ssh-config {} --final`, repeat this command, and check that `hive ps {service}` has tasks again",
  config.display()
