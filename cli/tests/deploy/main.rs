@@ -35,6 +35,7 @@ fn a_sites_services_are_deployed_and_stay_as_its_files_say() {
     drift(&operator);
     one_service_and_back(&operator);
     no_place(&operator);
+    update_while_pending(&operator);
     interrupted(&operator);
     two_at_once(&operator);
     lost_connection(&operator);
@@ -209,6 +210,30 @@ fn no_place(operator: &Operator) {
     operator.write_services(&good);
     operator.passes(&["deploy-services"]);
     operator.is_unchanged();
+}
+
+/// Swarm does not retry a pending task after an update that keeps it.
+fn update_while_pending(operator: &Operator) {
+    let tasks = || out(&operator.hive(&["ps", "gamma"]));
+    operator.set_availability(NodeSpecAvailabilityEnum::PAUSE);
+    operator.start_anew("gamma");
+    wait("a pending task", || tasks().find("no suitable node"));
+    assert!(!tasks().contains("--force"), "{}", tasks());
+    operator.label_by_hand("gamma");
+    // Each write to a node makes the scheduler try again.
+    operator.set_availability(NodeSpecAvailabilityEnum::PAUSE);
+    let first = operator.hive(&["deploy-services", "-l", "gamma"]);
+    operator.set_availability(NodeSpecAvailabilityEnum::ACTIVE);
+    let second = operator.hive(&["deploy-services", "-l", "gamma"]);
+    assert_eq!(second.status.code(), Some(1), "{}", err(&second));
+
+    let command = "docker service update --force gamma";
+    for text in [err(&first), err(&second), tasks()] {
+        assert!(text.contains(&format!("run `hive {command}`")), "{text}");
+    }
+    operator.passes(&Vec::from_iter(command.split(' ')));
+    operator.is_unchanged();
+    assert!(!tasks().contains("pending"), "{}", tasks());
 }
 
 fn interrupted(operator: &Operator) {

@@ -22,6 +22,7 @@ pub mod from_site;
 pub mod images;
 pub mod logins;
 pub mod managers;
+pub mod pending;
 pub mod plan;
 pub mod reachability;
 pub mod rollback;

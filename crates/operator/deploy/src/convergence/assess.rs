@@ -9,7 +9,7 @@ use bollard::models::{
 };
 
 use super::{Goal, Patience, Phase, ServiceState, TaskState};
-use crate::stacks;
+use crate::{pending, stacks};
 
 /// What docker watches tasks for after an update when nothing is said.
 const MONITOR: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ impl Watch {
         };
         let newest = || places.values().filter_map(|tasks| tasks.last().copied());
         let running = newest().filter(|task| runs(task)).count() as u64;
-        let told = |task: &Task| self.told(task, hosts);
+        let told = |task: &Task| self.told(service, task, hosts);
         let waiting: Vec<TaskState> = newest()
             .filter(|task| !runs(task) && desired(task) <= State::RUNNING)
             .map(told)
@@ -122,7 +122,7 @@ impl Watch {
         let last_failed = tasks.iter().filter(|t| failed(t)).filter(new);
         let last_failed = last_failed.max_by_key(|task| age(task)).copied();
         let stuck = newest().find(|task| !runs(task) && !error_of(task).is_empty());
-        let error = last_failed.or(stuck).map(|task| self.told(task, hosts));
+        let error = (last_failed.or(stuck)).map(|task| self.told(service, task, hosts));
         let error = error.or_else(|| self.error.take());
         self.error = error.clone();
 
@@ -211,12 +211,15 @@ impl Watch {
         }
     }
 
-    fn told(&self, task: &Task, hosts: &BTreeMap<String, String>) -> TaskState {
+    fn told(&self, service: &Service, task: &Task, hosts: &BTreeMap<String, String>) -> TaskState {
         let host = task.node_id.as_ref().and_then(|id| hosts.get(id)).cloned();
         let slot = task.slot.filter(|slot| *slot > 0);
         let mut error = error_of(task);
         if error.is_empty() && state(task) == State::COMPLETE {
             error = "its process exited with exit code 0 and Docker keeps restarting it; a service must keep running".into();
+        }
+        if let Some(advice) = pending::advice(service, task).filter(|_| !error.is_empty()) {
+            error = format!("{error}; {advice}");
         }
         TaskState {
             task: match slot {

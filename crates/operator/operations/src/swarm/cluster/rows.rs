@@ -2,6 +2,7 @@
 
 use bollard::models::{NodeState, Service, Task, TaskState};
 use hive_deploy::from_site::mirrored::DRIVER;
+use hive_deploy::pending;
 use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
@@ -64,6 +65,10 @@ fn row(running: &Running, service: &Service, task: &Task) -> Row {
     let status = task.status.as_ref();
     let image = task.spec.as_ref().and_then(|s| s.container_spec.as_ref());
     let image = image.and_then(|c| c.image.as_deref()).unwrap_or("-");
+    let problem = match (problem(running, task), pending::advice(service, task)) {
+        (Some(problem), Some(advice)) => Some(format!("{problem}; {advice}")),
+        (problem, advice) => problem.or(advice),
+    };
     Row {
         task: running.task_name(task),
         id: task.id.clone().unwrap_or_default(),
@@ -78,7 +83,7 @@ fn row(running: &Running, service: &Service, task: &Task) -> Row {
         state: state(task).to_string(),
         since: status.and_then(|s| s.timestamp.clone()),
         error: status.and_then(|s| s.err.clone()).filter(|e| !e.is_empty()),
-        problem: problem(running, task),
+        problem,
     }
 }
 
