@@ -358,7 +358,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/host/repository/src/backup/checkpoint", "tests/tests/repository/updates/failover.rs"]),
     suite("calendar", "one VM after a day, a week, 91 days and 400 days, with a package archive and a tag that move", &[all("tests calendar").only("year::")])
         .covers(&["crates/host/repository/src/alerts", "builder/src/lock", "builder/src/oci", "examples/weekly-update.sh", "tests/tests/calendar"]),
-    suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key", &[all("appliance membership").only("absence::")])
+    suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key, or lacks Docker's network agent", &[all("appliance membership").only("absence::")])
         .covers(&["appliance/src/swarm/gossip.rs", "appliance/tests/membership/absence.rs"]),
     suite("docker", "engines in namespaces, then one VM: an upgrade to Debian testing's Docker and back, under a writer", &[
         all("appliance membership").only("docker_versions::"),

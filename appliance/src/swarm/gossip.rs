@@ -3,8 +3,12 @@
 //! The leader rotates the gossip key every 12 hours. A running dockerd that misses two rotations installs only the
 //! newest key, and lacks the one in use until the next rotation. Its node is ready meanwhile, but neither finds the
 //! tasks of other nodes nor is found by them. A new dockerd gets all keys.
+//!
+//! dockerd can also lose its [network agent](super::network_agent) whenever it replaces its swarm node, as when it is
+//! unlocked. Its node is ready then too, but rejects every task that has an overlay network.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
@@ -26,6 +30,8 @@ pub(crate) const ISOLATED: &str = "hive/overlays-isolated";
 const LONG_ABSENCE_SECONDS: i64 = 12 * 3600 - 600;
 /// Docker tries to rejoin the gossip once a minute.
 const REJOIN: Duration = Duration::from_secs(150);
+/// A working network agent opens the gossip port as soon as the node has a session with a manager.
+const AGENT_START: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_secs(10);
 const FAST_POLL: Duration = Duration::from_millis(500);
 const REQUEST: Duration = Duration::from_secs(5);
@@ -37,6 +43,8 @@ enum Gossip {
     Away,
     /// It has not joined the ingress network yet.
     Joining,
+    /// Nothing listens on its gossip port, although it follows a leader.
+    NoAgent,
     /// It has gossip peers, or nothing shows that it should.
     Fine,
     /// It has none, although it follows a leader and reaches another node's gossip port.
@@ -65,25 +73,32 @@ impl Policy {
 
     /// Returns whether to restart dockerd now.
     fn observe(&mut self, gossip: Gossip, time: i64, now: Instant) -> bool {
-        match gossip {
-            Gossip::Away | Gossip::Joining => self.isolated_since = None,
+        let limit = match gossip {
+            Gossip::Away | Gossip::Joining => {
+                self.isolated_since = None;
+                return false;
+            }
             Gossip::Fine => {
                 *self = Self {
                     last_fine: Some(time),
                     ..Self::default()
                 };
+                return false;
             }
+            Gossip::NoAgent => AGENT_START,
             Gossip::Isolated { swarm_changed } => {
                 // A swarm without a leader rotates no keys, and the node's tasks may have been serving all along.
                 let times = self.long_absence(time).zip(swarm_changed);
                 let has_missed_keys = times.is_some_and(|(left, changed)| changed > left);
-                let is_lasting = now - *self.isolated_since.get_or_insert(now) >= REJOIN;
-                let is_due = (has_missed_keys || is_lasting) && !self.has_restarted;
-                self.has_restarted |= is_due;
-                return is_due;
+                match has_missed_keys {
+                    true => Duration::ZERO,
+                    false => REJOIN,
+                }
             }
-        }
-        false
+        };
+        let is_due = now - *self.isolated_since.get_or_insert(now) >= limit && !self.has_restarted;
+        self.has_restarted |= is_due;
+        is_due
     }
 
     /// Why the host is not ready.
@@ -114,14 +129,15 @@ impl Engine {
             .await?;
         let ingress = networks.into_iter().find(|it| it.ingress == Some(true));
         let Some(id) = ingress.and_then(|network| network.id) else {
-            return Ok(Gossip::Fine);
+            // A worker lists only the networks that it has joined.
+            return Ok(self.unless_agent_is_missing(Gossip::Fine).await);
         };
         let ingress = self
             .bounded(doing, REQUEST, docker.inspect_network(&id, None))
             .await?;
         // The list includes this node. It is empty until the node has joined the network.
         match ingress.peers.unwrap_or_default().len() {
-            0 => return Ok(Gossip::Joining),
+            0 => return Ok(self.unless_agent_is_missing(Gossip::Joining).await),
             1 => {}
             _ => return Ok(Gossip::Fine),
         }
@@ -149,6 +165,14 @@ impl Engine {
                 false => Gossip::Fine,
             },
         )
+    }
+
+    /// Only a refused connection counts, since a busy host may be slow to accept one.
+    async fn unless_agent_is_missing(&self, gossip: Gossip) -> Gossip {
+        match timeout(REQUEST, TcpStream::connect((self.own, GOSSIP_PORT))).await {
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Gossip::NoAgent,
+            _ => gossip,
+        }
     }
 }
 
@@ -228,6 +252,18 @@ mod tests {
         assert_eq!(run(&seen), (vec![DAY], false));
         seen.push((2 * DAY + 1, Gossip::Fine));
         assert_eq!(run(&seen), (vec![DAY], true));
+    }
+
+    #[test]
+    fn a_network_agent_that_stays_missing_causes_one_restart() {
+        let missing = |second| (second, Gossip::NoAgent);
+        let starting = [missing(10), missing(69), (70, Gossip::Joining), missing(80)];
+        assert_eq!(run(&starting), (vec![], true));
+        let mut seen = vec![missing(10), missing(70), (80, Gossip::Away)];
+        seen.extend([missing(90), missing(900)]);
+        assert_eq!(run(&seen), (vec![70], false));
+        seen.push((910, Gossip::Fine));
+        assert_eq!(run(&seen), (vec![70], true));
     }
 
     #[test]

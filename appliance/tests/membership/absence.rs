@@ -1,4 +1,5 @@
-//! A node returns from a partition during which the swarm rotated its gossip key twice.
+//! A node returns from a partition during which the swarm rotated its gossip key twice, or runs without its
+//! network agent.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -118,4 +119,38 @@ fn a_worker_is_held_back_until_its_docker_has_restarted() {
             .read(AWAY, "dockerd.log")
             .contains("No installed keys could decrypt")
     );
+}
+
+/// dockerd normally loses its agent in a race. Here it finds the gossip port in use when it starts.
+fn lose_network_agent_and_expect_one_restart(member: Member) {
+    let Some(mut stage) = Overlay::new(member) else {
+        return;
+    };
+    stage.start();
+    let pids = || [0, 1].map(|index| stage.read(index, "run/docker.pid"));
+    let before = pids();
+    let port = stage.machines[AWAY].listener(7946).unwrap();
+    stage.machines[AWAY].signal_dockerd(Signal::TERM);
+    stage.wait("a node without an agent", || {
+        (stage.read(AWAY, "dockerd.log")).contains("address already in use")
+            && stage.docker(AWAY, "info --format={{.Swarm.LocalNodeState}}") == "active"
+    });
+    drop(port);
+    stage.wait("the node to be held back", || is_held_back(&stage));
+    stage.wait_until_connected();
+    stage.wait("readiness", || !is_held_back(&stage));
+    assert_eq!(stage.read(AWAY, "hived.log").matches(RESTART).count(), 1);
+    assert_eq!(pids(), before);
+}
+
+#[test]
+#[ignore = "suite absence"]
+fn a_manager_without_a_network_agent_restarts_docker() {
+    lose_network_agent_and_expect_one_restart(Member::Manager);
+}
+
+#[test]
+#[ignore = "suite absence"]
+fn a_worker_without_a_network_agent_restarts_docker() {
+    lose_network_agent_and_expect_one_restart(Member::Worker);
 }
