@@ -131,9 +131,11 @@ fn lose_network_agent_and_expect_one_restart(member: Member) {
     let before = pids();
     let port = stage.machines[AWAY].listener(7946).unwrap();
     stage.machines[AWAY].signal_dockerd(Signal::TERM);
-    stage.wait("a node without an agent", || {
-        (stage.read(AWAY, "dockerd.log")).contains("address already in use")
-            && stage.docker(AWAY, "info --format={{.Swarm.LocalNodeState}}") == "active"
+    // dockerd makes its last attempt within seconds, and Swarm replaces a failed task after five.
+    stage.wait("three failed tasks", || {
+        let log = stage.read(AWAY, "dockerd.log");
+        log.split_once("address already in use")
+            .is_some_and(|(_, later)| later.matches("fatal task error").count() >= 3)
     });
     drop(port);
     stage.wait("the node to be held back", || is_held_back(&stage));
