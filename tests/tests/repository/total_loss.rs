@@ -46,7 +46,8 @@ FROM scratch
 ADD root.tar.gz /
 ENV PATH=$lib/bin:/bin PGDATA=/data/db PGHOST=/tmp
 USER postgres
-CMD ["sh", "-c", "ls /data/db || initdb -N -A scram-sha-256 --pwfile /run/secrets/password; exec postgres -k/tmp -h ''"]
+# Swarm may replace the task during initdb, so the directory gets its name only when it is complete.
+CMD ["sh", "-ec", "ls /data/db || { rm -rf /data/new; initdb -N -A scram-sha-256 --pwfile /run/secrets/password /data/new; mv /data/new /data/db; }; exec postgres -k/tmp -h ''"]
 END"#;
 
 pub struct Server(Child);
