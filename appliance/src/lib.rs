@@ -36,14 +36,3 @@ pub mod swarm;
 pub mod unix_socket;
 pub mod virtual_ips;
 pub mod volumes;
-
-// The paths of earlier releases.
-#[doc(hidden)]
-pub use {
-    boot::{entry as boot_entry, esp, layers, mirrored_disk},
-    docker::{network as docker_network, storage as docker_storage},
-    membership::{self as member, handover, requests as decisions},
-    network::{health, wireguard},
-    status::{assess, console, mount_table, observe, stream as follow_status, usage},
-    virtual_ips as follow,
-};

@@ -2,7 +2,7 @@
 
 use clap::{Parser, Subcommand};
 use hive_operations::access::guard;
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 
 use crate::commands;
 

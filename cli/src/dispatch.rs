@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use hive_operations::access::guard::Guard;
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 use hive_ssh::sharing::SharedConnections;
 
 use crate::command_line::{Args, Command};

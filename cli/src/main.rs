@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use clap::CommandFactory;
 use hive_builder::{namespace, node_programs};
 use hive_context::{calendar, context_folder, error, output};
-use hive_operations::names;
+use hive_operations::site::names;
 use hive_seeds::{admin_key, rotated_host_key, seed_target, seeds};
 use hive_ssh::{remote, ssh_files};
 

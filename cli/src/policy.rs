@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 use hive_access::operators::Role;
 use hive_operations::access::guard::{Effect, Need};
-use hive_operations::phases;
+use hive_operations::workflow::phases;
 
 use crate::command_line::Command;
 use crate::commands::addons::Addons;

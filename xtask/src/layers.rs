@@ -1,4 +1,4 @@
-//! Checks that each layer of `operations` uses only earlier ones, and by their own paths.
+//! Checks that each layer of `operations` uses only earlier ones.
 
 use std::fs;
 use std::path::Path;
@@ -6,14 +6,6 @@ use std::path::Path;
 use crate::step::{Result, root};
 
 const SOURCES: &str = "crates/operator/operations/src";
-/// Starts a block of re-exports.
-const RELEASED: &str = "// Released paths";
-
-struct Layers {
-    order: Vec<String>,
-    /// The paths that are only re-exports, without `crate::`.
-    released: Vec<String>,
-}
 
 pub fn check() -> Result {
     let mut files = Vec::new();
@@ -42,70 +34,25 @@ fn read(path: &Path, files: &mut Vec<(String, String)>) -> std::io::Result<()> {
 }
 
 fn violations(files: &[(String, String)]) -> Vec<String> {
-    let layers = Layers::of(files);
+    let table = files.iter().filter(|(file, _)| file == "lib.rs");
+    let rows = table.flat_map(|(_, text)| text.lines());
+    let rows = rows.filter_map(|line| line.strip_prefix("//! | [`"));
+    let order = Vec::from_iter(rows.flat_map(paths));
+    let level = |name: &str| {
+        let first = name.split(['/', '.', ':']).next();
+        order.iter().position(|layer| Some(layer.as_str()) == first)
+    };
     let mut found = Vec::new();
     for (file, text) in files {
-        let blocks = text
-            .split("\n\n")
-            .filter(|block| !block.starts_with(RELEASED));
-        let lines = blocks
-            .flat_map(str::lines)
-            .filter(|line| !line.trim().starts_with("//"));
+        let lines = text.lines().filter(|line| !line.trim().starts_with("//"));
         let code = Vec::from_iter(lines).join("\n");
         for path in code.split("crate::").skip(1).flat_map(paths) {
-            if !layers.allow(file, &path) {
+            if level(&path) > level(file) {
                 found.push(format!("{file} may not use crate::{path}"));
             }
         }
     }
     found
-}
-
-impl Layers {
-    fn of(files: &[(String, String)]) -> Self {
-        let (mut order, mut released) = (Vec::new(), Vec::new());
-        for (file, text) in files {
-            if file == "lib.rs" {
-                let rows = text
-                    .lines()
-                    .filter_map(|line| line.strip_prefix("//! | [`"));
-                order.extend(rows.flat_map(paths));
-            }
-            let module = file
-                .strip_suffix("mod.rs")
-                .unwrap_or_default()
-                .replace('/', "::");
-            for block in text
-                .split("\n\n")
-                .filter(|block| block.starts_with(RELEASED))
-            {
-                for path in block
-                    .replace(" as ", "::")
-                    .split("pub use ")
-                    .skip(1)
-                    .flat_map(paths)
-                {
-                    released.extend(
-                        path.rsplit("::")
-                            .next()
-                            .map(|name| format!("{module}{name}::")),
-                    );
-                }
-            }
-        }
-        Self { order, released }
-    }
-
-    fn allow(&self, file: &str, path: &str) -> bool {
-        let level = |name: &str| {
-            let first = name.split(['/', '.', ':']).next();
-            self.order
-                .iter()
-                .position(|layer| Some(layer.as_str()) == first)
-        };
-        let is_released = |released: &String| format!("{path}::").starts_with(released);
-        level(path) <= level(file) && !self.released.iter().any(is_released)
-    }
 }
 
 /// The path at the start of `text`, or each path of its group in braces.
@@ -132,25 +79,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_layers_and_released_paths_are_refused() {
+    fn later_layers_are_refused() {
         let files = [
-            (
-                "lib.rs",
-                "//! | [`low`] |\n//! | [`high`] |\n\n// Released paths\npub use high::{a, b};",
-            ),
-            (
-                "low/mod.rs",
-                "mod x;\n\n// Released paths\npub use crate::high::a;",
-            ),
+            ("lib.rs", "//! | [`low`] |\n//! | [`high`] |"),
             (
                 "low/x.rs",
-                "use crate::{error, b, low::{x, a::T},\n high};\n// crate::high",
+                "use crate::{error, low::{x, a::T},\n high};\n// crate::high",
             ),
             ("high/a.rs", "crate::low::x::f(crate::high::b::C)"),
         ];
         assert_eq!(
             violations(&files.map(|(file, text)| (file.into(), text.into()))),
-            ["b", "low::a::T", "high"].map(|path| format!("low/x.rs may not use crate::{path}"))
+            ["low/x.rs may not use crate::high"]
         );
     }
 }

@@ -265,9 +265,9 @@ impl Evictor {
             return Err(Deferred::NotLeader);
         }
         let view = Engine::new(host.paths())
-            .view()
+            .read_swarm()
             .await
-            .map_err(Deferred::Docker)?;
+            .map_err(|error| Deferred::Docker(error.to_string()))?;
         if with_virtual_ip(&view, &node.id).next().is_some()
             && voter::sees_older_release(host.paths())
         {

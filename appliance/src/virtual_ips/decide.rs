@@ -42,9 +42,6 @@ pub struct Forwarding {
     pub snat: bool,
 }
 
-#[doc(hidden)]
-pub use Forwarding as Lead;
-
 /// The changes to make.
 #[derive(Debug)]
 pub struct Decision {

@@ -255,33 +255,6 @@ impl Engine {
     }
 }
 
-/// The released methods, whose errors are text.
-#[doc(hidden)]
-impl Engine {
-    pub async fn membership(&self) -> Result<Membership, String> {
-        Ok(self.read_membership().await?)
-    }
-
-    pub async fn view(&self) -> Result<SwarmView, String> {
-        Ok(self.read_swarm().await?)
-    }
-
-    pub async fn containers(&self) -> Result<BTreeMap<String, Container>, String> {
-        let containers = self.read_containers().await?.into_iter();
-        Ok(containers
-            .map(|(task, (_, container))| (task, container))
-            .collect())
-    }
-
-    pub async fn watch(&self, on_event: impl FnMut()) -> Result<(), String> {
-        Ok(self.watch_events(on_event).await?)
-    }
-
-    pub async fn relabel(&self, change: &Relabel) -> Result<(), String> {
-        Ok(self.update_labels(change).await?)
-    }
-}
-
 fn owned(values: &[&str]) -> Vec<String> {
     values.iter().map(|&value| value.to_owned()).collect()
 }

@@ -47,6 +47,3 @@ mod votes;
 mod workers;
 
 pub use hive_links::wish;
-// The paths of earlier releases.
-#[doc(hidden)]
-pub use {address as vip, peer_api as answer, quorum as fence};

@@ -87,9 +87,6 @@ pub struct OwnerHistory {
     saw_eviction: bool,
 }
 
-#[doc(hidden)]
-pub use OwnerHistory as Turns;
-
 impl OwnerHistory {
     /// Records a view that arrived at `at`. `owner` is the followed task and its node.
     pub fn note(&mut self, at: Duration, owner: Option<(&str, &str)>, me: &str) {

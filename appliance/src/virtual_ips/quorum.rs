@@ -37,9 +37,6 @@ pub struct PeerReply {
     pub last: Option<(Duration, Arc<SwarmView>)>,
 }
 
-#[doc(hidden)]
-pub use PeerReply as Word;
-
 /// When the proof expires; `None` if there is none.
 ///
 /// `asked` is when `view` was requested, and `engine` when the local containers were. `replies` are by node ID, and `me`

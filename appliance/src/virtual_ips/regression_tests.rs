@@ -331,10 +331,10 @@ fn changed_labels_and_recreated_services_take_effect() {
 #[tokio::test]
 async fn a_lost_connection_to_docker_is_a_recoverable_error() {
     let engine = super::engine::Engine::new(&Paths::below(Path::new("/nowhere")));
-    let lost = engine.membership().await.unwrap_err();
+    let lost = engine.read_membership().await.unwrap_err().to_string();
     assert!(lost.contains("/nowhere/run/docker.sock"), "{lost}");
-    assert!(engine.containers().await.is_err());
-    assert!(engine.watch(|| {}).await.is_err());
+    assert!(engine.read_containers().await.is_err());
+    assert!(engine.watch_events(|| {}).await.is_err());
 }
 
 #[test]

@@ -46,9 +46,6 @@ pub struct Reporter {
     fault: Option<String>,
 }
 
-#[doc(hidden)]
-pub use Reporter as Told;
-
 impl Reporter {
     /// Starts from an earlier daemon's report at `path`.
     pub fn before(path: &Path, report: FollowReport) -> Self {

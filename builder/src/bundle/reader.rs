@@ -125,7 +125,7 @@ impl<R: Read> Reader<R> {
                 manifest.digest.clone(),
                 manifest.size,
             );
-            Image::resolve_for(self.index.architecture(), first, &|entry| {
+            Image::resolve(self.index.architecture(), first, &|entry| {
                 ensure!(
                     self.index.blobs.get(&entry.digest) == Some(&entry.size),
                     ALTERED

@@ -189,19 +189,8 @@ impl Image {
         })
     }
 
-    /// Follows a manifest or index to the linux/amd64 image, getting blobs through `fetch`.
-    ///
-    /// # Errors
-    /// `fetch` fails, or there is no image for that platform.
-    pub fn resolve(manifest: Blob, fetch: &dyn Fn(&Descriptor) -> Result<Blob>) -> Result<Self> {
-        Self::resolve_for(Architecture::Amd64, manifest, fetch)
-    }
-
-    /// [`Self::resolve`] for hosts of any architecture.
-    ///
-    /// # Errors
-    /// As [`Self::resolve`].
-    pub fn resolve_for(
+    /// Follows a manifest or index to the image for `architecture`, getting blobs through `fetch`.
+    pub fn resolve(
         architecture: Architecture,
         mut manifest: Blob,
         fetch: &dyn Fn(&Descriptor) -> Result<Blob>,
@@ -265,7 +254,7 @@ impl Image {
             );
             blob.open().map(|_| blob)
         };
-        Self::resolve_for(architecture, fetch(manifest)?, &fetch)
+        Self::resolve(architecture, fetch(manifest)?, &fetch)
     }
 
     /// The image ID, which is the digest of the configuration.

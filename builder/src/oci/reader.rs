@@ -185,9 +185,7 @@ impl Contents {
             }) {
                 continue;
             }
-            match fetch(entry)
-                .and_then(|manifest| Image::resolve_for(architecture, manifest, &fetch))
-            {
+            match fetch(entry).and_then(|manifest| Image::resolve(architecture, manifest, &fetch)) {
                 // manifest.json has named it already, in another spelling.
                 Ok(image) if saved.contains(image.id()) => {}
                 Err(_) if has_saved => {}

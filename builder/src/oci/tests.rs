@@ -1,6 +1,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use hive_inventory::architecture::Architecture;
 use serde_json::json;
 
 use super::*;
@@ -73,7 +74,7 @@ fn an_index_resolves_to_the_amd64_image() {
     };
     let resolve = |entries| {
         let index = Blob::from_bytes(json!({"manifests": entries}).to_string().as_bytes());
-        Image::resolve(index, &|entry| {
+        Image::resolve(Architecture::Amd64, index, &|entry| {
             Ok(image
                 .blobs()
                 .find(|b| b.digest == entry.digest)

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use hive_layers::Name;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{confirmation, roles};
+use hive_operations::hosts::roles;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::confirmation;
+use hive_operations::workflow::phases::Context;
 use hive_roles::hosts::Remote;
 
 use super::phase_options::HostLimit;
@@ -48,7 +49,7 @@ impl Addons {
         context.options.limit.clone_from(&limit.names);
         let config = &ssh_files::config_file(&context.private);
         let mut paths: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for host in roles::hosts::selected(&context)? {
+        for host in roles::selected(&context)? {
             let layers = Remote {
                 config,
                 host: &host.name,

@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 
 use clap::builder::PossibleValuesParser;
-use hive_operations::args::Global;
-use hive_operations::deployment::waiting::PATIENCE;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::variables::Source;
-use hive_operations::variables::definition::PHASES;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::variables::Source;
+use hive_operations::invocation::variables::definition::PHASES;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::{sequence, zones};
 use hive_operations::workloads::checkpoints::Waiver;
-use hive_operations::{sequence, zones};
+use hive_operations::workloads::deployment::waiting::PATIENCE;
 
 use crate::error::Result;
 use crate::output;

@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::deployment::reveal::Reveal;
-use hive_operations::deployment::waiting::PATIENCE;
-use hive_operations::plan::{self, Plan};
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::cluster::session;
+use hive_operations::workflow::plan::{self, Plan};
+use hive_operations::workflow::{apply, zones};
 use hive_operations::workloads::checkpoints::Waiver;
-use hive_operations::{apply, zones};
+use hive_operations::workloads::deployment::reveal::Reveal;
+use hive_operations::workloads::deployment::waiting::PATIENCE;
 
 use crate::error::Result;
 use crate::output;

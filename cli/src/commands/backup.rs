@@ -6,13 +6,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow};
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
-use hive_operations::access::history;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
+use hive_operations::invocation::args::Global;
 use hive_operations::repository::kit::{self, secret::Secret};
 use hive_operations::repository::{self, Remote, RequestError};
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{confirmation, names};
+use hive_operations::site::names;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::confirmation;
+use hive_operations::swarm::history;
+use hive_operations::workflow::phases::Context;
 use hive_repository::backup::{
     self, Listing, Location, OffsiteFile, RestoreOptions, RestoreStep, Selection,
 };

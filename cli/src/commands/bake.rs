@@ -9,12 +9,12 @@ use hive_builder::cache::Cache;
 use hive_builder::media::{self, Media, MediaFormat};
 use hive_builder::verify;
 use hive_builder::vm_image::VmFormat;
-use hive_operations::args::Global;
 use hive_operations::baking;
-use hive_operations::exports::{self, Export, ExportFormat};
-use hive_operations::install_media;
-use hive_operations::progress::Reporter;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::progress::Reporter;
+use hive_operations::provisioning::exports::{self, Export, ExportFormat};
+use hive_operations::provisioning::install_media;
+use hive_operations::site::site_folder::SiteFolder;
 
 use crate::error::Result;
 use crate::output;

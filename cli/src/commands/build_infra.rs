@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use hive_operations::Phase;
-use hive_operations::args::Global;
-use hive_operations::phases::{self, Context, Options};
-use hive_operations::{cloud, infrastructure, zones};
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::{cloud, infrastructure};
+use hive_operations::workflow::phases::{self, Context, Options};
+use hive_operations::workflow::zones;
 use hive_providers::Selection;
 
 use super::phase_options::{Check, HostLimit};

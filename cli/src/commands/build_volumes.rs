@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use hive_operations::Phase;
-use hive_operations::args::Global;
-use hive_operations::mirrored::waiting::Waiting;
-use hive_operations::phases::{self, Options};
-use hive_operations::volumes::{How, build};
+use hive_operations::invocation::args::Global;
+use hive_operations::storage::mirrored::waiting::Waiting;
+use hive_operations::storage::volumes::{How, build};
+use hive_operations::workflow::phases::{self, Options};
 
 use super::phase_options::VolumeLimit;
 use crate::error::Result;

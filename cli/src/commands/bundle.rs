@@ -11,12 +11,12 @@ use hive_builder::cache::Cache;
 use hive_builder::lock::Lock;
 use hive_builder::oci::{self, Digest};
 use hive_builder::{fetch, namespace};
-use hive_operations::args::Global;
 use hive_operations::baking;
-use hive_operations::images;
-use hive_operations::images::sources::Sources;
-use hive_operations::progress::Reporter;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::progress::Reporter;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workloads::images;
+use hive_operations::workloads::images::sources::Sources;
 
 use crate::error::{CommandError, Result};
 use crate::output;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use hive_builder::cache::{Cache as BuildCache, Entry};
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 use serde::Serialize;
 
 use crate::error::Result;

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::check;
+use hive_operations::invocation::args::Global;
+use hive_operations::workflow::check;
 
 use crate::error::Result;
 use crate::output;

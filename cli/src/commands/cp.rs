@@ -11,8 +11,8 @@ use bollard::query_parameters::{
     ContainerArchiveInfoOptionsBuilder, DownloadFromContainerOptionsBuilder,
     UploadToContainerOptionsBuilder,
 };
-use hive_operations::args::Global;
-use hive_operations::cluster::{self, Link, session};
+use hive_operations::invocation::args::Global;
+use hive_operations::swarm::cluster::{self, Link, session};
 use hive_ssh::copy::place::{Destination, Place, destination, is_folder, is_link};
 use hive_ssh::copy::{Copied, pack, stream, unpack};
 

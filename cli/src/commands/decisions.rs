@@ -3,10 +3,11 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{confirmation, site_status};
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::site_status;
+use hive_operations::swarm::cluster::session;
+use hive_operations::swarm::confirmation;
 use hive_site::{Host, Stage};
 
 use crate::context_folder::ContextFolder;

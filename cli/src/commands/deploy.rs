@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use hive_access::release::Target;
-use hive_operations::access::release;
-use hive_operations::args::Global;
-use hive_operations::deployment::waiting::PATIENCE;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 use hive_operations::workloads::checkpoints::Waiver;
+use hive_operations::workloads::deployment::waiting::PATIENCE;
+use hive_operations::workloads::release;
 
 use crate::error::Result;
 

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use hive_operations::Phase;
-use hive_operations::args::Global;
-use hive_operations::deployment::reveal::Reveal;
-use hive_operations::deployment::services::{How, deploy, deploy_locked};
-use hive_operations::deployment::waiting::Waiting;
-use hive_operations::phases::{self, Options};
+use hive_operations::invocation::args::Global;
+use hive_operations::workflow::phases::{self, Options};
 use hive_operations::workloads::checkpoints::Waiver;
+use hive_operations::workloads::deployment::reveal::Reveal;
+use hive_operations::workloads::deployment::services::{How, deploy, deploy_locked};
+use hive_operations::workloads::deployment::waiting::Waiting;
 
 use super::phase_options::ServiceLimit;
 use crate::error::Result;

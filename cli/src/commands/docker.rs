@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::{self, session};
-use hive_operations::names;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::names;
+use hive_operations::swarm::cluster::{self, session};
 use hive_system::Program;
 
 use crate::error::Result;

@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::confirmation;
-use hive_operations::mirrored::admin::Admin;
-use hive_operations::mirrored::reports::Asker;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::storage::mirrored::admin::Admin;
+use hive_operations::storage::mirrored::reports::Asker;
+use hive_operations::swarm::cluster::session;
+use hive_operations::swarm::confirmation;
 use hive_site::Stage;
 use hive_storage::doctor::diagnose;
 use hive_storage::doctor::findings::{Finding, Step, text};

@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{cloud, zones};
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::cloud;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
+use hive_operations::workflow::zones;
 use hive_providers::cloud::{Check, Status};
 
 use crate::error::{Result, Usage};

@@ -3,11 +3,11 @@
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
 use hive_operations::doctor::{failover, hardware};
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::cluster::session;
+use hive_operations::workflow::phases::Context;
 use serde::Serialize;
 
 use crate::error::Result;

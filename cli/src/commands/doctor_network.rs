@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use hive_deploy::connectivity::{self, Report};
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::cluster::session;
 use hive_site::Host;
 
 use crate::error::Result;

@@ -4,10 +4,11 @@ use std::process::ExitCode;
 
 use anyhow::anyhow;
 use clap::value_parser;
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{machines, names};
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::machines;
+use hive_operations::site::names;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::cluster::session;
 use hive_providers::qemu::Qemu;
 use hive_providers::qemu::machine::How;
 use hive_runner::fault::{self, Injection, Kind, Parameter};

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
 use hive_builder::media::drives::{self, Drive};
-use hive_operations::args::Global;
-use hive_operations::install_media;
-use hive_operations::machines::chosen;
-use hive_operations::progress::Reporter;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::progress::Reporter;
+use hive_operations::provisioning::install_media;
+use hive_operations::provisioning::machines::chosen;
+use hive_operations::site::site_folder::SiteFolder;
 
 use crate::error::{CommandError, Result};
 use crate::output;

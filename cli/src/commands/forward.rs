@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use hive_operations::args::Global;
-use hive_operations::cluster::{self, Cluster, session};
+use hive_operations::invocation::args::Global;
+use hive_operations::swarm::cluster::{self, Cluster, session};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use hive_access::history::{Entry, Outcome};
-use hive_operations::access::history;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::history;
+use hive_operations::workflow::phases::Context;
 
 use crate::error::Result;
 use crate::{calendar, output};

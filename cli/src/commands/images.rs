@@ -6,12 +6,12 @@ use std::process::ExitCode;
 
 use hive_builder::cache::{Cache, Scratch};
 use hive_builder::oci::archive::{Contents, Entry};
-use hive_operations::args::Global;
-use hive_operations::images::sources::Sources;
-use hive_operations::images::{self, garbage, registry};
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::workflow::image_updates;
+use hive_operations::workflow::phases::Context;
+use hive_operations::workloads::images::sources::Sources;
+use hive_operations::workloads::images::{self, garbage, registry};
 use hive_registry::{Name, archives, preload};
 
 use crate::error::{Result, Usage};

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use hive_operations::Phase;
-use hive_operations::args::Global;
-use hive_operations::phases::{self, Options};
-use hive_operations::roles;
+use hive_operations::invocation::args::Global;
+use hive_operations::workflow::phases::{self, Options};
+use hive_operations::workloads::roles;
 
 use super::phase_options::{Check, ServiceLimit};
 use crate::error::Result;

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::roles;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workloads::roles;
 
 use crate::error::Result;
 

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::outside;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::outside;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_site::expanded;
 use serde_json::Value;
 
@@ -42,7 +42,7 @@ impl Inventory {
         let evaluation = outside::numbered(&folder.site, &mut folder.variables)?;
         if self.ansible {
             folder.context().made()?;
-            let ansible = hive_operations::roles::ansible(&folder, &folder.variables);
+            let ansible = hive_operations::workloads::roles::ansible(&folder, &folder.variables);
             ansible.write(&evaluation)?;
             output::data(&format!("{}\n", ansible.config_file().display()))?;
             return Ok(ExitCode::SUCCESS);

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use anyhow::anyhow;
 use hive_access::jobs::{Job as Definition, Outcome};
 use hive_context::terminal;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 use hive_operations::workloads::jobs::{self, Request};
 
 use crate::error::Result;

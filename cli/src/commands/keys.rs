@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::keys::{self, Request};
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::access::keys::{self, Request};
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 use hive_seeds::rotation::Key;
 
 use crate::error::{Result, Usage};

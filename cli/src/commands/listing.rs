@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::service_names;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::service_names;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_site::Host;
 use serde::Serialize;
 

@@ -13,12 +13,12 @@ use hive_builder::lock::{Change, Lock as LockFile};
 use hive_builder::oci;
 use hive_builder::progress::Progress;
 use hive_inventory::options::SecureBoot;
-use hive_operations::args::Global;
 use hive_operations::baking;
-use hive_operations::images;
-use hive_operations::progress::Reporter;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::progress::Reporter;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::workflow::image_updates::{ImageUpdates, Outdated, PREFIX};
+use hive_operations::workloads::images;
 use hive_site::Stage;
 use serde::Serialize;
 

@@ -15,11 +15,11 @@ use hive_repository::request::Request;
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
 use hive_context::terminal;
-use hive_operations::args::Global;
-use hive_operations::cluster::tasks::{Running, Target, service_name};
-use hive_operations::cluster::{self, Cluster, session};
-use hive_operations::moment;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::moment;
 use hive_operations::repository::Remote;
+use hive_operations::swarm::cluster::tasks::{Running, Target, service_name};
+use hive_operations::swarm::cluster::{self, Cluster, session};
 use line::{Line, Parts, Printer};
 
 /// Arguments.

@@ -70,4 +70,4 @@ pub mod vips;
 pub mod volume_changes;
 pub mod volumes;
 
-use hive_operations::phase_options;
+use hive_operations::site::phase_options;

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use hive_access::operators::{Operator, Role, can_decrypt};
 use hive_operations::access::operators;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 
 use crate::error::Result;
 use crate::output;

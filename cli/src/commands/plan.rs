@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::deployment::reveal::Reveal;
+use hive_operations::invocation::args::Global;
+use hive_operations::workflow::{plan, zones};
 use hive_operations::workloads::checkpoints::Waiver;
-use hive_operations::{plan, zones};
+use hive_operations::workloads::deployment::reveal::Reveal;
 
 use crate::error::Result;
 use crate::output;

@@ -3,10 +3,10 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::proxy;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::proxy;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 
 use crate::error::{CommandError, Result};
 use crate::output;

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::kills::Kills;
-use hive_operations::cluster::tasks::{Running, service_name, swarm_time};
-use hive_operations::cluster::{self, rows, session};
+use hive_operations::invocation::args::Global;
+use hive_operations::swarm::cluster::kills::Kills;
+use hive_operations::swarm::cluster::tasks::{Running, service_name, swarm_time};
+use hive_operations::swarm::cluster::{self, rows, session};
 
 use crate::error::Result;
 use crate::output;

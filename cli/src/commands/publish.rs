@@ -3,9 +3,10 @@
 use std::process::ExitCode;
 
 use clap::builder::RangedU64ValueParser;
-use hive_operations::args::Global;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{baking, cloud};
+use hive_operations::baking;
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::cloud;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_providers::cloud::DEFAULT_JOBS;
 
 use super::phase_options::Check;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::upgrade::rollout::{Options, Rollout};
+use hive_operations::hosts::upgrade::rollout::{Options, Rollout};
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
 
 use crate::context_folder::write;
 use crate::error::Result;

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use hive_operations::args::Global;
-use hive_operations::{names, retire};
+use hive_operations::invocation::args::Global;
+use hive_operations::site::names;
+use hive_operations::workflow::retire;
 
 use crate::error::Result;
 

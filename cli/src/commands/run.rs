@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::infrastructure::published_ports;
-use hive_operations::machines::machine::How;
-use hive_operations::machines::{accelerator, chosen, wait_until_ready};
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::infrastructure::published_ports;
+use hive_operations::provisioning::machines::machine::How;
+use hive_operations::provisioning::machines::{accelerator, chosen, wait_until_ready};
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::workflow::phases::Context;
 use hive_providers::qemu::{Qemu, stopping};
 use hive_qemu::Accelerator;
 use hive_site::Provider;

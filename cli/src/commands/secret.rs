@@ -3,11 +3,12 @@
 use std::io::{self, IsTerminal, Read};
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::secrets::{self, Source};
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::{confirmation, repository};
+use hive_operations::invocation::args::Global;
+use hive_operations::repository;
+use hive_operations::site::secrets::{self, Source};
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::confirmation;
+use hive_operations::workflow::phases::Context;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 use crate::error::{CommandError, Result, Usage};

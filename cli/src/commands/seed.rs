@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use hive_builder::format::seed_volume::Document;
 use hive_inventory::seed::MachineMatch;
-use hive_operations::args::Global;
-use hive_operations::machines::chosen;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::provisioning::machines::chosen;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_seeds::machines::wiring::{self, Cable};
 use hive_site::{Host, Provider, Stage};
 use serde::Serialize;

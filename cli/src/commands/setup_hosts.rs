@@ -4,9 +4,9 @@
 use std::process::ExitCode;
 
 use hive_operations::Phase;
-use hive_operations::args::Global;
-use hive_operations::phases::{self, Options};
-use hive_operations::setup::{PATIENCE, wait};
+use hive_operations::invocation::args::Global;
+use hive_operations::workflow::phases::{self, Options};
+use hive_operations::workflow::setup::{PATIENCE, wait};
 use hive_roles::hosts::addons;
 
 use super::phase_options::{Check, HostLimit};

@@ -3,11 +3,11 @@
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::machines::machine::Machine;
-use hive_operations::names;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::variables::Variables;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::variables::Variables;
+use hive_operations::provisioning::machines::machine::Machine;
+use hive_operations::site::names;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_site::{Host, Provider};
 
 use crate::error::{CommandError, Result, Usage};
@@ -99,7 +99,8 @@ impl Ssh {
         for forward in self.forwards(variables, &name) {
             if forward.ends_with(&format!(":{ZABBIX}"))
                 && forward.starts_with("localhost:")
-                && let Some(hint) = hive_operations::zabbix::login_hint(&context, &forward)
+                && let Some(hint) =
+                    hive_operations::workloads::zabbix::login_hint(&context, &forward)
             {
                 output::say(&hint);
             }
@@ -142,7 +143,7 @@ fn never_started(what: &str) -> CommandError {
 mod tests {
     use super::*;
     use clap::{Args as _, FromArgMatches as _};
-    use hive_operations::variables::Given;
+    use hive_operations::invocation::variables::Given;
     use hive_site::StageName;
 
     fn forwards(words: &[&str], kept: &Given) -> Vec<String> {

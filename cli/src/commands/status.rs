@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use hive_operations::args::Global;
-use hive_operations::mirrored::reports;
-use hive_operations::phases::Context;
-use hive_operations::roles;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::hosts::roles;
+use hive_operations::hosts::upgrade::outdated::Notices;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::site_status::{self, HostStatus, alerts, failover, services};
-use hive_operations::upgrade::outdated::Notices;
+use hive_operations::storage::mirrored::reports;
+use hive_operations::workflow::phases::Context;
 use hive_site::Stage;
 use hive_storage::status as volumes;
 
@@ -67,7 +67,7 @@ impl Status {
             let site = Context::outside_phase(global, &folder)?;
             // These compare the hosts with settings and keys that only administrators have.
             if !ssh_files::is_restricted(&ssh_files::config_file(&context)) {
-                roles::hosts::note_pending(&site, &mut hosts);
+                roles::note_pending(&site, &mut hosts);
                 outdated.add_to(&site, &mut hosts);
             }
             let content = site_status::missing(stage, &hosts).is_empty();

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::site_status::usage;
 
 use super::status::CLEAR;

@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use anyhow::Context;
-use hive_operations::args::Global;
-use hive_operations::cluster::{Cluster, Link, session};
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::swarm::cluster::{Cluster, Link, session};
 use hive_system::{Failure, Program};
 use hive_ui::server::Title;
 use hive_ui::watch::{Board, Connecting};

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::upgrade::image::{self, BOOT_TIMEOUT};
-use hive_operations::upgrade::rollout::Options;
+use hive_operations::hosts::upgrade::image::{self, BOOT_TIMEOUT};
+use hive_operations::hosts::upgrade::rollout::Options;
+use hive_operations::invocation::args::Global;
 
 use crate::error::Result;
 

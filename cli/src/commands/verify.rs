@@ -4,14 +4,14 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 
 use anyhow::anyhow;
-use hive_operations::args::Global;
-use hive_operations::cluster::{Cluster, session};
-use hive_operations::deployment::connected::Connected;
-use hive_operations::mirrored::comparing::{self, Comparison};
-use hive_operations::mirrored::reports::Asker;
-use hive_operations::mirrored::there;
-use hive_operations::names;
-use hive_operations::site_folder::SiteFolder;
+use hive_operations::invocation::args::Global;
+use hive_operations::site::names;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::storage::mirrored::comparing::{self, Comparison};
+use hive_operations::storage::mirrored::reports::Asker;
+use hive_operations::storage::mirrored::there;
+use hive_operations::swarm::cluster::{Cluster, session};
+use hive_operations::workloads::deployment::connected::Connected;
 
 use crate::error::{CommandError, Result, Usage};
 use crate::output;

@@ -10,13 +10,13 @@ use super::volume_changes::{Accept, Adopt, Move, Snapshot, open};
 use crate::context_folder::ContextFolder;
 use crate::error::{Result, Usage};
 use crate::output;
-use hive_operations::args::Global;
-use hive_operations::cluster::{Cluster, session};
-use hive_operations::deployment::connected::Connected;
-use hive_operations::mirrored::reports::Asker;
-use hive_operations::mirrored::there;
+use hive_operations::invocation::args::Global;
 use hive_operations::storage::conversion::Convert;
+use hive_operations::storage::mirrored::reports::Asker;
+use hive_operations::storage::mirrored::there;
 use hive_operations::storage::transfer::{Export, Import};
+use hive_operations::swarm::cluster::{Cluster, session};
+use hive_operations::workloads::deployment::connected::Connected;
 use hive_site::Stage;
 
 /// Arguments.

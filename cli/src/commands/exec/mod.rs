@@ -12,9 +12,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::error::{Result, Usage};
-use hive_operations::args::Global;
-use hive_operations::cluster::tasks::{Running, container};
-use hive_operations::cluster::{self, Cluster, Hijacked, Link, session};
+use hive_operations::invocation::args::Global;
+use hive_operations::swarm::cluster::tasks::{Running, container};
+use hive_operations::swarm::cluster::{self, Cluster, Hijacked, Link, session};
 use terminal::Raw;
 
 /// Arguments.

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use hive_inventory::architecture::Architecture;
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 use hive_operations::workflow::new_site::{Application, Request, Written};
 use hive_site::sample;
 

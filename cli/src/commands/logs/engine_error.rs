@@ -2,7 +2,7 @@
 
 use bollard::container::LogOutput;
 use bollard::models::Node;
-use hive_operations::cluster::tasks::node_name;
+use hive_operations::swarm::cluster::tasks::node_name;
 
 const FRAME_TYPE: &[u8] = &[3, 0, 0, 0];
 const PREFIX: &str = "Error grabbing logs: ";

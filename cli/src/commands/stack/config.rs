@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::stack::sources::{Selection, Sources};
+use hive_operations::invocation::args::Global;
+use hive_operations::workloads::stack::sources::{Selection, Sources};
 
 use super::files::Files;
 use crate::error::{Result, Usage};

@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::deployment::reveal::Reveal;
-use hive_operations::deployment::waiting::Waiting;
-use hive_operations::stack::deploy::{Deployment, ResolveImage};
-use hive_operations::stack::sources::{Selection, Sources};
+use hive_operations::invocation::args::Global;
 use hive_operations::workloads::checkpoints::Waiver;
+use hive_operations::workloads::deployment::reveal::Reveal;
+use hive_operations::workloads::deployment::waiting::Waiting;
+use hive_operations::workloads::stack::deploy::{Deployment, ResolveImage};
+use hive_operations::workloads::stack::sources::{Selection, Sources};
 
 use super::files::Files;
 use crate::error::Result;

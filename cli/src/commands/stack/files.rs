@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 
 /// `-f` and Docker's `-c` are one option, so that the files keep their order.
 #[derive(Debug, clap::Args)]

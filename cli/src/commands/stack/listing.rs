@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::cluster::kills::Kills;
-use hive_operations::cluster::{self, session};
-use hive_operations::stack::listing::{check, read, services, stacks, tasks};
+use hive_operations::invocation::args::Global;
+use hive_operations::swarm::cluster::kills::Kills;
+use hive_operations::swarm::cluster::{self, session};
+use hive_operations::workloads::stack::listing::{check, read, services, stacks, tasks};
 
 use crate::commands::ps;
 use crate::error::Result;

@@ -8,7 +8,7 @@ mod removal;
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
+use hive_operations::invocation::args::Global;
 
 use crate::error::Result;
 

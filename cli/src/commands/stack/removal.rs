@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use hive_operations::args::Global;
-use hive_operations::stack::removal::Removal;
+use hive_operations::invocation::args::Global;
+use hive_operations::workloads::stack::removal::Removal;
 
 use crate::error::Result;
 

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::value_parser;
-use hive_operations::args::Global;
-use hive_operations::cluster::session;
-use hive_operations::site_folder;
-use hive_operations::variables::Variables;
-use hive_operations::variables::definition::PHASES;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::variables::Variables;
+use hive_operations::invocation::variables::definition::PHASES;
+use hive_operations::site::site_folder;
+use hive_operations::swarm::cluster::session;
 use hive_runner::chaos::{Chaos, Scenario};
 use hive_runner::copy::{Settings, TestCopy};
 use hive_runner::failover::Cut;

@@ -2,14 +2,15 @@
 
 use std::path::Path;
 
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
-use hive_operations::site_folder::SiteFolder;
-use hive_operations::variables::definition::{Definition, PHASES, Scope, TABLE};
-use hive_operations::variables::store::Store;
-use hive_operations::variables::{GLOBAL, Source, Variables};
-use hive_operations::vault::Vault;
-use hive_operations::{check, secrets};
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::variables::definition::{Definition, PHASES, Scope, TABLE};
+use hive_operations::invocation::variables::store::Store;
+use hive_operations::invocation::variables::{GLOBAL, Source, Variables};
+use hive_operations::site::secrets;
+use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::site::vault::Vault;
+use hive_operations::workflow::check;
+use hive_operations::workflow::phases::Context;
 use hive_runner::copy::{Settings, TestCopy};
 use hive_site::StageName;
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Instant;
 
-use hive_operations::args::Global;
-use hive_operations::phases::Context;
+use hive_operations::invocation::args::Global;
+use hive_operations::invocation::variables::Variables;
 use hive_operations::repository::kit::{self, drill::Drill};
-use hive_operations::site_folder::{self, SiteFolder};
-use hive_operations::variables::Variables;
+use hive_operations::site::site_folder::{self, SiteFolder};
+use hive_operations::workflow::phases::Context;
 use hive_runner::copy::{Settings, TestCopy};
 use hive_runner::report::{Outcome, Report};
 use hive_runner::run::Run;

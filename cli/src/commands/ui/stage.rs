@@ -4,9 +4,9 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use hive_operations::mirrored::reports;
 use hive_operations::repository::Remote;
 use hive_operations::site_status::{self, HostStatus, usage};
+use hive_operations::storage::mirrored::reports;
 use hive_repository::backup::Listing;
 use hive_repository::request::Request;
 use hive_site::Stage;

@@ -1,5 +1,7 @@
-//! Operations on a stage. Start with [`site_folder::SiteFolder::open`], and pass a [`phase_context::Context`] to an
-//! operation. Each layer uses only those above it in this table, which `cargo xtask check` reads and enforces.
+//! Operations on a stage. Start with [`site::site_folder::SiteFolder::open`], and pass a
+//! [`site::phase_context::Context`] to an operation.
+//!
+//! Each layer uses only those above it in this table, which `cargo xtask check` reads and enforces.
 //!
 //! | layer | subject |
 //! |---|---|
@@ -34,20 +36,6 @@ pub mod workflow;
 pub mod workloads;
 
 pub use invocation::phase::Phase;
-
-// Released paths, for other crates only. New modules are not added here.
-pub use access::{credentials, keys};
-pub use hosts::{retire, setup, upgrade};
-pub use invocation::{args, confirmation, moment, names, phase_options, progress, variables};
-pub use provisioning::{cloud, exports, infrastructure, install_media, machines, zones};
-pub use repository::zabbix;
-pub use site::{
-    check, dry_run, hive_variables, hive_wide, outside, proxy, random, secrets, service_names,
-    site_folder, vault,
-};
-pub use storage::{mirrored, volumes};
-pub use workflow::{apply, pending, phase_context, phase_inputs, phases, plan, sequence};
-pub use workloads::{cluster, deployment, desired, images, rebalance, roles, stack};
 
 use hive_context::{calendar, context_folder, error, output};
 use hive_seeds::{admin_key, known_swarm, seeds, site_keys};

@@ -275,7 +275,7 @@ impl Registry {
         let first = manifest(reference)?;
         Ok(Pulled {
             digest: first.digest.clone(),
-            image: Image::resolve_for(architecture, first, &fetch)
+            image: Image::resolve(architecture, first, &fetch)
                 .with_context(|| format!("pulling {reference}"))?,
         })
     }
@@ -290,7 +290,7 @@ impl Registry {
             self.manifest(reference)?
                 .with_context(|| format!("image {reference} does not exist"))
         };
-        // `resolve_for` fetches the configuration before the layers.
+        // `resolve` fetches the configuration before the layers.
         let config = RefCell::new(None);
         let fetch = |entry: &Descriptor| {
             if MANIFEST_TYPES.contains(&entry.media_type.as_str()) {
@@ -307,7 +307,7 @@ impl Registry {
         };
         let first = manifest(reference)?;
         let digest = first.digest.clone();
-        Image::resolve_for(architecture, first, &fetch)
+        Image::resolve(architecture, first, &fetch)
             .with_context(|| format!("inspecting {reference}"))?;
         Ok((digest, config.take().unwrap_or_default()))
     }

@@ -8,8 +8,3 @@ pub(crate) mod operator_changes;
 pub mod operators;
 mod team;
 mod wireguard;
-
-// Released paths, for other crates only.
-pub use crate::site::credentials;
-pub use crate::swarm::history;
-pub use crate::workloads::release;

@@ -2,8 +2,3 @@
 
 pub mod roles;
 pub mod upgrade;
-
-// Released paths, for other crates only.
-pub use crate::site_status;
-pub use crate::workflow::retire;
-pub use crate::workflow::setup;

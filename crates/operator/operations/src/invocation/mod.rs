@@ -6,8 +6,3 @@ pub mod moment;
 pub mod phase;
 pub mod progress;
 pub mod variables;
-
-// Released paths, for other crates only.
-pub use crate::site::names;
-pub use crate::site::phase_options;
-pub use crate::swarm::confirmation;

@@ -6,7 +6,3 @@ pub mod exports;
 pub mod infrastructure;
 pub mod install_media;
 pub mod machines;
-
-// Released paths, for other crates only.
-pub use crate::baking;
-pub use crate::workflow::zones;

@@ -8,9 +8,6 @@ pub(crate) mod policy;
 pub(crate) mod restic;
 mod unheeded;
 
-// Released paths, for other crates only.
-pub use crate::workloads::zabbix;
-
 use std::io::{BufRead as _, BufReader, Seek as _, Write as _};
 use std::path::PathBuf;
 use std::process::{ChildStdout, ExitCode, ExitStatus, Stdio};

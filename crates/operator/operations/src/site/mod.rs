@@ -14,8 +14,3 @@ pub mod service_names;
 pub mod site_folder;
 pub(crate) mod unread;
 pub mod vault;
-
-// Released paths, for other crates only.
-pub use crate::invocation::dry_run;
-pub use crate::workflow::check;
-pub use crate::workloads::hive_wide;

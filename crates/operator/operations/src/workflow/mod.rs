@@ -11,8 +11,3 @@ pub mod retire;
 pub mod sequence;
 pub mod setup;
 pub mod zones;
-
-// Released paths, for other crates only.
-pub use crate::invocation::phase;
-pub use crate::site::pending;
-pub use crate::site::phase_context;

@@ -13,6 +13,3 @@ pub mod release;
 pub mod roles;
 pub mod stack;
 pub mod zabbix;
-
-// Released paths, for other crates only.
-pub use crate::swarm::cluster;

@@ -4,9 +4,6 @@ pub mod build;
 pub mod initialize;
 pub mod preflight;
 
-// Released paths, for other crates only.
-pub use crate::hosts::roles as hosts;
-
 use hive_roles::ansible::{Ansible, SETTINGS};
 use hive_site::service::HiveWide;
 use hive_site::service::model::Services;
