@@ -309,9 +309,6 @@ async fn round(memory: &mut Memory, seen: &Observed, view: &View) -> io::Result<
 }
 
 /// Reads a status that was written before.
-///
-/// # Errors
-/// There is none, or it does not read.
 pub fn read(path: &Path) -> io::Result<NodeStatus> {
     Ok(serde_json::from_slice(&fs::read(path)?)?)
 }

@@ -11,17 +11,11 @@ const OPEN: u32 = 0o644;
 const SECRET: u32 = 0o600;
 
 /// Replaces a document: a reader sees the old one or the new one, never half of one.
-///
-/// # Errors
-/// The folder can't be made or written.
 pub fn replace(path: &Path, text: &[u8]) -> io::Result<()> {
     put(path, text, OPEN, Durability::Buffered).map_err(|e| named(path, &e))
 }
 
 /// As [`replace`], for root's eyes only.
-///
-/// # Errors
-/// As [`replace`].
 pub fn replace_secret(path: &Path, text: &[u8]) -> io::Result<()> {
     put(path, text, SECRET, Durability::Buffered).map_err(|e| named(path, &e))
 }
@@ -36,9 +30,6 @@ pub fn store(path: &Path, text: &[u8]) -> io::Result<()> {
 }
 
 /// As [`store`], for root's eyes only.
-///
-/// # Errors
-/// As [`store`].
 pub fn store_secret(path: &Path, text: &[u8]) -> io::Result<()> {
     put(path, text, SECRET, Durability::Synced).map_err(|e| named(path, &e))
 }

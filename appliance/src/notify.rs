@@ -5,9 +5,6 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 /// Sends `READY=1`; does nothing where no systemd started the program.
-///
-/// # Errors
-/// The socket is named and can't be reached.
 pub fn ready() -> io::Result<()> {
     match std::env::var("NOTIFY_SOCKET") {
         Ok(socket) => send(&socket, "READY=1\n"),
@@ -16,9 +13,6 @@ pub fn ready() -> io::Result<()> {
 }
 
 /// Sends `WATCHDOG=1`: the program's loop goes round. Does nothing where no systemd started the program.
-///
-/// # Errors
-/// The socket is named and can't be reached.
 pub fn alive() -> io::Result<()> {
     match std::env::var("NOTIFY_SOCKET") {
         Ok(socket) => send(&socket, "WATCHDOG=1\n"),

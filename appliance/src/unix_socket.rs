@@ -24,9 +24,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Listens at `path` and serves in the background; `answer` gets each request with the process id of
 /// who asks. Has to run inside a runtime, before it has work: the process's file mask is changed for a
 /// moment.
-///
-/// # Errors
-/// The socket can't be made.
 pub fn serve<F>(
     path: &Path,
     answer: impl Fn(Request<Incoming>, Option<i32>) -> F + Clone + Send + Sync + 'static,

@@ -145,9 +145,6 @@ impl Cache {
     }
 
     /// A new folder for unfinished work, removed when dropped, swept by a later bake otherwise.
-    ///
-    /// # Errors
-    /// The folder can't be made.
     pub fn scratch(&self, name: &str) -> Result<Scratch> {
         Scratch::below(&self.root.join("tmp"), &format!("{name}-"))
     }
@@ -167,9 +164,6 @@ impl Cache {
     }
 
     /// The output of a step: from the cache, or made by `make` in a folder that is then given its final name.
-    ///
-    /// # Errors
-    /// What `make` returns; nothing is kept then.
     pub fn step(
         &self,
         step: &str,
@@ -209,9 +203,6 @@ impl Cache {
     }
 
     /// Everything in the cache, least recently used first.
-    ///
-    /// # Errors
-    /// The folders can't be read.
     pub fn entries(&self) -> Result<Vec<Entry>> {
         let mut entries = Vec::new();
         for file in read_dir(&self.root.join("debs"))? {
@@ -232,9 +223,6 @@ impl Cache {
     }
 
     /// Removes what was not used for `unused`; returns what was removed.
-    ///
-    /// # Errors
-    /// Something can't be removed.
     pub fn gc(&self, unused: Duration) -> Result<Vec<Entry>> {
         let mut removed = Vec::new();
         for entry in self
@@ -321,9 +309,6 @@ pub struct Scratch {
 
 impl Scratch {
     /// A new one in a folder where none of its kind that was left by a killed bake stays.
-    ///
-    /// # Errors
-    /// It can't be made.
     pub fn after_sweep(folder: &Path, prefix: &str) -> Result<Self> {
         sweep(folder, prefix);
         Self::below(folder, prefix)
@@ -408,9 +393,6 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
 }
 
 /// SHA-256 of a file as hex, with its length.
-///
-/// # Errors
-/// The file can't be read.
 pub fn sha256_file(path: &Path) -> std::io::Result<(String, u64)> {
     // ring has assembly for CPUs without SHA extensions, and this hashes whole images.
     let mut hash = ring::digest::Context::new(&ring::digest::SHA256);

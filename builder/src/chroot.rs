@@ -30,9 +30,6 @@ pub struct Chroot {
 
 impl Chroot {
     /// Mounts what programs expect. Nothing of the builder's devices but the harmless ones is visible.
-    ///
-    /// # Errors
-    /// Something can't be mounted.
     pub fn enter(root: &Path) -> Result<Self> {
         let mut chroot = Self {
             root: root.to_owned(),
@@ -96,9 +93,6 @@ impl Chroot {
     }
 
     /// Makes a file or folder of the outside visible at a place inside.
-    ///
-    /// # Errors
-    /// It can't be mounted.
     pub fn bind(&mut self, from: &Path, to: &Path) -> Result<()> {
         mount_bind(from, to)
             .with_context(|| format!("bind-mounting {} at {}", from.display(), to.display()))?;
@@ -117,9 +111,6 @@ impl Chroot {
     ///
     /// This process itself is inside meanwhile. Its programs could not leave a root of their own: that takes a right
     /// that they don't have (see [`crate::confinement`]).
-    ///
-    /// # Errors
-    /// It is missing, or fails.
     pub fn run(&self, name: &str, given: impl FnOnce(Program) -> Program) -> Result<Output> {
         let program = Program::new(name)
             .clear_env()
@@ -149,9 +140,6 @@ impl Chroot {
     }
 
     /// Unmounts everything again, so that the tree holds only its own files.
-    ///
-    /// # Errors
-    /// Something is still in use.
     pub fn leave(mut self) -> Result<()> {
         while let Some(place) = self.mounted.pop() {
             unmount(&place, UnmountFlags::empty())
@@ -187,17 +175,11 @@ pub struct ToolTask {
 }
 
 /// Runs a program of the tool root.
-///
-/// # Errors
-/// It fails.
 pub fn tool(task: &ToolTask) -> Result<()> {
     run_tool(task).map(drop)
 }
 
 /// Runs a program of the tool root and returns what it printed.
-///
-/// # Errors
-/// It fails.
 pub fn run_tool(task: &ToolTask) -> Result<Output> {
     // The tool root is shared by all bakes: mount over a private view of it.
     mount_bind_recursive(&task.tools, &task.tools)

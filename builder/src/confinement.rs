@@ -32,9 +32,6 @@ const RIGHTS: CapabilitySet = CapabilitySet::CHOWN
 
 /// Confines this process, the first of its namespaces, and the programs that it starts. It keeps its own rights: it has
 /// to mount.
-///
-/// # Errors
-/// A folder is missing, or the kernel refuses.
 pub fn confine(folders: &BTreeSet<PathBuf>) -> Result<()> {
     // Otherwise /dev/tty were the terminal of whoever bakes, and could be typed on.
     setsid().context("leaving the terminal")?;

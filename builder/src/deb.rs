@@ -55,9 +55,6 @@ impl Control {
 
 impl Deb {
     /// Opens a package file.
-    ///
-    /// # Errors
-    /// It can't be read or is no package.
     pub fn open(path: &Path) -> Result<Self> {
         let bytes =
             fs::read(path).with_context(|| format!("reading the package {}", path.display()))?;
@@ -131,9 +128,6 @@ impl Deb {
     }
 
     /// The files of the package as a tar stream.
-    ///
-    /// # Errors
-    /// The compression is unknown.
     pub fn data(&self) -> Result<tar::Archive<Box<dyn Read + '_>>> {
         let (name, start, end) = &self.data;
         let stream = decompressor(name, &self.bytes[*start..*end])

@@ -101,9 +101,6 @@ pub fn fetch(
 }
 
 /// An HTTP client that uses the proxy of the environment or of apt.
-///
-/// # Errors
-/// TLS cannot be set up.
 pub fn client() -> Result<reqwest::blocking::Client> {
     // One provider for the whole process; a second installation is refused and does not matter.
     drop(rustls::crypto::ring::default_provider().install_default());

@@ -418,9 +418,6 @@ fn send(message: &Message) {
 }
 
 /// The running `hive` command, which is also the program inside.
-///
-/// # Errors
-/// The kernel does not tell.
 pub fn this_program() -> Result<PathBuf> {
     std::env::current_exe().context("finding the path of the running command")
 }

@@ -20,17 +20,11 @@ pub fn provide(binaries: Table) {
 pub const IN_ROOT: [&str; 2] = ["hived", "follow-swarm-service"];
 
 /// A program by name: `hive-init`, or one of [`IN_ROOT`].
-///
-/// # Errors
-/// This build carries none.
 pub fn get(name: &str) -> Result<&'static [u8]> {
     get_for(Architecture::NATIVE, name)
 }
 
 /// A node binary for hosts of `architecture`.
-///
-/// # Errors
-/// This build does not contain it.
 pub fn get_for(architecture: Architecture, name: &str) -> Result<&'static [u8]> {
     let all = [PROVIDED.get().copied().unwrap_or_default(), EMBEDDED].concat();
     let found = all
@@ -43,9 +37,6 @@ pub fn get_for(architecture: Architecture, name: &str) -> Result<&'static [u8]> 
 }
 
 /// Checks that this build contains the node binaries.
-///
-/// # Errors
-/// It was built without them.
 pub fn check() -> Result<()> {
     get("hive-init").map(drop)
 }

@@ -13,9 +13,6 @@ use crate::lock::archive;
 const FREE_GIB: u64 = 3;
 
 /// Checks that apt, Debian's keyring and a default mirror are available. Returns the mirror.
-///
-/// # Errors
-/// One of them is missing.
 pub fn mirror() -> Result<String> {
     Program::new("apt-get")
         .package("apt")
@@ -28,9 +25,6 @@ pub fn mirror() -> Result<String> {
 }
 
 /// Checks that the cache is writable and has free space. Returns its location and free space.
-///
-/// # Errors
-/// It is not writable, or nearly full.
 pub fn cache(root: Option<&Path>) -> Result<String> {
     let cache = Cache::open(root)?;
     cache.scratch("doctor")?;

@@ -89,9 +89,6 @@ impl fmt::Display for Difference {
 }
 
 /// Compares two images byte for byte, and tells what lies at the first difference.
-///
-/// # Errors
-/// A file can't be read.
 pub fn compare(a: &Path, b: &Path) -> Result<Option<Difference>> {
     let open = |path: &Path| -> Result<(File, u64)> {
         let file = File::open(path).with_context(|| format!("opening {}", path.display()))?;

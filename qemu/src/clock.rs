@@ -29,9 +29,6 @@ pub struct ScaledClock {
 
 impl ScaledClock {
     /// A clock that starts now and advances `speed` seconds per second.
-    ///
-    /// # Errors
-    /// libfaketime is not installed.
     pub fn start(speed: f64) -> Result<Self> {
         Self::library()?;
         let origin = SystemTime::now();
@@ -39,9 +36,6 @@ impl ScaledClock {
     }
 
     /// The path of libfaketime.
-    ///
-    /// # Errors
-    /// It is not installed.
     pub fn library() -> Result<&'static str> {
         let found = LIBRARIES.into_iter().find(|path| Path::new(path).exists());
         found.ok_or_else(|| {
@@ -51,17 +45,11 @@ impl ScaledClock {
     }
 
     /// Reads a clock that [`save`](Self::save) wrote. `None` if there is no such file.
-    ///
-    /// # Errors
-    /// The file is unreadable or damaged.
     pub fn load(path: &Path) -> Result<Option<Self>> {
         read_json(path)
     }
 
     /// Stores the clock for machines that start later.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub fn save(&self, path: &Path) -> Result<()> {
         write_json(path, self)
     }

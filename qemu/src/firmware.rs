@@ -83,9 +83,6 @@ impl FirmwareSearch {
     }
 
     /// [`Self::find`] for guests of any architecture. The environment variables apply to amd64 only.
-    ///
-    /// # Errors
-    /// As [`Self::find`].
     pub fn find_for(&self, architecture: Architecture) -> Result<Firmware> {
         let mut tried = Vec::new();
         let named = |name: &str| {

@@ -52,9 +52,6 @@ pub fn create_overlay(path: &Path, below: &Path, below_format: Format) -> Result
 }
 
 /// Makes an image larger. No machine may be using it.
-///
-/// # Errors
-/// It would become smaller, or can't be changed.
 pub fn resize(path: &Path, format: Format, bytes: u64) -> Result<()> {
     if format == Format::Qcow2 {
         // Without --shrink, qemu-img itself refuses to make it smaller.

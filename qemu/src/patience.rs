@@ -33,9 +33,6 @@ impl Patience {
 
     /// Measures the factor of software emulation, once per program; takes about a second.
     /// `HIVE_PATIENCE` in the environment, a number, is taken instead.
-    ///
-    /// # Errors
-    /// QEMU is missing or does not run.
     pub fn measured() -> Result<Self> {
         // Held while measuring: two at once would measure each other.
         static MEASURED: Mutex<Option<Patience>> = Mutex::new(None);

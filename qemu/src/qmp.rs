@@ -76,9 +76,6 @@ impl Qmp {
     }
 
     /// Runs a command that may take longer, or must not.
-    ///
-    /// # Errors
-    /// As [`Qmp::execute`].
     pub fn execute_within(
         &mut self,
         command: &str,
@@ -128,9 +125,6 @@ impl Qmp {
     }
 
     /// The oldest event not yet taken; nothing if none comes within `timeout`.
-    ///
-    /// # Errors
-    /// QEMU is gone, or talks nonsense.
     pub fn event(&mut self, timeout: Duration) -> Result<Option<Event>> {
         let until = Instant::now() + timeout;
         while self.events.is_empty() {

@@ -34,17 +34,11 @@ impl Vm {
     }
 
     /// Starts a machine with extra QEMU arguments, which apply to this start only.
-    ///
-    /// # Errors
-    /// As [`Vm::start`].
     pub fn start_with_arguments(config: VmConfig, arguments: &[String]) -> Result<Self> {
         Self::launch(config, arguments, None)
     }
 
     /// Starts a machine on a scaled clock, or in real time without one. The clock applies to this start only.
-    ///
-    /// # Errors
-    /// As [`Vm::start`].
     pub fn start_with_clock(config: VmConfig, clock: Option<ScaledClock>) -> Result<Self> {
         Self::launch(config, &[], clock)
     }

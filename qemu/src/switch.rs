@@ -218,9 +218,6 @@ impl Switch {
     }
 
     /// Runs a QMP command in the switch's QEMU.
-    ///
-    /// # Errors
-    /// QEMU refuses, does not answer, or is gone.
     pub fn execute(&self, command: &str, arguments: Value) -> Result<Value> {
         self.engine.execute(command, arguments)
     }
@@ -231,9 +228,6 @@ impl Switch {
     }
 
     /// Ends it; its machines lose their network.
-    ///
-    /// # Errors
-    /// The system does not let it be killed.
     pub fn stop(self) -> Result<()> {
         self.engine.kill()
     }
@@ -264,9 +258,6 @@ pub struct Tap {
 
 impl Tap {
     /// Sends an Ethernet frame, without its checksum.
-    ///
-    /// # Errors
-    /// The switch is gone.
     pub fn send(&mut self, frame: &[u8]) -> io::Result<()> {
         // QEMU's `-netdev stream`: the length in network byte order, then the frame.
         let length = u32::try_from(frame.len()).map_err(|_| io::ErrorKind::InvalidInput)?;
@@ -275,9 +266,6 @@ impl Tap {
     }
 
     /// The next frame; nothing if none comes within `timeout`.
-    ///
-    /// # Errors
-    /// The switch is gone.
     pub fn receive(&mut self, timeout: Duration) -> io::Result<Option<Vec<u8>>> {
         let until = Instant::now() + timeout;
         loop {

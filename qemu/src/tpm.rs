@@ -29,9 +29,6 @@ pub(crate) const ARGUMENTS: [&str; 6] = [
 ];
 
 /// Gives the machine in `dir` a TPM from its next start, unless it has one. Starting it then needs swtpm.
-///
-/// # Errors
-/// The directory cannot be written.
 pub fn add_tpm(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir.join(STATE)).map_err(Error::io("creating", dir.join(STATE)))
 }

@@ -47,9 +47,6 @@ impl Vm {
     }
 
     /// Whether a machine runs in a folder. This does not need its monitor, which serves one program at a time.
-    ///
-    /// # Errors
-    /// What is written there can't be read.
     pub fn runs_in(dir: &Path) -> Result<bool> {
         Ok(Record::read(dir)?.is_some_and(|record| record.process.alive()))
     }
@@ -128,18 +125,12 @@ impl Vm {
 
     /// Whether QEMU halted it because the disk of this computer was full. It goes on by [`Vm::resume`], with the write that
     /// failed.
-    ///
-    /// # Errors
-    /// As [`Vm::status`].
     pub fn is_out_of_room(&self) -> Result<bool> {
         // Of writes, QEMU halts a machine for ENOSPC alone, unless it is told otherwise (`werror`).
         Ok(self.status()? == "io-error")
     }
 
     /// Runs a QMP command.
-    ///
-    /// # Errors
-    /// QEMU refuses, does not answer, or is gone.
     pub fn execute(&self, command: &str, arguments: Value) -> Result<Value> {
         self.engine.execute(command, arguments)
     }
@@ -153,59 +144,38 @@ impl Vm {
     }
 
     /// Holds the machine still.
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn pause(&self) -> Result<()> {
         self.execute("stop", json!({})).map(drop)
     }
 
     /// Lets it go on.
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn resume(&self) -> Result<()> {
         self.execute("cont", json!({})).map(drop)
     }
 
     /// Presses the reset button.
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn reset(&self) -> Result<()> {
         self.execute("system_reset", json!({})).map(drop)
     }
 
     /// Presses the power button (ACPI): the guest may shut down, see [`Vm::wait_exit`].
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn powerdown(&self) -> Result<()> {
         self.execute("system_powerdown", json!({})).map(drop)
     }
 
     /// Cuts the power: kills QEMU at once. No error if it has ended already.
-    ///
-    /// # Errors
-    /// The system does not let it be killed.
     pub fn power_cut(&self) -> Result<()> {
         self.engine.kill()
     }
 
     /// Plugs the cable of interface `nic` (counted from 0) in or out; the guest sees its carrier
     /// change. To lose frames silently, see [`Switch::set_port`](crate::Switch::set_port).
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn set_link(&self, nic: usize, up: bool) -> Result<()> {
         let arguments = json!({"name": format!("nic{nic}"), "up": up});
         self.execute("set_link", arguments).map(drop)
     }
 
     /// Writes a picture of the screen: PNG if the name ends so, else PPM.
-    ///
-    /// # Errors
-    /// As [`Vm::execute`].
     pub fn screendump(&self, path: &Path) -> Result<()> {
         let path = std::path::absolute(path).map_err(Error::io("resolving", path))?;
         let png = path.extension().is_some_and(|e| e == "png");
@@ -215,9 +185,6 @@ impl Vm {
     }
 
     /// Waits until the machine ends.
-    ///
-    /// # Errors
-    /// It still runs after `timeout`.
     pub fn wait_exit(&self, timeout: Duration) -> Result<Exit> {
         if !self.engine.wait(timeout)? {
             return Err(Error::TimedOut {
@@ -266,9 +233,6 @@ impl Vm {
     }
 
     /// The serial port, both ways. It serves one reader at a time; the log has everything anyway.
-    ///
-    /// # Errors
-    /// The machine is gone.
     pub fn serial(&self) -> Result<UnixStream> {
         let path = self.dir().join(SERIAL_SOCKET);
         socket::connect(self.dir(), SERIAL_SOCKET).map_err(Error::io("connecting to", path))

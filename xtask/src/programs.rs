@@ -25,9 +25,6 @@ pub struct Program {
 }
 
 /// Builds test programs by a `cargo test --no-run` that tells in JSON what it made (The Cargo Book, "External Tools").
-///
-/// # Errors
-/// Something does not compile.
 pub fn built(build: &mut Command) -> Result<Vec<Program>> {
     eprintln!("$ {}", step::shown(build));
     let told = step::read(build)?;
@@ -50,9 +47,6 @@ fn program(line: &str) -> Option<Program> {
 }
 
 /// Runs them in their order, so many `at_once`, and says how each went; all run, whatever fails.
-///
-/// # Errors
-/// Some failed: their names.
 pub fn run(programs: Vec<&Program>, at_once: usize, outcome: &mut Outcome) -> Result {
     let outcome = Mutex::new(outcome);
     let waiting = Mutex::new(VecDeque::from(programs));

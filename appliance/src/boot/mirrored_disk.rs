@@ -80,9 +80,6 @@ fn wait_for_disk(paths: &Paths) -> Result<()> {
 }
 
 /// `hived disks wipe`.
-///
-/// # Errors
-/// The disk must not or cannot be wiped.
 pub fn wipe(
     paths: &Paths,
     device: &str,

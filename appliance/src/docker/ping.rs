@@ -57,9 +57,6 @@ pub fn version(socket: &Path, known: Option<String>) -> Result<String, DockerErr
 
 /// What the engine says of its swarm with each sign of life, like `active/manager`: header `Swarm` of
 /// `/_ping` (Docker Engine API, since 1.42). Docker starts no program for it.
-///
-/// # Errors
-/// As for [`version`].
 pub fn swarm_sign(socket: &Path) -> Result<Option<String>, DockerError> {
     let (head, _) = answer(socket, "/_ping")?;
     let mut fields = head.lines().filter_map(|line| line.split_once(':'));

@@ -13,9 +13,6 @@ const KEY: &str = "storage-driver";
 const PINNED: &str = "overlay2";
 
 /// Runs before dockerd starts.
-///
-/// # Errors
-/// Docker's configuration cannot be read or written.
 pub fn keep_store(paths: &Paths) -> io::Result<()> {
     let path = paths.etc("docker/daemon.json");
     let mut config: Map<String, Value> = serde_json::from_slice(&fs::read(&path)?)?;

@@ -31,9 +31,6 @@ fn read(paths: &Paths) -> io::Result<Vec<Kill>> {
 }
 
 /// `hived guard kills`: the kills of the last day, as JSON.
-///
-/// # Errors
-/// The record cannot be read.
 pub fn kills(paths: &Paths) -> io::Result<String> {
     let kills = read(paths).map_err(|e| io::Error::other(format!("reading {KILLS}: {e}")))?;
     Ok(serde_json::to_string_pretty(&recent(kills, calendar::now()))? + "\n")

@@ -45,9 +45,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs until the process is ended.
-///
-/// # Errors
-/// The slices cannot be configured or read.
 pub fn run(paths: &Paths) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     // Everything that can block on a disk or on Docker has a thread of its own.
@@ -229,9 +226,6 @@ fn apply(limits: Limits) -> io::Result<()> {
 }
 
 /// Adds the slice to a `daemon.json` that an addon has replaced. Runs before dockerd starts.
-///
-/// # Errors
-/// Docker's configuration cannot be read or written.
 pub fn set_cgroup_parent(paths: &Paths) -> io::Result<()> {
     const KEY: &str = "cgroup-parent";
     let path = paths.etc("docker/daemon.json");

@@ -201,9 +201,6 @@ pub fn begin(paths: &Paths) -> Result<(), String> {
 }
 
 /// Reactivates this node if [`begin`] drained it. Waits for a manager indefinitely.
-///
-/// # Errors
-/// The seed is unusable.
 pub fn end(paths: &Paths) -> Result<(), String> {
     Ok(run(paths, async |handover| handover.reactivate().await)?)
 }

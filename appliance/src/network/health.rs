@@ -53,9 +53,6 @@ const CONNECTIONS: usize = 64;
 const ROUTE_MARK: &str = "66";
 
 /// Responds to health checks until the process is ended.
-///
-/// # Errors
-/// The port is taken.
 pub fn serve(paths: &Paths) -> std::result::Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -67,9 +64,6 @@ pub fn serve(paths: &Paths) -> std::result::Result<(), String> {
 }
 
 /// Fails the health check and, if there is a load balancer, waits until it has noticed.
-///
-/// # Errors
-/// `/run` cannot be written.
 pub fn stop(paths: &Paths) -> std::result::Result<(), String> {
     fs::write(paths.run(STOPPING), "").map_err(|error| format!("writing {STOPPING}: {error}"))?;
     if is_checked(paths) {

@@ -54,9 +54,6 @@ pub(crate) fn start(paths: Paths) -> watch::Receiver<Vec<String>> {
 }
 
 /// `hived wireguard-wait`: waits up to a minute for all tunnels, and returns the problems that remain.
-///
-/// # Errors
-/// The host has no usable seed.
 pub fn wait(paths: &Paths) -> Result<String, String> {
     let seed = observe::seed(&paths.seed)?.ok_or("the host has no seed")?;
     let deadline = Instant::now() + Duration::from_secs(60);

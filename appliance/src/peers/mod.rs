@@ -97,9 +97,6 @@ pub struct Site<'a> {
 
 impl Peers {
     /// Starts listening, and a caller for each of the others. Has to run inside a runtime.
-    ///
-    /// # Errors
-    /// The identity can't be used, in words.
     pub fn start(site: &Site<'_>) -> Result<(Self, Inbox), String> {
         Self::start_with_guests(site, &[]).map_err(|error| error.to_string())
     }

@@ -19,9 +19,6 @@ pub struct Questioner(BTreeMap<String, Mutex<Line>>);
 
 impl Questioner {
     /// For the host `me` of a site with these hives, whose hived listen at `port`.
-    ///
-    /// # Errors
-    /// The identity can't be used, in words.
     pub fn new(
         me: &str,
         hives: &[Peer],
@@ -90,9 +87,6 @@ impl Questioner {
     }
 
     /// Like [`Self::ask`], but returns `None` if the peer's release does not have this path.
-    ///
-    /// # Errors
-    /// As [`Self::ask`].
     pub async fn ask_if_supported(
         &self,
         hive: &str,

@@ -105,9 +105,6 @@ impl Tls {
     }
 
     /// Opens a connection over `stream` to the hive `name`, nobody else.
-    ///
-    /// # Errors
-    /// Another machine is there, or the connection breaks.
     pub async fn connect(
         &self,
         name: &str,

@@ -111,9 +111,6 @@ pub struct Trust {
 
 impl Trust {
     /// Trusts `authorities` and `keys` for `hives`, one of which is `me`.
-    ///
-    /// # Errors
-    /// The authority's certificate is invalid.
     pub fn new(
         me: &str,
         hives: BTreeSet<String>,

@@ -139,9 +139,6 @@ pub(crate) fn issue_with_interfaces(status: &NodeStatus, interfaces: &[String]) 
 }
 
 /// Puts lines above the login prompt and has it printed again.
-///
-/// # Errors
-/// `/etc` or `/run` can't be written.
 pub fn show(lines: &str, paths: &Paths) -> io::Result<()> {
     if let Some(folder) = paths.issue.parent() {
         fs::create_dir_all(folder)?;

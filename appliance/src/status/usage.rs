@@ -171,9 +171,6 @@ pub(crate) fn start(paths: Paths) {
 }
 
 /// The latest measurement as a line of JSON.
-///
-/// # Errors
-/// There is no recent one.
 pub fn latest(paths: &Paths) -> io::Result<String> {
     let file = paths.status.with_file_name(FILE_NAME);
     if heartbeat::age(&file).is_none_or(|age| age > MAX_AGE) {

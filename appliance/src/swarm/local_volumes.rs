@@ -27,9 +27,6 @@ impl Engine {
     }
 
     /// What docker has under a name on this host.
-    ///
-    /// # Errors
-    /// Docker does not answer, in words.
     pub async fn docker_volume(&self, name: &str) -> Result<DockerVolume, String> {
         let asked = async {
             let docker = self.connect()?;
@@ -45,9 +42,6 @@ impl Engine {
     }
 
     /// Makes docker's volume of hived's driver.
-    ///
-    /// # Errors
-    /// Docker does not answer or refuses, in words.
     pub async fn create_docker_volume(&self, name: &str) -> Result<(), String> {
         let request = VolumeCreateRequest {
             name: Some(name.to_owned()),
@@ -80,9 +74,6 @@ impl Engine {
 
     /// Calls `news` when a config is made, changed or removed, until docker's stream of events ends. A
     /// worker's engine has no such events.
-    ///
-    /// # Errors
-    /// Why it ended; what happened since is unknown.
     pub async fn watch_configs(&self, news: impl Fn()) -> Result<(), String> {
         self.watch(&["config"], |_| news()).await
     }

@@ -22,9 +22,6 @@ pub struct Member {
 }
 
 /// The engine's sign of life, and the member that it is by that, if it is one that works.
-///
-/// # Errors
-/// It gives none.
 pub async fn sign(
     socket: PathBuf,
     certificate: PathBuf,

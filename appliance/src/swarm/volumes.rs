@@ -35,9 +35,6 @@ impl Engine {
     }
 
     /// The secret in a config; `None`: there is no such config.
-    ///
-    /// # Errors
-    /// As [`Self::volume_records`].
     pub async fn volume_secret(&self, config: &str) -> Result<Option<String>, String> {
         let doing = "reading the secret of volumes";
         let read = |docker: Docker| async move { hive_records::secret(&docker, config).await };
@@ -60,9 +57,6 @@ impl Engine {
     }
 
     /// Writes a new state at the version at which `record` was read: a compare-and-swap.
-    ///
-    /// # Errors
-    /// As [`Self::create_volume`].
     pub async fn change_volume(&self, record: &Record, state: &State) -> Result<Written, String> {
         let doing = "writing the record of a volume";
         let change =
@@ -71,9 +65,6 @@ impl Engine {
     }
 
     /// Removes a record. By docker's id, so a new volume of the same name is safe from a late one.
-    ///
-    /// # Errors
-    /// As [`Self::create_volume`].
     pub async fn forget_volume(&self, record: &Record) -> Result<(), String> {
         let doing = "removing the record of a volume";
         let forget = |docker: Docker| async move { hive_records::forget(&docker, record).await };
@@ -81,9 +72,6 @@ impl Engine {
     }
 
     /// The placement policy.
-    ///
-    /// # Errors
-    /// As [`Self::volume_records`].
     pub async fn volume_policy(&self) -> Result<Policy, String> {
         let read = |docker: Docker| async move { hive_records::policy(&docker).await };
         self.raft("reading the policy of volumes", read).await
@@ -111,9 +99,6 @@ impl Engine {
     }
 
     /// Whether a rollout is running, or a host of the seed is drained or paused for maintenance.
-    ///
-    /// # Errors
-    /// As [`Self::volume_records`].
     pub async fn is_in_maintenance(&self) -> Result<bool, String> {
         let read = |docker: Docker| async move {
             let nodes = docker.list_nodes(None::<ListNodesOptions>).await?;

@@ -67,9 +67,6 @@ impl Question {
 
 impl Answer {
     /// Parses a response.
-    ///
-    /// # Errors
-    /// It is invalid, or has another version.
     pub fn from_json(text: &[u8]) -> Result<Self, String> {
         let answer: Self = serde_json::from_slice(text).map_err(|e| format!("{e}"))?;
         match answer.version {

@@ -48,9 +48,6 @@ const LEASES: &str = "hive/leases.json";
 type Relabelled = (String, Result<()>);
 
 /// Runs until the process is ended. Addresses then stay until their leases end, so a restart keeps them.
-///
-/// # Errors
-/// Netlink or systemd's socket is unavailable.
 pub fn run(paths: Paths) -> Result<(), String> {
     Ok(block_on(async {
         Daemon::start(&paths).await?.run().await
@@ -58,9 +55,6 @@ pub fn run(paths: Paths) -> Result<(), String> {
 }
 
 /// Removes all virtual IPs and their rules from this host.
-///
-/// # Errors
-/// An address or a rule remains.
 pub fn release() -> Result<(), String> {
     Ok(block_on(release_all())?)
 }

@@ -52,9 +52,6 @@ use crate::membership::site::{Place, place};
 use crate::paths::Paths;
 
 /// This host's volume state, or `None` for a host outside the swarm.
-///
-/// # Errors
-/// The host's TLS identity is invalid.
 pub fn host(
     seed: Option<&Seed>,
     paths: &Paths,

@@ -65,9 +65,6 @@ impl LocalDebs {
 }
 
 /// Opens a package file that the inventory names.
-///
-/// # Errors
-/// It can't be read or is no package.
 pub fn open(site: &Path, deb: &str) -> Result<Deb> {
     let path = fs::canonicalize(site.join(deb)).with_context(|| {
         format!("the package file `{deb}` named in the inventory can't be read")

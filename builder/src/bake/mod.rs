@@ -53,9 +53,6 @@ pub fn bake(
 }
 
 /// [`bake`] with additional files in the site layer.
-///
-/// # Errors
-/// As [`bake`].
 pub fn bake_with(
     request: &BakeRequest,
     files: &[crate::site_layer::LayerFile],

@@ -23,17 +23,11 @@ pub struct StepPlan {
 }
 
 /// Tells what [`bake`] would do. Changes nothing, and uses no network.
-///
-/// # Errors
-/// The site's files can't be read.
 pub fn plan(request: &BakeRequest, cache: &Cache) -> Result<Vec<StepPlan>> {
     plan_with(request, &[], cache)
 }
 
 /// [`plan`] with additional files in the site layer.
-///
-/// # Errors
-/// As [`plan`].
 pub fn plan_with(
     request: &BakeRequest,
     files: &[crate::site_layer::LayerFile],

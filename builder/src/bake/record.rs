@@ -47,9 +47,6 @@ impl Record {
     }
 
     /// Checks that the image was baked for the stage's present architecture.
-    ///
-    /// # Errors
-    /// It was baked for the other one.
     pub fn check_architecture(&self, expected: Architecture) -> Result<()> {
         let (found, stage) = (self.image.architecture(), &self.image.stage);
         anyhow::ensure!(
@@ -60,9 +57,6 @@ impl Record {
     }
 
     /// Writes the record by one rename, the last act of a bake.
-    ///
-    /// # Errors
-    /// The folder can't be written.
     pub fn save(&self, out: &Path) -> Result<()> {
         let path = out.join(RECORD_FILE);
         let temporary = out.join(".hive.json.new");
@@ -86,9 +80,6 @@ impl Record {
     }
 
     /// Remembers that the images were [whole](Self::holds) in this boot, so that they are not read again.
-    ///
-    /// # Errors
-    /// As [`Self::save`].
     pub fn seen(&mut self, out: &Path) -> Result<()> {
         let now = boot();
         match self.boot == now {

@@ -94,9 +94,6 @@ pub fn relock(
 }
 
 /// The lock with the tools for install media, which are added if they are missing.
-///
-/// # Errors
-/// As [`lock_for`].
 pub fn lock_for_media(
     request: &BakeRequest,
     cache: &Cache,
@@ -118,9 +115,6 @@ pub fn lock_for_media(
 }
 
 /// The lock with the tools for Secure Boot, which are added if they are missing.
-///
-/// # Errors
-/// As [`lock_for`].
 pub fn lock_for_signing(
     request: &BakeRequest,
     cache: &Cache,

@@ -21,9 +21,6 @@ pub struct Imported {
 
 impl Imported {
     /// Reads the index in a stage's context directory.
-    ///
-    /// # Errors
-    /// It exists and is unreadable.
     pub fn load(context: &Path) -> Result<Self> {
         let dir = context.join(DIRECTORY);
         let reading = || format!("reading {}; import the bundle again", dir.display());
@@ -35,9 +32,6 @@ impl Imported {
     }
 
     /// Checks that any imported images are for hosts of this architecture.
-    ///
-    /// # Errors
-    /// They are for the other one.
     pub fn check_architecture(&self, expected: Architecture) -> Result<()> {
         if self.index.images.is_empty() {
             return Ok(());
@@ -63,9 +57,6 @@ impl Imported {
     }
 
     /// Deletes the imported images. Returns whether a bundle had been imported.
-    ///
-    /// # Errors
-    /// The directory cannot be removed.
     pub fn remove(context: &Path) -> Result<bool> {
         let dir = context.join(DIRECTORY);
         match fs::remove_dir_all(&dir) {

@@ -57,9 +57,6 @@ impl Index {
     }
 
     /// Checks that the bundle is for hosts of this architecture.
-    ///
-    /// # Errors
-    /// It is for the other one.
     pub fn check_architecture(&self, expected: Architecture) -> anyhow::Result<()> {
         let found = self.architecture();
         anyhow::ensure!(

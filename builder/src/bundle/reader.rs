@@ -75,9 +75,6 @@ impl<R: Read> Reader<R> {
     }
 
     /// Verifies the rest of the bundle.
-    ///
-    /// # Errors
-    /// It is truncated or altered.
     pub fn verify(&mut self, progress: &dyn Progress) -> Result<()> {
         self.extract(&|_| Ok(Box::new(io::sink())), progress)
     }

@@ -23,9 +23,6 @@ pub struct Writer {
 
 impl Writer {
     /// Starts with the stage's packages, which are read from `cache`.
-    ///
-    /// # Errors
-    /// The lock contains a malformed digest.
     pub fn new(site: &str, stage: &str, lock: Lock, cache: &Cache) -> Result<Self> {
         let mut lock = packages::of_stage(lock, stage);
         lock.archives.sort();
@@ -63,9 +60,6 @@ impl Writer {
     }
 
     /// Adds an image from the lock.
-    ///
-    /// # Errors
-    /// The layer is no longer cached.
     pub fn add_layer(&mut self, layer: PackageLayer, cache: &Cache) -> Result<()> {
         self.add(layer.blob(cache)?);
         self.index.layers.push(layer);

@@ -22,9 +22,6 @@ const GCE: Derivation = Derivation {
 };
 
 /// Writes the archive beside the raw image, unless it is up to date.
-///
-/// # Errors
-/// A file cannot be read or written.
 pub fn ensure(raw: &ImageFile, progress: &dyn Progress) -> Result<Archive> {
     GCE.ensure(raw, "", progress, |out| {
         Ok(write(&raw.path, File::create(out)?)?)

@@ -80,9 +80,6 @@ pub fn is_document(name: &str) -> bool {
 }
 
 /// Makes the seed volume at `offset` of an image anew, with `seed` on it and nothing else.
-///
-/// # Errors
-/// As [`inject_seeds`].
 pub fn inject_seed(
     image: &File,
     offset: u64,
@@ -112,9 +109,6 @@ pub fn inject_seeds(
 
 /// Puts these documents on the seed volume at `offset` in place of those that are there. Other files
 /// stay: for sticks that a person has formatted.
-///
-/// # Errors
-/// As [`inject_seeds`].
 pub fn replace_seeds(
     image: &File,
     offset: u64,

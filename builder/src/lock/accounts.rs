@@ -78,17 +78,11 @@ impl Accounts {
     }
 
     /// What the lock has for a package set.
-    ///
-    /// # Errors
-    /// The lock is unreadable or invalid.
     pub fn load(site: &Path, set: &str) -> Result<Option<Self>> {
         Ok(Document::load(site)?.and_then(|mut document| document.accounts.remove(set)))
     }
 
     /// Adds those that the lock lacks for a package set, and returns whether it has changed.
-    ///
-    /// # Errors
-    /// The lock is invalid, or cannot be written.
     pub fn record(self, site: &Path, set: &str) -> Result<bool> {
         let _guard = Lock::turn(site)?;
         let mut document = Document::load(site)?.unwrap_or_default();

@@ -110,18 +110,12 @@ pub struct ImageLock(Vec<Entry>);
 
 impl ImageLock {
     /// Reads them. A site without a lock has none.
-    ///
-    /// # Errors
-    /// The lock is unreadable or invalid.
     pub fn load(site: &Path) -> Result<Self> {
         let document = Document::load(site)?;
         Ok(Self(document.map(|it| it.images).unwrap_or_default()))
     }
 
     /// Changes them, and returns whether that had an effect. The packages are kept.
-    ///
-    /// # Errors
-    /// The lock is invalid, or cannot be written.
     pub fn edit(site: &Path, change: impl FnOnce(&mut Self)) -> Result<bool> {
         let _guard = Lock::turn(site)?;
         let mut document = Document::load(site)?.unwrap_or_default();

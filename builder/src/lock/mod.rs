@@ -198,9 +198,6 @@ impl Lock {
     }
 
     /// Waits for others that change the lock of a site, and keeps them waiting until the answer is dropped.
-    ///
-    /// # Errors
-    /// The site folder can't be opened.
     pub fn turn(site: &Path) -> Result<Turn> {
         let doing = || {
             format!(

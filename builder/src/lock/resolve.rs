@@ -88,9 +88,6 @@ impl Resolver {
     }
 
     /// Like [`Self::update`], but accepts expired Release files from the archives named in `snapshots`.
-    ///
-    /// # Errors
-    /// As [`Self::update`].
     pub fn update_with_snapshots(
         cache: &Cache,
         archives: &[Archive],

@@ -24,9 +24,6 @@ pub(super) struct Saved {
 }
 
 /// Streams tagged images as a tar file that is both an OCI layout and input for `docker load`.
-///
-/// # Errors
-/// A blob is damaged or writing fails.
 pub fn write(images: &[(String, Image)], mut out: impl Write) -> Result<()> {
     let (mut saved, mut index, mut files) = (Vec::new(), Vec::new(), BTreeMap::new());
     for (name, image) in images {
@@ -86,9 +83,6 @@ pub(crate) fn append(out: &mut dyn Write, name: &str, blob: &Blob) -> Result<()>
 }
 
 /// The linux/amd64 images of [`Contents::read`], each with the names recorded for it.
-///
-/// # Errors
-/// As [`Contents::read`].
 pub fn read(source: &Path, scratch: &Path) -> Result<Vec<(Vec<String>, Image)>> {
     let entries = Contents::read(source, scratch)?.images.into_iter();
     Ok(entries.map(|entry| (entry.names, entry.image)).collect())

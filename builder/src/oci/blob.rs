@@ -87,9 +87,6 @@ impl Blob {
     }
 
     /// Hashes a file.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     pub fn from_file(path: &Path) -> Result<Self> {
         let (hex, size) =
             sha256_file(path).with_context(|| format!("reading {}", path.display()))?;
@@ -126,9 +123,6 @@ impl Blob {
     }
 
     /// Streams the content to `out` and verifies it.
-    ///
-    /// # Errors
-    /// I/O fails or the digest does not match.
     pub fn copy_to(&self, out: &mut dyn Write) -> Result<()> {
         let (digest, _) = Self::copy_and_hash(&mut self.open()?, out)?;
         ensure!(
@@ -139,9 +133,6 @@ impl Blob {
     }
 
     /// Reads and verifies a small document.
-    ///
-    /// # Errors
-    /// As [`Self::copy_to`], or the content exceeds 16 MiB.
     pub fn bytes(&self) -> Result<Vec<u8>> {
         ensure!(
             self.size <= MAX_DOCUMENT,

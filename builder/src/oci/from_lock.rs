@@ -84,9 +84,6 @@ pub fn lock(
 }
 
 /// Like [`lock`], and lets the images named in `upgrades` replace the major version of a database.
-///
-/// # Errors
-/// As [`lock`].
 pub fn lock_with_upgrades(
     request: &BakeRequest,
     specs: &[ImageSpec],
@@ -99,9 +96,6 @@ pub fn lock_with_upgrades(
 }
 
 /// Builds an image or takes it from the cache. `program` is the `hive` executable.
-///
-/// # Errors
-/// Packages cannot be locked, fetched or configured.
 pub fn build(
     request: &BakeRequest,
     spec: &ImageSpec,
@@ -206,9 +200,6 @@ impl PackageLayer {
 }
 
 /// Installs the packages of an image as one layer, unless it is cached.
-///
-/// # Errors
-/// As [`build`].
 pub fn package_layer(
     request: &BakeRequest,
     spec: &ImageSpec,

@@ -127,9 +127,6 @@ pub struct Manifest {
 
 impl Manifest {
     /// Parses a manifest or index.
-    ///
-    /// # Errors
-    /// The blob is unreadable or is neither.
     pub fn parse(blob: &Blob) -> Result<Self> {
         serde_json::from_slice(&blob.bytes()?).with_context(|| format!("parsing manifest {blob}"))
     }
@@ -157,9 +154,6 @@ pub struct Image {
 
 impl Image {
     /// Creates an amd64 image that contains only `files`.
-    ///
-    /// # Errors
-    /// A path is absolute or contains `..`.
     pub fn from_files(files: &[TreeFile], config: &RunConfig) -> Result<Self> {
         let (layer, diff_id) = layer::from_files(files)?;
         Self::assemble(
@@ -234,9 +228,6 @@ impl Image {
     }
 
     /// Opens an image whose blobs are in `dir/blobs/sha256`.
-    ///
-    /// # Errors
-    /// As [`Self::resolve`], or a blob is missing.
     pub fn from_layout(dir: &Path, manifest: &Descriptor) -> Result<Self> {
         Self::from_layout_for(Architecture::Amd64, dir, manifest)
     }

@@ -16,9 +16,6 @@ const GROUP: &[u8] = b"etc/group";
 
 impl Image {
     /// The accounts in its `/etc/passwd` and `/etc/group`.
-    ///
-    /// # Errors
-    /// A layer is unreadable.
     pub fn accounts(&self) -> Result<Accounts> {
         accounts(&self.layers)
     }

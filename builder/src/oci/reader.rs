@@ -48,9 +48,6 @@ impl Contents {
     }
 
     /// [`Self::read`] for hosts of any architecture.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
     pub fn read_for(architecture: Architecture, source: &Path, scratch: &Path) -> Result<Self> {
         let read =
             || {

@@ -114,9 +114,6 @@ fn preinsts(chroot: &Chroot, packages: &[Unpacked], first: &[&str]) -> Result<()
 }
 
 /// Runs the site's own programs, as root, in the finished tree.
-///
-/// # Errors
-/// One of them fails.
 pub fn addons(chroot: &Chroot, root: &Path, addons: &[(String, Vec<u8>)]) -> Result<()> {
     for (name, content) in addons {
         let place = root.join("tmp").join(name);

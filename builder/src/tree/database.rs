@@ -15,9 +15,6 @@ use super::unpack::Unpacked;
 pub const ADMIN_DIR: &str = "var/lib/dpkg";
 
 /// Writes the database for packages that are unpacked and not yet configured.
-///
-/// # Errors
-/// The files can't be written.
 pub fn write(root: &Path, packages: &[Unpacked]) -> Result<()> {
     let admin = root.join(ADMIN_DIR);
     for dir in ["info", "updates", "triggers", "alternatives", "parts"] {

@@ -19,9 +19,6 @@ use crate::{node_programs, recipe};
 const SEALED_ADMIN_DIR: &str = "usr/lib/hive/dpkg";
 
 /// Adds modules that were built at bake time; `updates` wins over the kernel's own (depmod.d(5)).
-///
-/// # Errors
-/// They can't be copied.
 pub fn add_modules(root: &Path, release: &str, from: &Path) -> Result<()> {
     let place = root.join("usr/lib/modules").join(release).join("updates");
     fs::create_dir_all(&place).with_context(|| format!("making {}", place.display()))?;
@@ -42,9 +39,6 @@ pub fn add_modules(root: &Path, release: &str, from: &Path) -> Result<()> {
 }
 
 /// Tells dpkg of the kernel, whose scripts did not run, as of a package that is unpacked.
-///
-/// # Errors
-/// The database can't be written.
 pub fn kernel_records(root: &Path, kernel: &[Unpacked]) -> Result<()> {
     let status = root.join(ADMIN_DIR).join("status");
     let mut text = fs::read_to_string(&status).context("reading dpkg's status")?;
@@ -93,9 +87,6 @@ pub fn overlay(root: &Path, image: &ImageSettings) -> Result<()> {
 }
 
 /// Makes the locale, and enables what the presets enable.
-///
-/// # Errors
-/// localedef or systemctl fails.
 pub fn locale_and_presets(chroot: &Chroot, root: &Path, image: &ImageSettings) -> Result<()> {
     if image.locale != "C.UTF-8" {
         let (source, charmap) = image.locale.split_once('.').with_context(|| {
@@ -145,9 +136,6 @@ pub fn locale_and_presets(chroot: &Chroot, root: &Path, image: &ImageSettings) -
 }
 
 /// Takes the kernel and its modules out for the boot image.
-///
-/// # Errors
-/// The kernel is not where Debian puts it.
 pub fn take_kernel(root: &Path, release: &str, out: &Path) -> Result<()> {
     // Newer packages leave it to their scripts to copy the kernel to /boot.
     let beside_modules = root.join(format!("usr/lib/modules/{release}/vmlinuz"));
@@ -214,9 +202,6 @@ fn copy_tree(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// Writes what the image is made of, a package a line with its version.
-///
-/// # Errors
-/// The list can't be written.
 pub fn package_list(packages: &[Unpacked], kernel: &[Unpacked], out: &Path) -> Result<()> {
     let mut lines: Vec<String> = packages
         .iter()
@@ -256,9 +241,6 @@ pub fn time_zones(root: &Path, out: &Path) -> Result<()> {
 }
 
 /// Moves what changes on a running host to where state lies, and what does not out of `/var`.
-///
-/// # Errors
-/// Something can't be moved.
 pub fn rearrange(root: &Path) -> Result<()> {
     let step = |what: &str, result: std::io::Result<()>| {
         result.with_context(|| format!("rearranging the tree: {what}"))
@@ -310,9 +292,6 @@ pub fn rearrange(root: &Path) -> Result<()> {
 }
 
 /// Deletes what the recipe's scrub list names.
-///
-/// # Errors
-/// Something can't be deleted.
 pub fn scrub(root: &Path) -> Result<()> {
     super::scrub::scrub(root, &recipe::scrub())
 }

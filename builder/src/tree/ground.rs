@@ -30,9 +30,6 @@ pub enum Place {
 
 impl Place {
     /// What `HIVE_SCRATCH` says, or else what the free memory allows.
-    ///
-    /// # Errors
-    /// `HIVE_SCRATCH` says something else.
     pub fn choose() -> Result<Self> {
         match std::env::var(CHOICE).as_deref() {
             Ok("memory") => Ok(Self::Memory),
@@ -79,9 +76,6 @@ pub struct Ground {
 impl Ground {
     /// Prepares the ground inside a scratch folder of the cache. Runs inside a namespace, where the
     /// remains of killed bakes can be deleted whomever they belong to.
-    ///
-    /// # Errors
-    /// The folder can't be made.
     pub fn prepare(scratch: &Path, place: Place) -> Result<Self> {
         sweep_beside(scratch);
         if place == Place::Memory {

@@ -17,9 +17,6 @@ struct Pattern {
 }
 
 /// Deletes what the list names.
-///
-/// # Errors
-/// Something can't be deleted.
 pub fn scrub(root: &Path, list: &str) -> Result<()> {
     let patterns = parse(list);
     walk(root, &mut Vec::new(), &patterns)

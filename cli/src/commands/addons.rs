@@ -39,9 +39,6 @@ pub enum Addons {
 
 impl Addons {
     /// Runs the subcommand.
-    ///
-    /// # Errors
-    /// A host is unknown or unreachable.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         let mut context = Context::outside_phase(global, &folder)?;

@@ -27,9 +27,6 @@ pub struct BuildImages {
 
 impl BuildImages {
     /// Runs the phase.
-    ///
-    /// # Errors
-    /// What the phase says.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let options = Options {
             check: self.check.check,

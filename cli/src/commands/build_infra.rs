@@ -47,9 +47,6 @@ pub struct BuildInfra {
 
 impl BuildInfra {
     /// Runs the phase.
-    ///
-    /// # Errors
-    /// What the phase says.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let options = Options {
             check: self.check.check,

@@ -35,9 +35,6 @@ enum Shell {
 
 impl Completion {
     /// Prints the script.
-    ///
-    /// # Errors
-    /// Standard output can't be written to.
     pub fn run(self) -> Result<ExitCode> {
         let shell: &dyn EnvCompleter = match self.shell {
             Shell::Bash => &Bash,

@@ -125,9 +125,6 @@ fn to_deploy() -> Vec<Check> {
 }
 
 /// Runs the checks for a task, or all. The exit code is 1 if something essential is missing.
-///
-/// # Errors
-/// Standard output cannot be written.
 pub fn run(cache: Option<&Path>, task: Option<Task>, json: bool) -> Result<ExitCode> {
     let (bake, deploy) = (|| ("Baking", to_bake(cache)), || ("Deploying", to_deploy()));
     let groups = match task {

@@ -24,9 +24,6 @@ pub struct InitializeServices {
 
 impl InitializeServices {
     /// Runs the phase.
-    ///
-    /// # Errors
-    /// What the phase says.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let options = Options {
             check: self.check.check,

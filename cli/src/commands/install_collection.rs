@@ -18,9 +18,6 @@ pub struct InstallCollection {}
 
 impl InstallCollection {
     /// Runs `ansible-galaxy`.
-    ///
-    /// # Errors
-    /// It is missing or fails.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         roles::ansible(&folder, &folder.variables).install_collections()?;

@@ -38,9 +38,6 @@ struct VolumeEntry {
 
 impl Listing {
     /// Full names of the hosts.
-    ///
-    /// # Errors
-    /// The site can't be read.
     pub fn hosts(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         let hosts = folder.stage(global)?.hosts();
@@ -53,9 +50,6 @@ impl Listing {
     }
 
     /// Names of the services.
-    ///
-    /// # Errors
-    /// The site can't be read.
     pub fn services(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         let services = service_names::of_stage(&folder.site, folder.stage(global)?.name)?;
@@ -67,9 +61,6 @@ impl Listing {
     }
 
     /// Names of the volumes.
-    ///
-    /// # Errors
-    /// The site can't be read.
     pub fn volumes(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         let mut volumes: BTreeMap<String, VolumeEntry> = BTreeMap::new();

@@ -21,9 +21,6 @@ pub struct Manual {
 
 impl Manual {
     /// Writes or prints the pages.
-    ///
-    /// # Errors
-    /// The folder can't be written.
     pub fn run(self, command: clap::Command) -> Result<ExitCode> {
         let Some(folder) = self.folder else {
             let mut page = Vec::new();

@@ -27,9 +27,6 @@ enum Kind {
 
 impl Schema {
     /// Prints the schema.
-    ///
-    /// # Errors
-    /// Standard output cannot be written.
     pub fn run(self) -> Result<ExitCode> {
         let definition = match self.kind {
             Kind::Hive => Definition::Hive,

@@ -40,9 +40,6 @@ pub struct Status {
 
 impl Status {
     /// Asks all hosts at once.
-    ///
-    /// # Errors
-    /// The stage's ssh files can't be read.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;

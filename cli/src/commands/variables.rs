@@ -175,9 +175,6 @@ impl Unset {
 
 impl List {
     /// Prints the variables.
-    ///
-    /// # Errors
-    /// What is persisted can't be read.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let variables = site_folder::variables(global)?;
         variables.warn_of_strangers();

@@ -57,9 +57,6 @@ pub enum VolumesCommand {
 
 impl Volumes {
     /// Asks all hosts and the swarm.
-    ///
-    /// # Errors
-    /// The stage's ssh files can't be read.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let json = self.json;
         match self.command {

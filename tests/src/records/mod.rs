@@ -91,9 +91,6 @@ impl Record {
 
 /// Where a writer goes on: behind the last whole record of an unbroken row. What lies behind was never
 /// acknowledged.
-///
-/// # Errors
-/// The file can't be read.
 pub fn next_number(file: &File) -> io::Result<u64> {
     let mut next = 1;
     let mut bytes = [0; RECORD];
@@ -121,9 +118,6 @@ pub fn append(file: &File, record: &Record) -> io::Result<()> {
 
 /// Reads all records and tells what is wrong. The very last place may be broken or be more than was
 /// acknowledged: it was being written when the writer ended.
-///
-/// # Errors
-/// The file can't be read.
 pub fn verify(mut file: impl Read, acknowledged: u64) -> io::Result<Result<Vec<Record>, Fault>> {
     let mut all = Vec::new();
     let mut text = Vec::new();

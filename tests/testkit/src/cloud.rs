@@ -252,9 +252,6 @@ impl Emulator {
     }
 
     /// Starts an emulator in a new network namespace.
-    ///
-    /// # Errors
-    /// As [`Self::install`].
     pub fn start(vendor: &Vendor) -> Result<Self, String> {
         Ok(Self::spawn(
             Command::new("unshare").arg("-n").arg((vendor.install)()?),

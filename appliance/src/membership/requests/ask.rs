@@ -40,9 +40,6 @@ pub enum AskError {
 }
 
 /// Hands a decision to the daemon behind `socket`; returns what comes of it.
-///
-/// # Errors
-/// Nobody is there, or the decision is refused.
 pub async fn ask(socket: &Path, request: &Request) -> Result<String, AskError> {
     let order = serde_json::to_vec(request);
     put(socket, ORDER_PATH, order.map_err(io::Error::other)).await

@@ -36,9 +36,6 @@ pub struct Served {
 }
 
 /// Listens at `path` and serves in the background, as [`unix_socket::serve`] does.
-///
-/// # Errors
-/// The socket can't be made.
 pub fn serve(path: &Path, served: Served) -> io::Result<()> {
     unix_socket::serve(path, move |request, _| answer(request, served.clone()))
 }

@@ -42,9 +42,6 @@ struct Parameters {
 }
 
 /// Serves Docker at `socket`, in the background.
-///
-/// # Errors
-/// The socket cannot be created.
 pub fn serve<H: Hands>(socket: &Path, host: Arc<H>) -> io::Result<()> {
     serve_driver(socket, Driver::new(host, TIMES))
 }

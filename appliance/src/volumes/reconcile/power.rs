@@ -34,9 +34,6 @@ const DOWN_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Brings this host's resources up. Those that fail are logged and left to the daemon.
-///
-/// # Errors
-/// The seed is invalid.
 pub fn up(paths: &Paths) -> Result<(), String> {
     let seed = crate::status::observe::seed(&paths.seed)?;
     let Place::Hive(hive) = place(seed.as_ref()) else {
@@ -74,9 +71,6 @@ pub fn up(paths: &Paths) -> Result<(), String> {
 ///
 /// A DRBD 8.4 lease is kept, since Raft may be gone already. This host releases it after the next boot, unless another
 /// has taken it because this one was down or a connected secondary.
-///
-/// # Errors
-/// A resource stays up.
 pub fn down(paths: &Paths) -> Result<(), String> {
     if let Err(error) = crate::durable::replace(&stop_marker(paths), b"") {
         // With a full /run the daemon may bring a resource up again, but most still go down in order.

@@ -9,9 +9,6 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// Whether a directory of the file system on `device` (`MAJOR:MINOR`) is mounted anywhere. Mounts of the whole file
 /// system are `hived`'s own, or propagated from it.
-///
-/// # Errors
-/// `/proc` cannot be read.
 pub fn have(device: &str) -> io::Result<bool> {
     let mut seen = BTreeSet::new();
     for entry in fs::read_dir("/proc")? {

@@ -13,9 +13,6 @@ pub struct Raw {
 
 impl Raw {
     /// Remembers how the terminal is, and lets everything through.
-    ///
-    /// # Errors
-    /// Standard input is no terminal.
     pub fn enter() -> anyhow::Result<Self> {
         let doing = "switching the terminal to raw mode";
         let before = tcgetattr(io::stdin()).context(doing)?;

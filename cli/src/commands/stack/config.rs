@@ -28,9 +28,6 @@ pub struct Config {
 
 impl Config {
     /// Prints the document.
-    ///
-    /// # Errors
-    /// A file is unreadable or invalid.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let (more, global) = self.files.resolve(global);
         if self.file.is_none() && more.is_empty() {

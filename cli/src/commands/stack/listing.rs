@@ -46,9 +46,6 @@ pub struct Ps {
 
 impl Ls {
     /// Lists them.
-    ///
-    /// # Errors
-    /// The swarm can't be asked.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
         let stacks = stacks(&read(global)?);
         if self.json {

@@ -88,9 +88,6 @@ pub struct Keys {
 
 impl Keys {
     /// The keys of the system whose `/` is `root`; `None` if its disks are not encrypted.
-    ///
-    /// # Errors
-    /// They cannot be read.
     pub fn load(root: &Path) -> Result<Option<Self>, Error> {
         let directory = root.join(DIRECTORY.trim_start_matches('/'));
         if !directory.exists() {

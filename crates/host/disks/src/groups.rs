@@ -11,9 +11,6 @@ use crate::{Error, Layout, Outcome, prepare_on, scan, table};
 
 /// Prepares every group that has a disk, and waits if any has none. `named` is the seed's or the
 /// cloud's disk, which the first group prefers.
-///
-/// # Errors
-/// As [`crate::prepare`].
 pub fn prepare_groups(
     groups: &[VolumeGroup],
     mut named: Option<String>,

@@ -30,9 +30,6 @@ pub struct SizeWatch(Option<BTreeMap<PathBuf, u64>>);
 
 impl SizeWatch {
     /// Whether a size differs from the previous call. The first call returns true.
-    ///
-    /// # Errors
-    /// `/sys` cannot be read.
     pub fn has_changed(&mut self, layout: &Layout) -> Result<bool, Error> {
         for block in scan::list(layout)? {
             // Only SCSI disks have this file. Some hypervisors do not announce their new size.

@@ -75,9 +75,6 @@ pub fn prepare(
 }
 
 /// [`prepare`] with a part of a machine.
-///
-/// # Errors
-/// As [`prepare`].
 pub fn prepare_on(
     layout: &Layout,
     wanted: &MirroredDisk,

@@ -38,9 +38,6 @@ pub enum Removed {
 
 impl Links {
     /// Opens it, and looks once whether the kernel answers.
-    ///
-    /// # Errors
-    /// There is no routing netlink here.
     pub async fn open() -> Result<Self, Error> {
         let links = Self(());
         links.interfaces().await?;
@@ -48,9 +45,6 @@ impl Links {
     }
 
     /// All interfaces with their addresses.
-    ///
-    /// # Errors
-    /// The kernel does not tell.
     pub async fn interfaces(&self) -> Result<Vec<Interface>, Error> {
         let links = netlink::request("listing the interfaces", &Request::Links).await?;
         let addresses = netlink::request("listing the addresses", &Request::Addresses).await?;
@@ -58,9 +52,6 @@ impl Links {
     }
 
     /// Changes of links and addresses from now on.
-    ///
-    /// # Errors
-    /// The kernel does not tell.
     pub async fn watch(&self) -> Result<Watch, Error> {
         Watch::open().await
     }
@@ -91,9 +82,6 @@ impl Links {
     }
 
     /// Like [`Links::add`], but the kernel removes the address after `lifetime` seconds unless that is `None`.
-    ///
-    /// # Errors
-    /// As [`Links::add`].
     pub async fn add_for(
         &self,
         place: &Place,

@@ -65,9 +65,6 @@ impl Watch {
 
     /// Waits for the next change, for as long as it takes. It may be dropped while it waits; no
     /// change is lost by that.
-    ///
-    /// # Errors
-    /// The kernel tells nothing more; open another one.
     pub async fn next(&mut self) -> Result<Change, Error> {
         loop {
             if let Some(change) = self.ready.pop_front() {

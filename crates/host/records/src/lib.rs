@@ -78,9 +78,6 @@ pub async fn create(docker: &Docker, identity: &Identity, state: &State) -> Resu
 }
 
 /// Writes a new state at the version at which `record` was read: a compare-and-swap.
-///
-/// # Errors
-/// As [`create`].
 pub async fn change(docker: &Docker, record: &Record, state: &State) -> Result<Written, Error> {
     // A version beyond that is none that docker ever gave, and it refuses it as one overtaken.
     let version = i64::try_from(record.version).unwrap_or(i64::MAX);
@@ -95,9 +92,6 @@ pub async fn change(docker: &Docker, record: &Record, state: &State) -> Result<W
 }
 
 /// Removes a record. By docker's id, so a new volume of the same name is safe from a late one.
-///
-/// # Errors
-/// As [`create`].
 pub async fn forget(docker: &Docker, record: &Record) -> Result<(), Error> {
     let removed = docker.delete_config(&record.config).await;
     outcome(removed, |status, _| status == 404).map(drop)

@@ -61,9 +61,6 @@ pub fn single_host(services: &[models::Service]) -> BTreeSet<String> {
 }
 
 /// Reads [`single_host`] from the swarm.
-///
-/// # Errors
-/// The engine is not a manager with quorum.
 pub async fn read_single_host(docker: &Docker) -> Result<BTreeSet<String>, Error> {
     let filter = ("label".to_owned(), vec![readiness::LABEL.to_owned()]);
     let options = ListServicesOptions {
@@ -105,9 +102,6 @@ pub fn node(node: &models::Node) -> Node {
 }
 
 /// Reads the nodes, the policy and the services that mount `records`, and where those run if `needs_tasks`.
-///
-/// # Errors
-/// The engine is not a manager with quorum.
 pub async fn cluster(
     docker: &Docker,
     records: &Records,

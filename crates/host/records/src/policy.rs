@@ -34,9 +34,6 @@ pub async fn policy(docker: &Docker) -> Result<Policy, Error> {
 }
 
 /// Stores the policy if it differs from the one in effect.
-///
-/// # Errors
-/// The engine is not a manager with quorum.
 pub async fn store_policy(docker: &Docker, policy: &Policy) -> Result<(), Error> {
     let config = find(docker).await?;
     if parse(config.as_ref()).is_ok_and(|stored| stored == *policy) {

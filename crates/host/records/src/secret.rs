@@ -35,9 +35,6 @@ pub async fn secret(docker: &Docker, name: &str) -> Result<Option<String>, Error
 }
 
 /// Puts a secret there; [`Written::Overtaken`]: there is one already, and that one holds.
-///
-/// # Errors
-/// As [`secret`].
 pub async fn make_secret(docker: &Docker, text: &str) -> Result<Written, Error> {
     let spec = ConfigSpec {
         name: Some(SECRET.to_owned()),

@@ -33,9 +33,6 @@ pub struct Sizes {
 pub struct Unconfirmed(u64);
 
 /// Whether zeros must be written before the file system grows.
-///
-/// # Errors
-/// They must, but that is not safe now.
 pub fn needs_zeroing(sizes: Sizes) -> Result<bool, Unconfirmed> {
     if sizes.zeroed == sizes.device || sizes.file_system >= sizes.device {
         Ok(false)

@@ -44,9 +44,6 @@ pub enum NameError {
 
 impl VolumeName {
     /// Checks a name.
-    ///
-    /// # Errors
-    /// Docker, LVM or DRBD would refuse it.
     pub fn new(name: &str) -> Result<Self, NameError> {
         if name.is_empty() || name.len() > LONGEST {
             return Err(NameError::Length(name.to_owned()));

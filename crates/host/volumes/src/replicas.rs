@@ -85,9 +85,6 @@ pub fn peer<'a>(state: &'a State, host: &str) -> Option<&'a str> {
 }
 
 /// Checks that this is a formatted DRBD 8.4 volume.
-///
-/// # Errors
-/// It is not.
 pub fn require_pair(record: &Record) -> Result<(), Error> {
     if record.identity.module != Module::Drbd84 {
         return Err(Error::Drbd9);
@@ -118,9 +115,6 @@ pub fn replace(record: &Record, from: &str, to: &str, epoch: u64) -> Result<Stat
 }
 
 /// The host that keeps every acknowledged write without `from`.
-///
-/// # Errors
-/// The record names none.
 pub fn survivor<'a>(record: &'a Record, from: &str, epoch: u64) -> Result<&'a str, Error> {
     require_pair(record)?;
     let state = &record.state;
@@ -138,9 +132,6 @@ pub fn survivor<'a>(record: &'a Record, from: &str, epoch: u64) -> Result<&'a st
 /// The state in which the data on `host` is the volume's, by the operator's decision. Its peer must resync.
 ///
 /// A `host` without a replica takes the place of one of the pair, since it may have a former one.
-///
-/// # Errors
-/// This is no usable DRBD 8.4 volume.
 pub fn accept(record: &Record, host: &str, epoch: u64) -> Result<State, Error> {
     require_pair(record)?;
     let state = &record.state;

@@ -32,9 +32,6 @@ impl std::fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// Adds the variables of a file to `variables`. References are looked up in `environment` first.
-///
-/// # Errors
-/// A line is invalid.
 pub fn read(
     text: &str,
     environment: &dyn Fn(&str) -> Option<String>,

@@ -52,9 +52,6 @@ pub trait Surroundings {
     /// An environment variable.
     fn variable(&self, name: &str) -> Option<String>;
     /// A file; relative paths lie below [`Self::folder`].
-    ///
-    /// # Errors
-    /// It can't be read.
     fn read_file(&self, path: &Path) -> io::Result<Vec<u8>>;
     /// The folder that relative paths start from: that of the first file, absolute.
     fn folder(&self) -> PathBuf;
@@ -77,9 +74,6 @@ pub trait Surroundings {
         None
     }
     /// Decrypts the content of a file that ansible-vault encrypted.
-    ///
-    /// # Errors
-    /// No password matches.
     fn decrypt(&self, _content: Vec<u8>) -> io::Result<Vec<u8>> {
         Err(io::Error::other("the file is encrypted by ansible-vault"))
     }

@@ -1,9 +1,6 @@
 //! Words of a command that is written as one text.
 
 /// Splits as a shell does, without variables and wildcards.
-///
-/// # Errors
-/// A quote is not closed.
 pub(crate) fn words(text: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

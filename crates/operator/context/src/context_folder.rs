@@ -72,17 +72,11 @@ impl ContextFolder {
     }
 
     /// The same as [`Self::of`], made if need be and closed to others: keys lie in it.
-    ///
-    /// # Errors
-    /// It can't be made.
     pub fn make(root: &Path, stage: StageName) -> Result<Self> {
         Self::of(root, stage).made()
     }
 
     /// This folder, made if need be and closed to others.
-    ///
-    /// # Errors
-    /// It can't be made.
     pub fn made(self) -> Result<Self> {
         let dir = &self.dir;
         // A directory of another name that has files already may hold the operator's own.
@@ -154,9 +148,6 @@ impl ContextFolder {
 }
 
 /// Writes a file with these permissions, whatever the umask is, by one rename, so that nobody ever reads half of it.
-///
-/// # Errors
-/// The folder can't be made or written.
 pub fn write(path: &Path, mode: u32, content: &[u8]) -> Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
@@ -164,9 +155,6 @@ pub fn write(path: &Path, mode: u32, content: &[u8]) -> Result<()> {
 }
 
 /// The same through this file beside it, for those who hold a lock and so need one name only.
-///
-/// # Errors
-/// As [`write`].
 pub fn write_through(path: &Path, aside: &Path, mode: u32, content: &[u8]) -> Result<()> {
     let doing = || format!("writing {}", path.display());
     if let Some(parent) = path.parent() {
@@ -192,9 +180,6 @@ pub fn write_through(path: &Path, aside: &Path, mode: u32, content: &[u8]) -> Re
 
 /// Makes a folder with all that are missing above it, for the owner of what is there. If it is in
 /// `.hive`, that directory gets a `.gitignore`.
-///
-/// # Errors
-/// It can't be made.
 pub fn make_folder(path: &Path) -> io::Result<()> {
     create_directories(path)?;
     gitignore::private_root(path).map_or(Ok(()), ignore_in_git)

@@ -27,9 +27,6 @@ pub fn data(text: &str) -> Result<()> {
 }
 
 /// Prints data for programs: `{"version": 1, NAME: VALUE}`.
-///
-/// # Errors
-/// As [`data`].
 pub fn json(name: &str, value: &impl Serialize) -> Result<()> {
     data(&json_text(name, value)?)
 }
@@ -43,9 +40,6 @@ pub fn json_text(name: &str, value: &impl Serialize) -> Result<String> {
 }
 
 /// Like [`json_text`], with several members.
-///
-/// # Errors
-/// As [`json_text`].
 pub fn json_members<const N: usize>(members: [(&str, serde_json::Value); N]) -> Result<String> {
     let mut document = serde_json::Map::new();
     document.insert("version".into(), JSON_VERSION.into());
@@ -88,9 +82,6 @@ pub fn say_detail(text: &str) {
 }
 
 /// [`data`], unless the output is brief.
-///
-/// # Errors
-/// Standard output cannot be written.
 pub fn data_detail(text: &str) -> Result<()> {
     if is_brief() { Ok(()) } else { data(text) }
 }

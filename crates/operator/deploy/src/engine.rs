@@ -18,9 +18,6 @@ use serde_json::Value;
 use crate::shape::HEALTH_LABEL;
 
 /// Connects like [`Docker::connect_with_unix`], with `timeout` in seconds. Use it for planning.
-///
-/// # Errors
-/// The socket does not exist.
 pub fn connect(socket: &str, timeout: u64) -> Result<Docker, Error> {
     if !Path::new(socket).exists() {
         return Err(Error::SocketNotFoundError(socket.to_owned()));

@@ -65,9 +65,6 @@ impl Selection {
     }
 
     /// Checks that each name is in the inventory, or `exists` from an earlier one.
-    ///
-    /// # Errors
-    /// A name is unknown.
     pub fn check(&self, stage: &Stage, exists: impl Fn(&str) -> bool) -> Result<()> {
         let Some(name) = self
             .0

@@ -9,9 +9,6 @@ use hive_builder::oci::archive::{Contents, Entry};
 use crate::Name;
 
 /// The image that has the name or else the bare tag of `reference`, or the only image.
-///
-/// # Errors
-/// There is none, or hosts cannot run it.
 pub fn select<'a>(contents: &'a Contents, reference: &str) -> Result<&'a Image> {
     let wanted = Name::parse(reference)?;
     let is_wanted = |name: &String| Name::parse(name).is_ok_and(|name| name == wanted);

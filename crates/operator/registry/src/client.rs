@@ -66,9 +66,6 @@ impl From<Image> for Pulled {
 
 impl Registry {
     /// Connects through the standard streams of `relay`, trusting only `authority` (PEM).
-    ///
-    /// # Errors
-    /// The certificate is malformed.
     pub fn through(relay: Program, address: &str, authority: &str, login: Login) -> Result<Self> {
         let tunnel = Tunnel::open(relay).context("opening a tunnel to the registry")?;
         let config = ClientConfig {
@@ -83,9 +80,6 @@ impl Registry {
     }
 
     /// Connects with the system's CAs and proxy settings. Loopback registries use plain HTTP.
-    ///
-    /// # Errors
-    /// The system has no CA certificates.
     pub fn remote(address: &str, login: Option<Login>) -> Result<Self> {
         let protocol = match address.split(':').next() {
             Some("localhost" | "127.0.0.1") => ClientProtocol::Http,
@@ -134,9 +128,6 @@ impl Registry {
     }
 
     /// Expands `NAME[:TAG]` to a reference in this registry.
-    ///
-    /// # Errors
-    /// The name is invalid.
     pub fn name(&self, name: &str) -> Result<Name> {
         Name::parse(&format!("{}/{name}", self.address))
     }
@@ -162,9 +153,6 @@ impl Registry {
     }
 
     /// The manifest digest of `NAME[:TAG]`, if the registry has it.
-    ///
-    /// # Errors
-    /// The registry is unreachable or refuses the login.
     pub fn digest(&self, name: &str) -> Result<Option<String>> {
         Ok(self
             .manifest(&self.name(name)?.0)?
@@ -246,9 +234,6 @@ impl Registry {
     }
 
     /// [`Self::pull`] for hosts of any architecture.
-    ///
-    /// # Errors
-    /// As [`Self::pull`].
     pub fn pull_for(&self, architecture: Architecture, name: &Name, dir: &Path) -> Result<Pulled> {
         let reference = &name.0;
         let manifest = |reference: &Reference| {
@@ -281,9 +266,6 @@ impl Registry {
     }
 
     /// The digest by which services pin an image, and its configuration. No layer is downloaded.
-    ///
-    /// # Errors
-    /// As [`Self::pull`].
     pub fn inspect(&self, architecture: Architecture, name: &Name) -> Result<(Digest, Vec<u8>)> {
         let reference = &name.0;
         let manifest = |reference: &Reference| {
@@ -313,9 +295,6 @@ impl Registry {
     }
 
     /// Lists all tagged images, sorted by reference.
-    ///
-    /// # Errors
-    /// The registry is unreachable or refuses the login.
     pub fn list(&self) -> Result<Vec<Listed>> {
         let mut images = Vec::new();
         for repository in self.repositories()? {
@@ -383,9 +362,6 @@ impl Registry {
 
     /// Lists the manifests, as `NAME@DIGEST`, that must stay for `references` to remain pullable.
     /// References to other registries and to missing images are ignored.
-    ///
-    /// # Errors
-    /// The registry is unreachable or refuses the login.
     pub fn reachable(&self, references: &[String]) -> Result<Vec<String>> {
         let prefix = format!("{}/", self.address);
         let own = references

@@ -29,9 +29,6 @@ impl Login {
 
     /// Renders an htpasswd line. The salt derives from `site`, any text unique to the site, so
     /// that an unchanged login does not restart the registry.
-    ///
-    /// # Errors
-    /// The format cannot hold the user name.
     pub fn htpasswd(&self, site: &str) -> Result<String> {
         let user = &self.user;
         ensure!(

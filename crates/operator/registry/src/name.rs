@@ -11,9 +11,6 @@ pub struct Name(pub(crate) Reference);
 
 impl Name {
     /// Parses `[REGISTRY/]NAME[:TAG][@DIGEST]`.
-    ///
-    /// # Errors
-    /// The text has another form.
     pub fn parse(text: &str) -> Result<Self> {
         let invalid = || format!("invalid image reference {text:?}; expected lowercase NAME[:TAG]");
         text.parse().map(Self).with_context(invalid)

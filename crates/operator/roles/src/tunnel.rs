@@ -19,9 +19,6 @@ pub struct Tunnels(Vec<Child>);
 impl Tunnels {
     /// Connects to all hosts in parallel. A failure is a warning: the host may be off, or another
     /// command may be forwarding the port already.
-    ///
-    /// # Errors
-    /// ssh cannot be started.
     pub fn open(config: &Path, hosts: &[&Host], forward: &Forward) -> anyhow::Result<Self> {
         let mut tunnels = Self::default();
         for host in hosts {
@@ -71,9 +68,6 @@ impl Tunnels {
     }
 
     /// Blocks until every connection is lost.
-    ///
-    /// # Errors
-    /// Waiting for ssh fails.
     pub fn wait(mut self) -> io::Result<()> {
         for child in &mut self.0 {
             // `Child::wait` would close it, which ends the connection.

@@ -26,9 +26,6 @@ pub struct AdminKey {
 
 impl AdminKey {
     /// The stage's key pair if it has one.
-    ///
-    /// # Errors
-    /// One half is missing or can't be read.
     pub fn find(context: &ContextFolder) -> Result<Option<Self>> {
         let Some(file) = existing(context, "") else {
             if let Some(public) = existing(context, "pub") {
@@ -71,9 +68,6 @@ impl AdminKey {
     }
 
     /// The stage's key pair, made if it has none.
-    ///
-    /// # Errors
-    /// As [`AdminKey::find`], or the folder can't be written.
     pub fn find_or_make(context: &ContextFolder, comment: &str) -> Result<Self> {
         if let Some(found) = Self::find(context)? {
             return Ok(found);
@@ -93,9 +87,6 @@ impl AdminKey {
     }
 
     /// The public half if there is one, whether the private one is here or not.
-    ///
-    /// # Errors
-    /// It can't be read.
     pub fn public(context: &ContextFolder) -> Result<Option<String>> {
         match (existing(context, ""), existing(context, "pub")) {
             (None, Some(file)) => {
@@ -108,9 +99,6 @@ impl AdminKey {
     }
 
     /// The public half; a pair is made if there is neither half.
-    ///
-    /// # Errors
-    /// As [`AdminKey::find_or_make`].
     pub fn find_or_make_public(context: &ContextFolder, comment: &str) -> Result<String> {
         match Self::public(context)? {
             Some(public) => Ok(public),

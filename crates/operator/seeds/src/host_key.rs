@@ -26,9 +26,6 @@ pub struct KeyPair {
 impl KeyPair {
     /// Writes the private half into `file` and then the public one beside it: a private half alone
     /// can be completed.
-    ///
-    /// # Errors
-    /// The folder can't be written.
     pub fn save(&self, file: &Path) -> Result<()> {
         write(file, 0o600, self.private.as_bytes())?;
         write(
@@ -40,9 +37,6 @@ impl KeyPair {
 }
 
 /// Writes the public half of a private key of our own again; one that does not read here is left alone.
-///
-/// # Errors
-/// The folder can't be written.
 pub fn save_public(file: &Path) -> Result<()> {
     let key = fs::read_to_string(file).ok();
     let key = key.and_then(|text| PrivateKey::from_openssh(text).ok());
@@ -54,9 +48,6 @@ pub fn save_public(file: &Path) -> Result<()> {
 }
 
 /// Makes a key pair.
-///
-/// # Errors
-/// The system has no randomness.
 pub fn generate(comment: &str) -> Result<KeyPair> {
     let mut key =
         PrivateKey::random(&mut OsRng, Algorithm::Ed25519).context("generating an ssh key")?;
@@ -73,9 +64,6 @@ pub fn generate(comment: &str) -> Result<KeyPair> {
 }
 
 /// A host's own key pair, made when it has none; it stays when the host's disks are made anew.
-///
-/// # Errors
-/// The files can't be read or written.
 pub fn of_host(context: &ContextFolder, short_name: &str, full_name: &str) -> Result<KeyPair> {
     let file = context.host(short_name).join(FILE);
     if file.exists() {

@@ -23,9 +23,6 @@ struct File {
 }
 
 /// The stage's swarm, if it was seen.
-///
-/// # Errors
-/// The file can't be read.
 pub fn load(context: &ContextFolder) -> Result<Option<KnownSwarm>> {
     let path = file(context);
     let text = match fs::read(&path) {
@@ -69,9 +66,6 @@ pub fn save(context: &ContextFolder, known: &KnownSwarm) -> Result<()> {
 }
 
 /// Forgets it, when every disk that knew it is gone.
-///
-/// # Errors
-/// The file can't be removed.
 pub fn forget(context: &ContextFolder) -> Result<()> {
     let path = file(context);
     match fs::remove_file(&path) {

@@ -104,9 +104,6 @@ fn read(path: &Path) -> Result<Option<String>> {
 }
 
 /// The number of rotations that have been started, and of changes to the operators.
-///
-/// # Errors
-/// Its file is damaged.
 pub fn revision(context: &ContextFolder) -> Result<u64> {
     let path = context.path(REVISION);
     let number = read(&path)?.map_or(Ok(0), |text| text.trim().parse());
@@ -174,9 +171,6 @@ impl Rotation {
     }
 
     /// The unfinished rotation of a key.
-    ///
-    /// # Errors
-    /// Its file is damaged.
     pub fn load(context: &ContextFolder, key: &Key) -> Result<Option<Self>> {
         let path = Self::path(context, key);
         let rotation = read(&path)?
@@ -284,9 +278,6 @@ impl Rotation {
     }
 
     /// Records a step, then brings the stage directory to it. Entering the same step again completes it.
-    ///
-    /// # Errors
-    /// The directory cannot be written.
     pub fn enter(&mut self, context: &ContextFolder, stage: &Stage, step: Step) -> Result<()> {
         let _lock = context.lock()?;
         self.step = step;
@@ -360,9 +351,6 @@ impl Rotation {
     }
 
     /// Ends the rotation.
-    ///
-    /// # Errors
-    /// Its file cannot be removed.
     pub fn finish(self, context: &ContextFolder) -> Result<()> {
         Ok(fs::remove_file(Self::path(context, &self.key))?)
     }

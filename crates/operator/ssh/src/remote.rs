@@ -38,9 +38,6 @@ pub fn status(config: &Path, host: &str, timeout: u64) -> anyhow::Result<NodeSta
 }
 
 /// The same without a thread; given up together with whoever asks.
-///
-/// # Errors
-/// As [`status`].
 pub async fn status_soon(config: &Path, host: &str, timeout: u64) -> anyhow::Result<NodeStatus> {
     let text = told(on_host(config, host, timeout, &STATUS)).await?;
     read_status(host, &text)

@@ -50,9 +50,6 @@ pub fn config_file(context: &ContextFolder) -> PathBuf {
 }
 
 /// Writes both files anew. Those that somebody else wrote are kept under other names.
-///
-/// # Errors
-/// The folder can't be written.
 pub fn save(context: &ContextFolder, user: &str, identity: &Path, logins: &[Login]) -> Result<()> {
     if is_custom(context) {
         for name in [CONFIG, KNOWN] {
@@ -74,9 +71,6 @@ pub fn save(context: &ContextFolder, user: &str, identity: &Path, logins: &[Logi
 
 /// The same for machines that may not be there yet. Files that somebody else wrote stay in use: they may lead to what runs
 /// now. Ours lie beside them then.
-///
-/// # Errors
-/// The folder can't be written.
 pub fn save_for_later(
     context: &ContextFolder,
     user: &str,
@@ -139,9 +133,6 @@ fn write_both(
 }
 
 /// Sets the ssh destination, `[USER@]HOST[:PORT]`, through which later configurations reach the hosts.
-///
-/// # Errors
-/// The directory cannot be written.
 pub fn set_jump_host(context: &ContextFolder, destination: Option<&str>) -> Result<()> {
     let path = context.path(JUMP_HOST);
     match destination {
@@ -153,9 +144,6 @@ pub fn set_jump_host(context: &ContextFolder, destination: Option<&str>) -> Resu
 
 /// Sets options for all hosts in later configurations. Returns whether the current one lacks them, also if an
 /// earlier release has written it again.
-///
-/// # Errors
-/// The directory cannot be written.
 pub fn set_own_options(context: &ContextFolder, options: &[String]) -> Result<bool> {
     let (path, text) = (
         context.path(OWN_OPTIONS),
@@ -211,9 +199,6 @@ fn edit(context: &ContextFolder, name: &str, change: impl Fn(&str) -> String) ->
 }
 
 /// Makes `keys` the only ones that a host may present.
-///
-/// # Errors
-/// The files cannot be written.
 pub fn set_host_keys(
     context: &ContextFolder,
     host: &str,
@@ -238,9 +223,6 @@ pub fn set_host_keys(
 }
 
 /// Keeps a copy of the admin key for a host that will not get its successor, unless it has an older one.
-///
-/// # Errors
-/// The files cannot be written.
 pub fn keep_admin_key(context: &ContextFolder, short_name: &str, key: &Path) -> Result<()> {
     let path = context.host(short_name).join(OLD_ADMIN_KEY);
     if !path.exists() {
@@ -250,9 +232,6 @@ pub fn keep_admin_key(context: &ContextFolder, short_name: &str, key: &Path) -> 
 }
 
 /// Undoes [`keep_admin_key`].
-///
-/// # Errors
-/// The files cannot be written.
 pub fn forget_admin_key(context: &ContextFolder, short_name: &str) -> Result<()> {
     let path = context.host(short_name).join(OLD_ADMIN_KEY);
     if path.exists() {
@@ -281,9 +260,6 @@ fn with_old_admin_keys(context: &ContextFolder, config: &str) -> String {
 }
 
 /// Full names of the hosts in a stage's `ssh_config`, in its order; none if there is no such file.
-///
-/// # Errors
-/// The file can't be read.
 pub fn hosts(context: &ContextFolder) -> Result<Vec<String>> {
     let path = config_file(context);
     let text = match fs::read_to_string(&path) {
@@ -316,9 +292,6 @@ pub fn load(context: &ContextFolder) -> Option<(String, Vec<Login>)> {
 }
 
 /// Records whether the hosts give this operator only the forced command of viewers and deployers.
-///
-/// # Errors
-/// The directory cannot be written.
 pub fn set_restricted(context: &ContextFolder, is_restricted: bool) -> Result<()> {
     let path = context.path(RESTRICTED);
     match (is_restricted, path.exists()) {

@@ -76,9 +76,6 @@ fn redact(text: &str) -> String {
 }
 
 /// A `.tar.gz` archive with one directory per host.
-///
-/// # Errors
-/// A host's name cannot be a path.
 pub fn archive(hosts: &[(&str, Reports)]) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();

@@ -190,9 +190,6 @@ pub fn plan(
 }
 
 /// Plans to accept what is left of the volumes that are unusable without the `lost` hosts.
-///
-/// # Errors
-/// A candidate cannot be accepted.
 pub fn without(
     observation: &Observation,
     lost: &BTreeSet<String>,

@@ -69,9 +69,6 @@ impl Goal {
     }
 
     /// The operations that complete the goal once it is reached, or what it still waits for.
-    ///
-    /// # Errors
-    /// It has not been reached.
     pub fn check(&self, observation: &Observation) -> Result<Vec<Operation>, String> {
         let (Self::Usable(volume) | Self::Redundant(volume) | Self::SetAside { volume, .. }) = self;
         let record = observation.record(volume.as_str());

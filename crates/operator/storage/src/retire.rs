@@ -25,9 +25,6 @@ pub fn can_spare(nodes: &[Node], host: &str) -> bool {
 }
 
 /// The DRBD 8.4 volumes with a replica on `host`, each of which can move once the host is drained.
-///
-/// # Errors
-/// One of them cannot.
 pub fn volumes(observation: &Observation, host: &str) -> Result<Vec<String>, Error> {
     let mut drained = observation.cluster();
     for record in drained.records.values_mut() {

@@ -209,9 +209,6 @@ fn find(
 }
 
 /// Plans to delete a snapshot and those that were taken with it.
-///
-/// # Errors
-/// There is no such snapshot, or several.
 pub fn delete(
     observation: &Observation,
     volume: &VolumeName,

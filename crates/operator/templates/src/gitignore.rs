@@ -11,9 +11,6 @@ pub fn private_root(path: &Path) -> Option<&Path> {
 }
 
 /// Gives `directory` a `.gitignore` that covers all of it, unless it has one. Returns the path if it was written.
-///
-/// # Errors
-/// The file cannot be written.
 pub fn ignore_all(directory: &Path) -> io::Result<Option<PathBuf>> {
     let path = directory.join(".gitignore");
     // An empty file is what an interrupted run leaves.

@@ -13,9 +13,6 @@ fn uptime() -> u64 {
 }
 
 /// Records that `file` is current now. The record is a file beside it, and must not survive a reboot.
-///
-/// # Errors
-/// The record cannot be written.
 pub fn beat(file: &Path) -> io::Result<()> {
     let text = uptime().to_string();
     let record = file.with_extension("heartbeat");

@@ -154,9 +154,6 @@ struct Row {
 }
 
 /// Reads what [`list`] prints.
-///
-/// # Errors
-/// It is not that.
 pub fn read_list(text: &str) -> Result<Vec<LogicalVolume>, LvmError> {
     let told: Told = serde_json::from_str(text)?;
     let rows = told.report.into_iter().flat_map(|report| report.lv);
@@ -164,9 +161,6 @@ pub fn read_list(text: &str) -> Result<Vec<LogicalVolume>, LvmError> {
 }
 
 /// Reads what [`list_groups`] prints: names.
-///
-/// # Errors
-/// It is not that.
 pub fn read_groups(text: &str) -> Result<Vec<String>, LvmError> {
     let told: Told = serde_json::from_str(text)?;
     let groups = told.report.into_iter().flat_map(|report| report.vg);

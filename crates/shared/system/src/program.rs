@@ -273,9 +273,6 @@ impl Program {
     }
 
     /// Runs the program to its end and returns what it printed on standard output.
-    ///
-    /// # Errors
-    /// As [`Program::output`].
     pub fn text(&self) -> Result<String, Failure> {
         Ok(self.output()?.text())
     }

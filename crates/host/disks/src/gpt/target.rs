@@ -31,9 +31,6 @@ pub enum NoRoom {
 }
 
 /// The table for an empty disk, with our partition as the only one. `identity` makes its GUID.
-///
-/// # Errors
-/// The disk is too small.
 pub fn fresh(edges: &Edges, identity: &[&[u8]]) -> Result<Target, NoRoom> {
     const ENTRIES: u32 = 128;
     let array_sectors = codec::array_sectors(ENTRIES, edges.sector);
@@ -67,9 +64,6 @@ pub fn fresh(edges: &Edges, identity: &[&[u8]]) -> Result<Target, NoRoom> {
 }
 
 /// The table with our partition behind the last one of it, up to the end.
-///
-/// # Errors
-/// There is no room.
 pub fn added(edges: &Edges, table: &Table) -> Result<Target, NoRoom> {
     let unit = ALIGNMENT / edges.sector;
     let behind = table.partitions.iter().map(|p| p.last + 1).max();

@@ -29,9 +29,6 @@ const RTMGRP_IPV4_IFADDR: u32 = 0x10;
 const RTMGRP_IPV6_IFADDR: u32 = 0x100;
 
 /// Asks the kernel, in the network namespace of the calling thread.
-///
-/// # Errors
-/// It refuses, or does not answer in time.
 pub(crate) async fn request(doing: &str, request: &Request) -> Result<Vec<Message>, Error> {
     let answers = async {
         for _ in 1..TRIES {

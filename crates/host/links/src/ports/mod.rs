@@ -33,9 +33,6 @@ pub struct Forward {
 impl Forward {
     /// Leads `ports` of `vip` to the same ports of `container`. With `leaves_by`, the number of an
     /// interface, what the container sends out there has `vip` as its source.
-    ///
-    /// # Errors
-    /// [`Error::Families`] for an IPv4 and an IPv6 address.
     pub fn new(
         vip: IpAddr,
         container: IpAddr,

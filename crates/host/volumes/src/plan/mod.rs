@@ -147,9 +147,6 @@ pub enum Action {
 }
 
 /// Plans each volume as a set of its own. `birthmarks` gives 16 hex digits, others each time.
-///
-/// # Errors
-/// All that is refused, of all volumes.
 pub fn plan(
     wanted: &[Wanted],
     site: &Site,
@@ -161,9 +158,6 @@ pub fn plan(
 }
 
 /// The same, with the new replicas of each of `sets` on one pair of hosts. Existing replicas do not move.
-///
-/// # Errors
-/// As [`plan`].
 pub fn plan_sets(
     wanted: &[Wanted],
     sets: &[Placement],

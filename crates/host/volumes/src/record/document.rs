@@ -69,9 +69,6 @@ pub fn data(identity: &Identity) -> serde_json::Result<Vec<u8>> {
 }
 
 /// The labels of a volume's config.
-///
-/// # Errors
-/// Never in practice, as with [`data`].
 pub fn labels(state: &State) -> serde_json::Result<BTreeMap<String, String>> {
     Ok(BTreeMap::from([
         (VERSION_LABEL.to_owned(), RECORD_VERSION.to_string()),

@@ -39,9 +39,6 @@ pub fn path(volume: &VolumeName) -> String {
 /// The text of the file. It holds the secret: mode 0600. `addresses` are the private ones of the site's
 /// hosts, by short name. A host without one, which the seeds know not yet or not any more, counts for the majority and is
 /// not in reach.
-///
-/// # Errors
-/// The secret is unfit.
 pub fn render(
     record: &Record,
     addresses: &BTreeMap<String, IpAddr>,
@@ -51,9 +48,6 @@ pub fn render(
 }
 
 /// [`render`] with a minimum resync rate in MiB/s, which overrides the default in `global_common.conf`.
-///
-/// # Errors
-/// The secret is unfit.
 pub fn render_with_rate(
     record: &Record,
     addresses: &BTreeMap<String, IpAddr>,

@@ -15,9 +15,6 @@ use crate::{Record, replicas};
 const UNKNOWN_PEER: &str = "another host";
 
 /// The resource of a volume on host `me`. `/proc/drbd` has no names, so the peer's is taken from the record.
-///
-/// # Errors
-/// As [`read`].
 pub fn resource(text: &str, record: &Record, me: &str) -> Result<Option<Resource>, SeenError> {
     let peer = replicas::peer(&record.state, me);
     let mut resources = read(section(text, record.identity.id), |_| {

@@ -216,9 +216,6 @@ fn route<'a>(
 }
 
 /// Plans to move all replicas of a set off `from`: to `to`, or to the best host.
-///
-/// # Errors
-/// One of them cannot move, so none does.
 pub fn evacuate(
     cluster: &Cluster,
     set: &Set,

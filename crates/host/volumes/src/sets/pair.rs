@@ -116,9 +116,6 @@ impl Placement {
 
     /// Checks that the set that this was made from can be placed. A single volume without two hosts is left to the
     /// plan, which has a more specific error.
-    ///
-    /// # Errors
-    /// It cannot.
     pub fn check(&self, set: &Set, nodes: &[Node], module: Module) -> Result<(), Conflict> {
         let volumes = set.names();
         let is_pair = module == Module::Drbd84;

@@ -97,9 +97,6 @@ pub fn of(
 }
 
 /// The logins that go to hosts with a service. The site's own can only pull, if its registry supports that.
-///
-/// # Errors
-/// As [`of`].
 pub fn for_services(
     context: &Context<'_>,
     evaluation: &Evaluation,

@@ -20,9 +20,6 @@ pub(crate) fn single_node(private: &ContextFolder) -> SingleNode {
 }
 
 /// What reading the inventory may use, for the stage that the command works on.
-///
-/// # Errors
-/// A persisted value is of the wrong type.
 pub fn of(variables: &Variables) -> Result<Outside> {
     let kept = Kept {
         device_ids: variables.device_map()?,
@@ -62,18 +59,12 @@ pub fn vault_password_file(variables: &Variables) -> Option<String> {
 }
 
 /// The variables of a site while the command works on its stage.
-///
-/// # Errors
-/// As [`of`].
 pub fn evaluation(site: &Site, variables: &Variables) -> Result<Evaluation> {
     let outside = of(variables)?;
     Ok(site.evaluate(variables.stage(), outside.surroundings, outside.injected))
 }
 
 /// The same, with new published ports and device ids given and kept.
-///
-/// # Errors
-/// As [`of`], or they can't be written down.
 pub fn numbered(site: &Site, variables: &mut Variables) -> Result<Evaluation> {
     let stage = variables.stage();
     let outside = of(variables)?;

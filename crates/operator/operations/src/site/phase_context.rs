@@ -41,9 +41,6 @@ impl<'a> Context<'a> {
     }
 
     /// The context of a command that is not a phase.
-    ///
-    /// # Errors
-    /// The site lacks the stage.
     pub fn outside_phase(global: &'a Global, folder: &'a SiteFolder) -> Result<Self> {
         Ok(Self {
             global,

@@ -6,18 +6,12 @@ use ring::rand::{SecureRandom, SystemRandom};
 const LETTERS: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// Fills bytes.
-///
-/// # Errors
-/// The kernel gives none.
 pub fn fill(bytes: &mut [u8]) -> anyhow::Result<()> {
     let filled = SystemRandom::new().fill(bytes);
     filled.map_err(|_| anyhow!("cannot read random bytes from the kernel"))
 }
 
 /// So many letters and digits of ASCII.
-///
-/// # Errors
-/// As [`fill`].
 pub fn letters(length: usize) -> anyhow::Result<Vec<u8>> {
     let mut text = Vec::with_capacity(length);
     while text.len() < length {
@@ -32,9 +26,6 @@ pub fn letters(length: usize) -> anyhow::Result<Vec<u8>> {
 }
 
 /// 16 hexadecimal digits.
-///
-/// # Errors
-/// As [`fill`].
 pub fn birthmark() -> anyhow::Result<String> {
     let mut bytes = [0; 8];
     fill(&mut bytes)?;

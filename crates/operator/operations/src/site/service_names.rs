@@ -50,9 +50,6 @@ impl ServiceName {
 }
 
 /// The services of a stage, by name.
-///
-/// # Errors
-/// A definition does not read.
 pub fn of_stage(site: &Site, stage: StageName) -> Result<Vec<ServiceName>> {
     let mut found = BTreeMap::new();
     let declared = declared(site, stage, "volumes");

@@ -49,9 +49,6 @@ impl SiteFolder {
     }
 
     /// The same for a command that works on all stages, whose templates count then, too.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_all_stages(global: &Global) -> Result<Self> {
         let variables = variables(global)?;
         variables.warn_of_strangers();
@@ -61,9 +58,6 @@ impl SiteFolder {
     }
 
     /// The same without a word, and without what lookups may do (make a password, say): for completion.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_quietly(global: &Global) -> Result<Self> {
         let variables = variables(global)?;
         let mut outside = outside::of(&variables)?;
@@ -72,9 +66,6 @@ impl SiteFolder {
     }
 
     /// The same for a [dry run](crate::invocation::dry_run). Warnings are returned instead of printed.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_dry(global: &Global, network: Network) -> Result<(Self, Vec<Warning>)> {
         let variables = variables(global)?.into_dry_run(network);
         let outside = outside::of(&variables)?;
@@ -82,9 +73,6 @@ impl SiteFolder {
     }
 
     /// The files of the inventory, without evaluating them.
-    ///
-    /// # Errors
-    /// One cannot be read.
     pub fn sources(variables: &Variables) -> Result<Vec<SourceFile>> {
         let root = variables.root();
         let inventory = variables.directory("inventory_path");
@@ -127,9 +115,6 @@ impl SiteFolder {
     }
 
     /// The stage that the options or the site's variables mean.
-    ///
-    /// # Errors
-    /// The site does not have it.
     pub fn stage(&self, _: &Global) -> Result<&Stage> {
         let name = self.variables.stage();
         self.site.stage(&name).ok_or_else(|| {
@@ -225,9 +210,6 @@ fn absolute(path: Option<&Path>) -> Result<Option<PathBuf>> {
 }
 
 /// The folder named, or the nearest one from here upwards that has an inventory or persisted variables.
-///
-/// # Errors
-/// There is none.
 pub fn locate(global: &Global) -> Result<PathBuf> {
     if let Some(named) = &global.root_dir {
         let root = fs::canonicalize(named)

@@ -131,9 +131,6 @@ impl Vault {
     }
 
     /// A secret's text; made when it is not there.
-    ///
-    /// # Errors
-    /// It can't be read or written.
     pub fn generated(&self, kind: &str, name: &str, length: usize) -> Result<Vec<u8>> {
         let path = match kind {
             "secret" => self.folder.join(name),
@@ -182,9 +179,6 @@ impl Vault {
     }
 
     /// The value that the operator supplied under `name`, if any.
-    ///
-    /// # Errors
-    /// It cannot be decrypted.
     pub fn supplied(&self, name: &str) -> Result<Option<Vec<u8>>> {
         let exists = self.folder.join(SUPPLIED).join(name).exists();
         exists
@@ -193,9 +187,6 @@ impl Vault {
     }
 
     /// Stores or replaces a supplied value.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn supply(&self, name: &str, value: &[u8]) -> Result<()> {
         let sealed = self.sealed(value, &format!("{SUPPLIED} {name}"))?;
         write(
@@ -254,9 +245,6 @@ impl Vault {
 }
 
 /// The sorted names of the encrypted files in a directory of the store.
-///
-/// # Errors
-/// It cannot be listed.
 pub fn stored_names(directory: &Path) -> Result<Vec<String>> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),

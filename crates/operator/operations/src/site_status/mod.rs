@@ -71,9 +71,6 @@ pub struct HostReport<'a> {
 }
 
 /// Asks all hosts of a stage at once. A host that was never given an address is not asked, and says so.
-///
-/// # Errors
-/// The stage's ssh files can't be read.
 pub fn ask(context: &ContextFolder, stage: &Stage) -> Result<Vec<HostStatus>> {
     let reachable = ssh_files::hosts(context)?;
     let config = ssh_files::config_file(context);

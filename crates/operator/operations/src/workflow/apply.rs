@@ -53,9 +53,6 @@ impl Apply<'_> {
 
     /// Like [`Self::run`], and asks on the terminal unless `yes`. That does not cover an update that would undo a rollback
     /// or a release, which also needs `allow_revert`.
-    ///
-    /// # Errors
-    /// As [`Self::run`], or the changes are not confirmed.
     pub fn ask_and_run(&self, yes: bool, allow_revert: bool) -> Result<()> {
         let (stage, reverts) = (&self.plan.stage, &self.plan.facts.reverts);
         let confirm = || {

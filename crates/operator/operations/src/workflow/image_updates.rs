@@ -158,9 +158,6 @@ impl<'a> ImageUpdates<'a> {
     }
 
     /// Lists the pinned tags that point to another image now.
-    ///
-    /// # Errors
-    /// The lock or the site is invalid.
     pub fn outdated(&self) -> Result<Outdated> {
         let lock = ImageLock::load(&self.folder.root)?;
         let entries = |stage: &Stage| {
@@ -291,9 +288,6 @@ impl<'a> ImageUpdates<'a> {
     }
 
     /// Deletes the entries of stages that the inventory no longer has.
-    ///
-    /// # Errors
-    /// The lock cannot be written.
     pub fn forget_old_stages(&self) -> Result<()> {
         ImageLock::edit(&self.folder.root, |lock| {
             let all = BTreeSet::from_iter(lock.entries().iter().flat_map(|it| it.stages().clone()));
@@ -348,9 +342,6 @@ pub async fn record_rollback(
 }
 
 /// The services of the stage that stay on another image than `digest`, which their tag `reference` has now.
-///
-/// # Errors
-/// The lock is invalid.
 pub fn pinned_to_other(
     context: &Context<'_>,
     reference: &str,

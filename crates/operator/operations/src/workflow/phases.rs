@@ -33,9 +33,6 @@ pub fn run(
 }
 
 /// The same for a site that is open already.
-///
-/// # Errors
-/// As [`run`].
 pub fn run_in(
     folder: &SiteFolder,
     global: &Global,

@@ -141,9 +141,6 @@ pub(super) fn remove_record(context: &ContextFolder) -> Result<()> {
 }
 
 /// Forgets the stage's account, region, subnets and addresses, so that it can be created elsewhere.
-///
-/// # Errors
-/// The stage's directory cannot be written.
 pub fn forget_account(context: &ContextFolder, stage: &Stage) -> Result<()> {
     if !is_new(context, stage) {
         write(&context.path(RELOCATED), 0o644, b"")?;

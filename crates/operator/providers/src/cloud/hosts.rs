@@ -81,9 +81,6 @@ impl Cloud<'_> {
 
     /// Removes the seed, with its private keys, from the user data of each running host that has stored it.
     /// Does nothing in a cloud that does not allow it.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn remove_seeds(&self) -> Result<()> {
         self.check_account()?;
         let running = self.running(&self.api.observe().map_err(explain)?, &Selection::default());
@@ -91,9 +88,6 @@ impl Cloud<'_> {
     }
 
     /// Describes each selected host that does not respond: its state in the cloud, or the end of its console log.
-    ///
-    /// # Errors
-    /// The instances cannot be listed.
     pub fn silent_hosts(&self, hosts: &Selection) -> Result<Vec<String>> {
         self.check_account()?;
         let observed = self.api.observe().map_err(explain)?;

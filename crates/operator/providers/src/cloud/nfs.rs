@@ -66,9 +66,6 @@ impl Cloud<'_> {
     }
 
     /// Creates or grows a volume's share, in a cloud that has one per volume.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn create_nfs_share(&self, volume: &str, bytes: Option<u64>) -> Result<()> {
         let result = self.nfs_service()?.create_share(volume, bytes);
         result
@@ -77,9 +74,6 @@ impl Cloud<'_> {
     }
 
     /// Deletes a volume's share with its data, if there is one.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn delete_nfs_share(&self, volume: &str) -> Result<()> {
         let result = allow(Class::NotFound, self.nfs_service()?.delete_share(volume));
         result

@@ -195,9 +195,6 @@ pub fn guard(changes: &[Change], observed: &Observed) -> Result<()> {
 }
 
 /// Returns warnings about differences that [`changes`] leaves, because fixing them takes downtime or loses data.
-///
-/// # Errors
-/// The stage cannot be built on what exists.
 pub fn review(wanted: &[Resource], observed: &Observed) -> Result<Vec<String>> {
     if !observed.conflicts.is_empty() {
         let error = anyhow!(

@@ -58,9 +58,6 @@ impl Cloud<'_> {
     }
 
     /// Lists what [`Self::publish`] would do.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn plan_publish(&self, prune: bool) -> Result<Plan> {
         self.check_account()?;
         let mut changes = Vec::new();

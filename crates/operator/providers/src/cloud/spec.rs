@@ -65,9 +65,6 @@ pub struct Machine<'a> {
 
 impl<'a> Spec<'a> {
     /// Reads the stage's variables. `published` are the ports of its services.
-    ///
-    /// # Errors
-    /// A setting is missing or invalid.
     pub fn new(stage: &'a Stage, evaluation: &Evaluation, published: &[Port]) -> Result<Self> {
         let variables = Variables { stage, evaluation };
         let mut warnings = Vec::new();
@@ -163,9 +160,6 @@ impl<'a> Spec<'a> {
     }
 
     /// Like [`Self::new`], with the ports, `nfs` volumes and virtual IPs of `services`.
-    ///
-    /// # Errors
-    /// A setting is missing or invalid.
     pub fn for_services(
         stage: &'a Stage,
         evaluation: &Evaluation,

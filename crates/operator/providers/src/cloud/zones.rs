@@ -55,9 +55,6 @@ fn has_implied_subnet(stage: &Stage) -> bool {
 }
 
 /// The subnets that were chosen when the stage was created. Empty for most stages.
-///
-/// # Errors
-/// The record cannot be read.
 pub fn recorded_subnets(context: &ContextFolder) -> Result<Vec<Subnet>> {
     let path = context.path(FILE);
     let reading = || format!("reading {}", path.display());
@@ -118,9 +115,6 @@ fn split(cidr: Ipv4Net, hosts: usize, zones: usize) -> Vec<Ipv4Net> {
 
 impl Cloud<'_> {
     /// The subnets for a stage that [`can_spread`]. Empty if it exists in one zone, or has to stay in one.
-    ///
-    /// # Errors
-    /// A request fails.
     pub fn choose_subnets(&self) -> Result<Vec<Subnet>> {
         let (stage, observed) = (self.spec.stage, self.api.observe().map_err(explain)?);
         if observed.all(Kind::Network).next().is_some() {

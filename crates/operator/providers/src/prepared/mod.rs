@@ -118,9 +118,6 @@ impl<'a> Prepared<'a> {
     }
 
     /// Checks the hosts that do not run hive yet. Changes nothing on them.
-    ///
-    /// # Errors
-    /// A host is unreachable or fails a check.
     pub fn inspect(&self, hosts: &[&'a Host]) -> Result<Vec<Candidate<'a>>> {
         if machines::are_here(self.context, self.stage) {
             return Err(anyhow!(

@@ -77,9 +77,6 @@ pub fn reseed(path: &Path, seed_offset: u64, seed: &[u8]) -> Result<()> {
 }
 
 /// Makes the second disk, for mirrored volumes; one that is there stays as it is.
-///
-/// # Errors
-/// It can't be made.
 pub fn make_empty(path: &Path, gigabytes: u64) -> Result<()> {
     if path.exists() {
         return Ok(());

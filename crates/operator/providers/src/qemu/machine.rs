@@ -74,9 +74,6 @@ impl Machine<'_> {
     }
 
     /// The machine if it runs.
-    ///
-    /// # Errors
-    /// It runs, and another program holds its monitor.
     pub fn running(&self) -> Result<Option<Vm>> {
         match Vm::attach(&self.folder()) {
             Ok(vm) => Ok(Some(vm)),
@@ -176,9 +173,6 @@ impl Machine<'_> {
     }
 
     /// Completes what an interrupted start left out.
-    ///
-    /// # Errors
-    /// It can't be written.
     pub fn started(&self, vm: &Vm) -> Result<()> {
         let address = vm.forwarded(self.stage.ssh_port());
         match (self.made(), address) {
@@ -256,9 +250,6 @@ impl Machine<'_> {
     }
 
     /// How it is reached; `None`: it was never started.
-    ///
-    /// # Errors
-    /// Its key can't be read.
     pub fn login(&self) -> Result<Option<Login>> {
         let Some(made) = self.made().filter(|m| m.ssh_port != 0) else {
             return Ok(None);

@@ -18,9 +18,6 @@ const SHUTDOWN: Duration = Duration::from_secs(60);
 const PRESS: Duration = Duration::from_secs(10);
 
 /// Switches hosts off, and their network with the last one.
-///
-/// # Errors
-/// A machine can't be reached or killed.
 pub fn stop(context: &ContextFolder, hosts: &[&Host], everything: bool) -> Result<ExitCode> {
     let mut names: Vec<String> = hosts.iter().map(|h| h.short_name().to_owned()).collect();
     if everything {

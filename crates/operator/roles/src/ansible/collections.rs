@@ -33,9 +33,6 @@ const IMPLIED: [&str; 4] = [
 impl Ansible {
     /// Installs the collections of the site's requirements files into `.collections`, and then those
     /// of the implied ones that Ansible still lacks.
-    ///
-    /// # Errors
-    /// Ansible is not installed, or `ansible-galaxy` fails.
     pub fn install_collections(&self) -> Result<()> {
         self.require()?;
         let target = self.root.join(".collections");

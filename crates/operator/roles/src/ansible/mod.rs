@@ -100,9 +100,6 @@ impl Ansible {
     }
 
     /// Checks that Ansible and the Docker CLI, through which it reaches containers, are installed.
-    ///
-    /// # Errors
-    /// As [`Self::require`].
     pub fn require_for_containers(&self) -> Result<()> {
         self.require()?;
         ensure!(

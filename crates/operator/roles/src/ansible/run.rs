@@ -67,9 +67,6 @@ enum Event {
 
 impl Ansible {
     /// Runs a play. Returns the site's files and directories that it read.
-    ///
-    /// # Errors
-    /// Ansible cannot be started, or [`PlayFailed`].
     pub async fn run(&self, play: &Play) -> Result<BTreeSet<PathBuf>> {
         // Lookups resolve relative paths against the playbook's directory; hive's use the site root.
         let playbook = tempfile::Builder::new()

@@ -25,9 +25,6 @@ pub fn present(ansible: &Ansible) -> Vec<String> {
 
 /// Runs `roles` and records their changes to `/etc`. Those of a failed run are recorded too, since
 /// the next run would find them in place and not repeat them.
-///
-/// # Errors
-/// A host is unreachable or a task fails.
 pub fn apply(ansible: &Ansible, hosts: &[Remote<'_>], roles: &[String]) -> Result<()> {
     let layer = Name::Addon;
     for host in hosts {

@@ -33,9 +33,6 @@ impl Remote<'_> {
     }
 
     /// The host's layers; `None` if its image predates them.
-    ///
-    /// # Errors
-    /// The host cannot be queried.
     pub fn layers(&self) -> Result<Option<Vec<Summary>>> {
         // hived exits with status 2 for unknown arguments.
         let text = self.run(
@@ -47,9 +44,6 @@ impl Remote<'_> {
     }
 
     /// Reverts the addon roles' changes to `/etc`.
-    ///
-    /// # Errors
-    /// The host cannot be reached or refuses.
     pub fn reset_addons(&self) -> Result<()> {
         let script = format!("hived layer reset {}\nsystemctl daemon-reload", Name::Addon);
         self.run("resetting the addon layer", &script).map(drop)

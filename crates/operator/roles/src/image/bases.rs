@@ -77,9 +77,6 @@ fn table(labels: &Labels, name: &str) -> Option<BTreeMap<String, String>> {
 
 impl Builder<'_> {
     /// The registry images that the job's last build used.
-    ///
-    /// # Errors
-    /// The engine does not respond.
     pub async fn used_bases(&self, job: &Job) -> Result<Vec<UsedBase>> {
         let labels = self.labels(job).await?;
         let mut recorded = table(&labels, DIGESTS).unwrap_or_default();

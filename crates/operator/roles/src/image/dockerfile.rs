@@ -40,9 +40,6 @@ impl BuildContext {
     }
 
     /// [`Self::pack`] for hosts of any architecture.
-    ///
-    /// # Errors
-    /// As [`Self::pack`].
     pub fn pack_for(architecture: Architecture, directory: &Path, context: &Path) -> Result<Self> {
         let dockerfile = ["Dockerfile", "dockerfile"]
             .into_iter()
@@ -89,9 +86,6 @@ impl BuildContext {
     }
 
     /// Offers a secret to `RUN --mount=type=secret,id=ID`. As in Docker, a new value causes no rebuild.
-    ///
-    /// # Errors
-    /// The Dockerfile mounts no secret.
     pub fn add_secret(&mut self, id: &str, value: Vec<u8>) -> Result<()> {
         ensure!(
             self.syntax.mounts_secret,

@@ -117,9 +117,6 @@ pub struct Builder<'a> {
 
 impl Builder<'_> {
     /// Builds and pushes the images whose inputs changed, bases before the images that use them.
-    ///
-    /// # Errors
-    /// A build fails. That image is not pushed.
     pub async fn run(&self, jobs: &[Job]) -> Result<()> {
         self.run_with(jobs, &|_| Ok(())).await
     }
@@ -133,9 +130,6 @@ impl Builder<'_> {
     }
 
     /// [`Self::outdated`] with pinned base images.
-    ///
-    /// # Errors
-    /// As [`Self::outdated`].
     pub async fn outdated_pinned<'j>(
         &self,
         jobs: &'j [Job],
@@ -153,9 +147,6 @@ impl Builder<'_> {
     }
 
     /// Like [`Self::run`], and calls `before_push` for each image that is about to be pushed.
-    ///
-    /// # Errors
-    /// As [`Self::run`].
     pub async fn run_with(
         &self,
         jobs: &[Job],
@@ -165,9 +156,6 @@ impl Builder<'_> {
     }
 
     /// [`Self::run_with`] with pinned base images.
-    ///
-    /// # Errors
-    /// As [`Self::run`].
     pub async fn run_pinned(
         &self,
         jobs: &[Job],

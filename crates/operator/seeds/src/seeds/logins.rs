@@ -40,9 +40,6 @@ pub fn save(context: &ContextFolder, stage: &Stage, admin: &AdminKey) -> Result<
 }
 
 /// The login for a host at `address`.
-///
-/// # Errors
-/// The host key cannot be read or created.
 pub fn at(context: &ContextFolder, stage: &Stage, host: &Host, address: String) -> Result<Login> {
     Ok(Login {
         host: host.name.clone(),
@@ -54,9 +51,6 @@ pub fn at(context: &ContextFolder, stage: &Stage, host: &Host, address: String) 
 }
 
 /// Records the hosts' public addresses, so that [`save`] keeps them without querying the cloud.
-///
-/// # Errors
-/// The directory cannot be written.
 pub fn remember(context: &ContextFolder, stage: &Stage, logins: &[Login]) -> Result<()> {
     for host in stage.hosts() {
         let path = context.host(host.short_name()).join(PUBLIC_ADDRESS);

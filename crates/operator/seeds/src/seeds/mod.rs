@@ -111,9 +111,6 @@ impl<'a> Seeder<'a> {
     }
 
     /// The same as the text of its document.
-    ///
-    /// # Errors
-    /// As [`Seeder::seed`].
     pub fn text(&self, host: &Host) -> Result<String> {
         let seed = self.seed(host)?;
         let text = serde_json::to_string(&seed).context("writing a seed")?;

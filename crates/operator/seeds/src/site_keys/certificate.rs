@@ -55,9 +55,6 @@ pub struct Request<'a> {
 
 impl Request<'_> {
     /// Signs it; the text is the certificate's PEM block.
-    ///
-    /// # Errors
-    /// The system has no randomness.
     pub fn sign(&self, signer: &Signer) -> Result<String> {
         let mut serial = [0; 16];
         SystemRandom::new().fill(&mut serial).map_err(|_| {

@@ -27,9 +27,6 @@ const LONGEST_NAME: usize = 64;
 
 /// A host's certificate and key, made when there are none, and the certificate anew when it no
 /// longer fits the key, the names, the authority or the time.
-///
-/// # Errors
-/// The files can't be read or written.
 pub fn of_host(context: &ContextFolder, authority: &Authority, host: &Host) -> Result<Identity> {
     issue(context, authority, host, false)
 }

@@ -43,9 +43,6 @@ impl SiteKeys {
     }
 
     /// What a host proves itself with.
-    ///
-    /// # Errors
-    /// As [`host_certificate::of_host`].
     pub fn identity(&self, context: &ContextFolder, host: &Host) -> Result<Identity> {
         let _only_one = context.lock()?;
         host_certificate::of_host(context, &self.authority, host)
@@ -53,9 +50,6 @@ impl SiteKeys {
 }
 
 /// The public halves that go into an image; `None` when one is missing.
-///
-/// # Errors
-/// A file is damaged.
 pub fn find_public(context: &ContextFolder) -> Result<Option<PublicKeys>> {
     let authority = authority::certificate(context)?;
     let seed = seed_key::public(context)?;

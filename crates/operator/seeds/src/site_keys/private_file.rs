@@ -11,9 +11,6 @@ const OTHERS: u32 = 0o077;
 
 /// Reads a file that holds a secret, and closes it to others should it be open to them; `None`:
 /// there is no such file.
-///
-/// # Errors
-/// It can't be read or closed.
 pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
     let metadata = match fs::metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -36,9 +33,6 @@ pub fn read(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
 }
 
 /// The same as text.
-///
-/// # Errors
-/// As [`read`], or it is not text.
 pub fn read_text(path: &Path) -> anyhow::Result<Option<String>> {
     let Some(bytes) = read(path)? else {
         return Ok(None);

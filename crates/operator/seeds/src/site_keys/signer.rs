@@ -27,9 +27,6 @@ pub enum Signer {
 
 impl Signer {
     /// Makes an ECDSA key; the text is its PEM file, to be kept secret.
-    ///
-    /// # Errors
-    /// The system has no randomness.
     pub fn generate() -> Result<(Self, String)> {
         let random = SystemRandom::new();
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &random)
@@ -39,9 +36,6 @@ impl Signer {
     }
 
     /// Generates a 4096-bit RSA key with `openssl`, since ring cannot.
-    ///
-    /// # Errors
-    /// `openssl` is missing or fails.
     pub fn generate_rsa() -> Result<(Self, String)> {
         let text = hive_system::Program::new("openssl")
             .package("openssl")
@@ -122,9 +116,6 @@ impl Signer {
     }
 
     /// Signs, with SHA-256.
-    ///
-    /// # Errors
-    /// The system has no randomness.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>> {
         let random = SystemRandom::new();
         let failed = |_| anyhow!("signing a certificate: the random number generator failed");

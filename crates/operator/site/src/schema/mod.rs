@@ -35,9 +35,6 @@ type Keys = BTreeMap<String, (String, String)>;
 
 impl Schema {
     /// Loads the built-in table.
-    ///
-    /// # Errors
-    /// The table is malformed, which is a bug.
     pub fn of(definition: Definition) -> Result<Self, String> {
         let (title, table) = match definition {
             Definition::Hive => ("Stage and host keys", include_str!("hive.yml")),

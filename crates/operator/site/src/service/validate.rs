@@ -22,9 +22,6 @@ const NAMESPACED: [&str; 9] = [
 ];
 
 /// Checks `[REGISTRY/]PATH[:TAG][@DIGEST]` against Docker's grammar.
-///
-/// # Errors
-/// The part that is invalid.
 pub fn image_reference(text: &str) -> Result<(), &'static str> {
     let name = match text.split_once('@') {
         Some((name, digest)) if is_digest(digest) => name,
@@ -163,9 +160,6 @@ const TEMPLATE_WORDS: &str = "and block break call continue define else end eq f
 
 /// Checks the Go template that Swarm expands in an environment variable, a host name or a mount.
 /// Only the first word of each action is examined.
-///
-/// # Errors
-/// The reason, without any part of the text.
 pub fn swarm_template(text: &str) -> Result<(), &'static str> {
     let (mut rest, mut has_scope) = (text, false);
     while let Some((_, action)) = rest.split_once("{{") {

@@ -34,9 +34,6 @@ fn for_infrastructure(mut entry: Entry) -> Option<Entry> {
 impl Site {
     /// The stage's services with only `image`, `initialize_roles` and `standalone` set. Other
     /// attributes are not evaluated, since they may read files that roles have yet to write.
-    ///
-    /// # Errors
-    /// One of these attributes is invalid.
     pub fn services_for_roles(
         &self,
         stage: &Stage,
@@ -47,9 +44,6 @@ impl Site {
     }
 
     /// The stage's services with only their ports, `nfs` volumes and `HIVE_*` labels.
-    ///
-    /// # Errors
-    /// One of these is invalid.
     pub fn services_for_infrastructure(
         &self,
         stage: &Stage,

@@ -32,9 +32,6 @@ impl Frames {
     }
 
     /// What these bytes say.
-    ///
-    /// # Errors
-    /// They are no frames.
     pub fn take(&mut self, mut bytes: &[u8]) -> anyhow::Result<Vec<Output>> {
         let mut out = Vec::new();
         if self.raw {

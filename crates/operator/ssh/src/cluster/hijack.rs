@@ -24,9 +24,6 @@ pub struct Hijacked {
 
 impl Hijacked {
     /// Asks with a JSON body, and takes the connection over.
-    ///
-    /// # Errors
-    /// There is no connection, or the engine refuses.
     pub async fn post(socket: &Path, path: &str, body: &str) -> anyhow::Result<Self> {
         let mut stream = UnixStream::connect(socket).await?;
         let question = format!(

@@ -15,9 +15,6 @@ use tokio::time::timeout;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Asks the engine at `socket`: `GET /services/web`.
-///
-/// # Errors
-/// It does not answer, or refuses.
 pub async fn ask(socket: &Path, question: &str, body: &str) -> Result<Value, Error> {
     let question = docker_http::request(question, body);
     let exchange = async {

@@ -142,9 +142,6 @@ impl Cluster {
     }
 
     /// A connection to a host by its full or short name, or by what its engine calls it.
-    ///
-    /// # Errors
-    /// The host is unknown or can't be reached.
     pub async fn host(&self, word: &str) -> Result<Arc<Link>> {
         let matches = |(full, short): &&(String, String)| full == word || short == word;
         let Some((full, _)) = self.hosts.iter().find(matches) else {

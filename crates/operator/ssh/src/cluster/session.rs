@@ -12,17 +12,11 @@ use crate::error::{Interrupted, Result};
 use crate::output;
 
 /// Runs the work until it is done or a signal ends it.
-///
-/// # Errors
-/// Those of the work.
 pub fn run(work: impl Future<Output = Result<ExitCode>>) -> Result<ExitCode> {
     run_with(work, || Some("interrupted".into()))
 }
 
 /// The same; when a signal ends the work, says what `words` knows then.
-///
-/// # Errors
-/// Those of the work.
 pub fn run_with(
     work: impl Future<Output = Result<ExitCode>>,
     words: impl FnOnce() -> Option<String>,
@@ -61,9 +55,6 @@ static HANDLES_SIGNALS: AtomicBool = AtomicBool::new(false);
 
 /// Makes signals end the process between sessions, after printing `message`. Without this they are ignored there,
 /// because the first session replaces their default action for good.
-///
-/// # Errors
-/// The handlers cannot be installed.
 pub fn exit_on_signal_between_parts(message: &'static str) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -30,9 +30,6 @@ pub struct SocketFolder {
 
 impl SocketFolder {
     /// A new one, after clearing what killed runs left.
-    ///
-    /// # Errors
-    /// The folder for temporary files can't be written.
     pub fn make() -> Result<Self> {
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
         Self::make_in(&base(runtime, std::env::temp_dir()))

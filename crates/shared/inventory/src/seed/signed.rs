@@ -67,9 +67,6 @@ pub struct VerifyingKey(Vec<[u8; 32]>);
 
 impl VerifyingKey {
     /// Reads the text form.
-    ///
-    /// # Errors
-    /// It is none.
     pub fn from_text(text: &str) -> Result<Self, SignatureError> {
         let key = |line: &str| STANDARD.decode(line.trim()).ok()?.try_into().ok();
         let keys: Option<Vec<[u8; 32]>> = text.trim().lines().map(key).collect();
@@ -132,9 +129,6 @@ pub struct SigningKey(Ed25519KeyPair);
 
 impl SigningKey {
     /// Makes a key; the bytes are its PKCS #8 document, to be kept secret.
-    ///
-    /// # Errors
-    /// The system has no randomness.
     pub fn generate() -> Result<(Self, Vec<u8>), SignatureError> {
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new())
             .map_err(|_| SignatureError::PrivateKey)?;
@@ -143,9 +137,6 @@ impl SigningKey {
     }
 
     /// Reads a PKCS #8 document.
-    ///
-    /// # Errors
-    /// It is none of an Ed25519 key.
     pub fn from_pkcs8(document: &[u8]) -> Result<Self, SignatureError> {
         Ed25519KeyPair::from_pkcs8(document)
             .map(Self)
@@ -165,9 +156,6 @@ impl SigningKey {
     }
 
     /// Signs a seed.
-    ///
-    /// # Errors
-    /// The seed can't be written as JSON.
     pub fn sign(&self, seed: &Seed) -> Result<SignedSeed, SignatureError> {
         let text = serde_json::to_string(seed).map_err(SeedError::Shape)?;
         let signature = self.0.sign(&message(&text));

@@ -52,9 +52,6 @@ impl OffsiteSnapshot {
 }
 
 /// hive's snapshots, oldest first. `restic` has the repository and its password in its environment.
-///
-/// # Errors
-/// The repository cannot be read.
 pub fn offsite_snapshots(restic: &Program) -> Result<Vec<OffsiteSnapshot>> {
     let list = ["--no-lock", "snapshots", "--json", "--tag", "hive"];
     let json = restic.clone().args(list).text()?;
@@ -64,9 +61,6 @@ pub fn offsite_snapshots(restic: &Program) -> Result<Vec<OffsiteSnapshot>> {
 }
 
 /// The volumes that a snapshot of the site has, each with the IDs of the other snapshots that hold its data.
-///
-/// # Errors
-/// The repository cannot be read.
 pub fn volume_snapshots(
     restic: &Program,
     site: &OffsiteSnapshot,

@@ -90,9 +90,6 @@ pub fn rehearse(
 }
 
 /// Removes what a rehearsal has left.
-///
-/// # Errors
-/// A host stays unreachable.
 pub fn clean(context: &Context<'_>, options: &Options) -> Result<()> {
     output::say("removing the scratch volume, which needs all hosts on");
     session::run_part(scratch::remove(context, options.timeout()), || {

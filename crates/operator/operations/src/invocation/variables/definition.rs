@@ -320,9 +320,6 @@ pub struct UnknownVariable {
 }
 
 /// The variable with this name; `-` and `_` are the same here.
-///
-/// # Errors
-/// There is none.
 pub fn find(name: &str) -> Result<&'static Definition, UnknownVariable> {
     let plain = name.replace('-', "_");
     TABLE.iter().find(|d| d.name == plain).ok_or_else(|| {

@@ -30,9 +30,6 @@ pub fn parse(text: &str) -> anyhow::Result<Content> {
 }
 
 /// The text with one value put in, or taken out.
-///
-/// # Errors
-/// The text can't be read as it is.
 pub fn edited(
     text: &str,
     name: &str,

@@ -60,9 +60,6 @@ pub struct Maps {
 
 impl Variables {
     /// Variables of a stage, with nothing from the command line but the stage.
-    ///
-    /// # Errors
-    /// The persisted variables can't be read.
     pub fn load(root: &Path, stage: StageName) -> Result<Self> {
         Self::resolve(root, &Given::new().with("stage", stage.name()))
     }
@@ -152,9 +149,6 @@ impl Variables {
     }
 
     /// Adds what a phase was started with: its name and options.
-    ///
-    /// # Errors
-    /// Never for a phase's own options.
     pub fn with(&self, more: &Given) -> Result<Self> {
         let mut this = self.clone();
         resolution::overlay(&mut this.values, more)?;
@@ -162,17 +156,11 @@ impl Variables {
     }
 
     /// The stage's persisted device ids.
-    ///
-    /// # Errors
-    /// What is persisted is something else.
     pub fn device_map(&self) -> Result<BTreeMap<String, u16>> {
         numbers(DEVICES, self.get(DEVICES).map(|found| &found.value))
     }
 
     /// The stage's persisted ports.
-    ///
-    /// # Errors
-    /// What is persisted is something else.
     pub fn port_map(&self) -> Result<BTreeMap<String, u16>> {
         numbers(PORTS, self.get(PORTS).map(|found| &found.value))
     }
@@ -223,9 +211,6 @@ impl Variables {
     }
 
     /// Writes down where `hive all` is to go on.
-    ///
-    /// # Errors
-    /// The files can't be written.
     pub fn save_start_phase(&self, phase: &str) -> Result<()> {
         Store::update(&self.root, |store| {
             store.set("start_phase", self.stage.name(), &phase.into())

@@ -43,9 +43,6 @@ pub fn is_there(root: &Path) -> bool {
 
 impl Store {
     /// Reads what is there.
-    ///
-    /// # Errors
-    /// A file can't be read.
     pub fn load(root: &Path) -> Result<Self> {
         let folder = root.join(".hive");
         let mut documents = Vec::new();
@@ -91,9 +88,6 @@ impl Store {
 
     /// Changes values while no other command can; returns what `change` returns. Nothing is written when
     /// it changes nothing or fails.
-    ///
-    /// # Errors
-    /// The folder can't be written, or `change` fails.
     pub fn update<T>(root: &Path, change: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let folder = root.join(".hive");
         let doing = || format!("locking {}", folder.display());

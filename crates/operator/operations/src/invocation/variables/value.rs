@@ -41,9 +41,6 @@ impl Kind {
     }
 
     /// Reads what a person wrote on the command line.
-    ///
-    /// # Errors
-    /// It is of another type.
     pub fn parse(self, text: &str) -> Result<Value, WrongType> {
         let wrong = || self.wrong(format!("`{text}`"));
         match self {
@@ -67,9 +64,6 @@ impl Kind {
     }
 
     /// Takes over what a file says. Numbers and truth may be written as words there.
-    ///
-    /// # Errors
-    /// It is of another type.
     pub fn accept(self, value: &Value) -> Result<Value, WrongType> {
         match (self, value) {
             (Self::Boolean, Value::Bool(_))

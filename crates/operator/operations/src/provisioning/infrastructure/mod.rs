@@ -19,17 +19,11 @@ use crate::workloads::desired;
 use crate::{baking, known_swarm, output, ssh_files};
 
 /// Runs the phase for `hive all`.
-///
-/// # Errors
-/// The provider fails.
 pub fn build(context: &Context<'_>) -> Result<()> {
     build_confirmed(context, false)
 }
 
 /// Creates, stops or deletes the machines. `yes` skips the confirmation before deleting.
-///
-/// # Errors
-/// As [`build`], or deleting was not confirmed.
 pub fn build_confirmed(context: &Context<'_>, yes: bool) -> Result<()> {
     if goal(context) == Goal::Running {
         crate::workloads::roles::preflight::warn(context)?;

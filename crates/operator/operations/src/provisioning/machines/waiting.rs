@@ -19,9 +19,6 @@ use crate::site_status::{self, HostStatus};
 const BOOT: Duration = Duration::from_secs(300);
 
 /// Waits for all machines at once, each in its own thread.
-///
-/// # Errors
-/// The speed of this computer can't be measured.
 pub fn wait(
     context: &ContextFolder,
     stage: &Stage,
@@ -78,9 +75,6 @@ fn all_run(context: &ContextFolder, stage: &Stage) -> bool {
 }
 
 /// Tells how they are, and how to log in.
-///
-/// # Errors
-/// A host did not become ready.
 pub fn report(hosts: &[HostStatus], json: bool) -> Result<ExitCode> {
     if json {
         output::json("hosts", &hosts)?;

@@ -47,9 +47,6 @@ pub fn refusal(error: hive_storage::Error) -> CommandError {
 
 impl<'a> Admin<'a> {
     /// Connects to a manager if there is one.
-    ///
-    /// # Errors
-    /// The stage's ssh files cannot be read.
     pub async fn connect(context: &ContextFolder, stage: &'a Stage) -> Result<Self> {
         Ok(Self {
             asker: Asker::of(context, stage)?,
@@ -59,9 +56,6 @@ impl<'a> Admin<'a> {
     }
 
     /// The connection to the swarm.
-    ///
-    /// # Errors
-    /// No manager had quorum.
     pub fn cluster(&self) -> Result<&Cluster> {
         self.cluster.as_ref().map_err(|error| {
             let error = anyhow!(error.last_cause()).context("no manager has quorum");
@@ -70,9 +64,6 @@ impl<'a> Admin<'a> {
     }
 
     /// Reads the swarm, then queries the hosts.
-    ///
-    /// # Errors
-    /// The swarm cannot be read.
     pub async fn observe(&self) -> Result<Observation> {
         let mut observation = Observation::default();
         self.read_swarm(&mut observation).await?;
@@ -156,9 +147,6 @@ impl<'a> Admin<'a> {
     }
 
     /// Prints the plan and, unless it changes nothing, asks the operator to type `word`.
-    ///
-    /// # Errors
-    /// The operator does not confirm.
     pub async fn confirm(plan: &Plan, word: &str, yes: bool) -> Result<()> {
         let (summary, word) = (plan.summary.join("\n"), word.to_owned());
         let yes = yes || plan.operations.is_empty();

@@ -86,9 +86,6 @@ pub async fn accept_survivors(
 }
 
 /// Stores the placement policy for the hosts.
-///
-/// # Errors
-/// No manager responds.
 pub async fn store_policy(connected: &mut Connected<'_>, policy: &Policy) -> Result<()> {
     let store = |docker: Docker| async move { hive_records::store_policy(&docker, policy).await };
     let stored = connected
@@ -99,9 +96,6 @@ pub async fn store_policy(connected: &mut Connected<'_>, policy: &Policy) -> Res
 
 impl Mirrored {
     /// Plans what the files want; `lost` names hosts whose disks are gone for good.
-    ///
-    /// # Errors
-    /// All that is refused; nothing was changed then.
     pub async fn plan(
         context: &Context<'_>,
         connected: &mut Connected<'_>,
@@ -201,9 +195,6 @@ impl Mirrored {
     }
 
     /// Plans the removal of these, which may have no definition any more.
-    ///
-    /// # Errors
-    /// As [`Self::plan`]; one is in use.
     pub async fn removal(
         context: &Context<'_>,
         connected: &mut Connected<'_>,

@@ -37,9 +37,6 @@ pub struct Asker {
 
 impl Asker {
     /// For a stage.
-    ///
-    /// # Errors
-    /// The stage's ssh files can't be read.
     pub fn of(context: &ContextFolder, stage: &Stage) -> Result<Self> {
         let known = ssh_files::hosts(context)?;
         let hives = stage.hosts().iter().filter(|host| host.is_hive());

@@ -33,9 +33,6 @@ pub async fn records<M: Managers>(swarm: &mut Swarm<M>) -> Result<Records> {
 }
 
 /// The records, and what is wrong with those that do not read.
-///
-/// # Errors
-/// No manager answers.
 pub async fn all_records<M: Managers>(swarm: &mut Swarm<M>) -> Result<Records> {
     let doing = "reading the records of volumes";
     let list = |docker: Docker| async move { hive_records::list(&docker).await };
@@ -91,9 +88,6 @@ pub fn by_reports(reports: &Reports) -> BTreeMap<String, Told> {
 }
 
 /// Who uses a volume: services that mount it, and containers of all hosts, stopped ones, too.
-///
-/// # Errors
-/// A host's engine does not answer.
 pub async fn users(
     connected: &Connected<'_>,
     actual: &Actual,
@@ -123,9 +117,6 @@ pub fn services<'a>(actual: &'a Actual, volume: &'a str) -> impl Iterator<Item =
 }
 
 /// Containers of a host that mount it, stopped ones, too.
-///
-/// # Errors
-/// The host's engine does not answer.
 pub async fn containers(
     connected: &Connected<'_>,
     host: &str,

@@ -11,9 +11,6 @@ use crate::invocation::args::Global;
 use crate::site::site_folder::SiteFolder;
 
 /// The swarm of the stage that the options mean.
-///
-/// # Errors
-/// There is no such stage, or as [`Cluster::connect`].
 pub async fn of_stage(global: &Global) -> Result<Cluster> {
     let folder = SiteFolder::open(global)?;
     let stage = folder.stage(global)?;

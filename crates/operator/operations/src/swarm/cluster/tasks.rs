@@ -47,9 +47,6 @@ pub struct Target {
 
 impl Running {
     /// Asks a manager.
-    ///
-    /// # Errors
-    /// It does not answer.
     pub async fn read(link: &Link) -> Result<Self> {
         let docker = link.docker();
         let asked = tokio::try_join!(
@@ -89,9 +86,6 @@ impl Running {
     }
 
     /// What `SERVICE` or `SERVICE.N` means. Names may have dots themselves.
-    ///
-    /// # Errors
-    /// There is no such service.
     pub fn target(&self, word: &str) -> Result<Target> {
         let split = word.rsplit_once('.');
         let (service, task) = match split {

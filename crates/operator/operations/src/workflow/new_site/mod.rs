@@ -79,9 +79,6 @@ fn name_of(site: &Path) -> String {
 
 impl Application {
     /// Reads a Compose file, or the one in a directory, for the new `site`.
-    ///
-    /// # Errors
-    /// It is missing or invalid.
     pub fn read(path: &Path, site: &Path) -> Result<Self> {
         let mut path =
             fs::canonicalize(path).with_context(|| format!("reading {}", path.display()))?;
@@ -189,9 +186,6 @@ impl Application {
 }
 
 /// Checks the number of servers.
-///
-/// # Errors
-/// There are two, or one is listed twice.
 pub fn check_addresses(addresses: &[Ipv4Addr]) -> Result<()> {
     let mut seen = BTreeSet::new();
     if let Some(twice) = addresses.iter().find(|address| !seen.insert(**address)) {

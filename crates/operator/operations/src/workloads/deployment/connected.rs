@@ -60,9 +60,6 @@ impl<'c> Connected<'c> {
     }
 
     /// What the swarm has, and the hosts' volumes if they are asked for.
-    ///
-    /// # Errors
-    /// No manager answers, or a host does not.
     pub async fn actual(&mut self, volumes: bool) -> Result<Actual> {
         let read = self
             .swarm

@@ -32,9 +32,6 @@ const KILLED: i64 = 137;
 const SECRET_NAMES: [&str; 4] = ["KEY", "PASS", "SECRET", "TOKEN"];
 
 /// Like [`waiting::judge`], with what the swarm and the hosts know about each failure.
-///
-/// # Errors
-/// A service does not run as defined.
 pub async fn judge(cluster: &Cluster, states: &[ServiceState]) -> Result<()> {
     let failures = Failures::of(cluster, states).await;
     match failures.names.is_empty() {

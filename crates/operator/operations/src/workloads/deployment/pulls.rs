@@ -98,9 +98,6 @@ pub(crate) async fn on_host(
 }
 
 /// What is behind the references of services, after these pulls.
-///
-/// # Errors
-/// A host's engine does not tell.
 pub async fn survey(
     connected: &mut Connected<'_>,
     services: &[DesiredService],

@@ -82,9 +82,6 @@ pub fn new_services(plan: &Plan, actual: &Actual) -> BTreeSet<String> {
 }
 
 /// Waits for services, and gives how each ended.
-///
-/// # Errors
-/// No manager answers any more.
 pub async fn wait<M: Managers>(
     swarm: &mut Swarm<M>,
     services: &[(String, Goal)],

@@ -158,9 +158,6 @@ pub(crate) fn owners(context: &Context<'_>) -> Result<first_mount::Owners> {
 }
 
 /// The services, with only the attributes that machines and firewalls depend on.
-///
-/// # Errors
-/// One of these attributes is invalid.
 pub fn for_infrastructure(context: &Context<'_>) -> Result<Services> {
     let site = &context.folder.site;
     let evaluation = outside::evaluation(site, &context.variables)?;
@@ -207,9 +204,6 @@ pub(crate) fn reading(
 }
 
 /// The names of `-l`, all of which have to be known; `None` when nobody named any.
-///
-/// # Errors
-/// A name that is not known.
 pub fn limited<'n>(
     context: &Context<'_>,
     kind: &str,

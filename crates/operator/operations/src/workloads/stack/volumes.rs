@@ -17,9 +17,6 @@ pub fn complete(desired: &mut Desired, actual: &Actual, reach: Reach) {
 }
 
 /// Those of the file's external volumes that the inventory mirrors.
-///
-/// # Errors
-/// A definition does not read.
 pub fn mirrored(context: &Context<'_>, external: &BTreeSet<String>) -> Result<Vec<String>> {
     if external.is_empty() {
         return Ok(Vec::new());
@@ -37,9 +34,6 @@ pub fn mirrored(context: &Context<'_>, external: &BTreeSet<String>) -> Result<Ve
 }
 
 /// Docker would put an empty volume of its own in place of one that is not made yet.
-///
-/// # Errors
-/// One is missing.
 pub fn refuse_missing(mirrored: &[String], actual: &Actual) -> Result<()> {
     let missing = mirrored
         .iter()
