@@ -41,7 +41,6 @@ impl All {
     /// # Errors
     /// What the first phase that fails says, and how to go on.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        self.snapshot.apply();
         let global = &zones::for_sequence(global, self.start_phase.as_deref())?;
         let folder = SiteFolder::open(global)?;
         let kept = folder.variables.get("start_phase");
@@ -60,7 +59,7 @@ impl All {
             }
             (None, None) => PHASES[0].to_owned(),
         };
-        sequence::run_from(global, &folder, &first, self.timeout)?;
+        sequence::run_from(global, &folder, &first, self.timeout, self.snapshot)?;
         Ok(ExitCode::SUCCESS)
     }
 }

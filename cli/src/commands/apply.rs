@@ -48,12 +48,12 @@ pub struct Apply {
 impl Apply {
     /// Plans, asks and applies.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        self.snapshot.apply();
         session::exit_on_signal_between_parts("interrupted; run the command again to finish")?;
         let options = plan::Options {
             prune: self.prune,
             upgrade: self.upgrade,
             reveal: self.reveal,
+            snapshot: self.snapshot,
         };
         let is_brief = output::is_terminal() && output::is_watched() && !global.verbose;
         if is_brief {
@@ -68,6 +68,7 @@ impl Apply {
             plan.to_string()
         })?;
         let run = apply::Apply {
+            snapshot: self.snapshot,
             global,
             folder: &folder,
             plan: &plan,

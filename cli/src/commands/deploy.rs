@@ -33,10 +33,15 @@ pub struct Deploy {
 impl Deploy {
     /// Updates the services.
     pub fn run(self, global: &Global, lock_timeout: u64) -> Result<ExitCode> {
-        self.snapshot.apply();
         let folder = SiteFolder::open(global)?;
         let context = Context::outside_phase(global, &folder)?;
-        release::deploy(&context, self.targets, self.timeout, lock_timeout)?;
+        release::deploy(
+            &context,
+            self.targets,
+            self.snapshot,
+            self.timeout,
+            lock_timeout,
+        )?;
         Ok(ExitCode::SUCCESS)
     }
 }

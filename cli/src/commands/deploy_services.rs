@@ -7,6 +7,7 @@ use hive_operations::invocation::args::Global;
 use hive_operations::workflow::phases::{self, Options};
 use hive_operations::workloads::checkpoints::Waiver;
 use hive_operations::workloads::deployment::reveal::Reveal;
+use hive_operations::workloads::deployment::sequence;
 use hive_operations::workloads::deployment::services::{How, deploy, deploy_locked};
 use hive_operations::workloads::deployment::waiting::Waiting;
 
@@ -53,13 +54,15 @@ impl DeployServices {
     /// # Errors
     /// The inventory has mistakes, something is in the way, or a service does not come to run.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        self.snapshot.apply();
         let options = Options::new(self.plan, self.destroy, self.limit.names);
         let how = How {
-            waiting: self.waiting,
-            reveal: self.reveal,
-            json: self.json,
-            yes: self.yes,
+            options: sequence::Options {
+                waiting: self.waiting,
+                reveal: self.reveal,
+                snapshot: self.snapshot,
+                json: self.json,
+                yes: self.yes,
+            },
             ..How::default()
         };
         phases::run(

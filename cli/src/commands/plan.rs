@@ -36,11 +36,11 @@ pub struct Plan {
 impl Plan {
     /// Prints the plan.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        self.snapshot.apply();
         let options = plan::Options {
             prune: self.prune,
             upgrade: false,
             reveal: self.reveal,
+            snapshot: self.snapshot,
         };
         let plan = plan::Plan::create(&zones::for_plan(global)?, options)?;
         match self.json {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bollard::models::ServiceUpdateStatusStateEnum as State;
 use bollard::query_parameters::InspectServiceOptions;
+use hive_access::{Engine, local_data};
 use hive_builder::progress::Progress;
 use hive_operations::invocation::args::Global;
 use hive_operations::invocation::progress::Reporter;
@@ -76,10 +77,13 @@ impl Rebalance {
             output::say("nothing to do: tasks are spread evenly");
             return Ok(ExitCode::SUCCESS);
         }
+        let names: Vec<&str> = uneven.iter().map(|f| f.service.as_str()).collect();
+        let engine = Engine(link.socket().to_owned());
+        let swarm = local_data::Swarm::read(&engine)?;
+        (names.iter()).try_for_each(|name| swarm.check(name, None).map(drop))?;
         if self.plan {
             return Ok(ExitCode::SUCCESS);
         }
-        let names: Vec<&str> = uneven.iter().map(|f| f.service.as_str()).collect();
         let (what, yes) = (
             format!(
                 "All tasks of {} will be restarted. This discards the previous definition that \

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use hive_access::checkpoints::Wanted;
+use hive_access::local_data;
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
 use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring, is_runner};
@@ -12,7 +13,7 @@ use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::swarm::cluster::{self, Cluster, json, session};
 use hive_operations::workflow::image_updates;
 use hive_operations::workflow::phases::Context;
-use hive_operations::workloads::checkpoints::rollback as with_data;
+use hive_operations::workloads::checkpoints::{self, rollback as with_data};
 use hive_operations::workloads::deployment::account::{Account, State};
 use hive_operations::workloads::deployment::connected::{Connected, told};
 use hive_operations::workloads::deployment::failure;
@@ -93,7 +94,7 @@ impl Rollback {
             for name in &services {
                 record_image(global, &cluster, name).await;
             }
-            Ok(())
+            checkpoints::resolve(&cluster, services.clone()).await
         };
         session::run_part(record, || {
             "interrupted; hive.lock may lack the restored images".into()
@@ -148,6 +149,14 @@ impl Rollback {
         let link = cluster.manager().await;
         match json::ask(link.socket(), &format!("GET /services/{name}"), "").await {
             Ok(found) if leads_nowhere(&found) => return Err(nowhere(name)),
+            Ok(found) if loses_data_host(&found) => {
+                let error = anyhow::anyhow!(
+                    "the previous definition of {name} does not keep it on the host of its local volumes"
+                );
+                return Err(
+                    CommandError::from(error).hint("revert its definition, and deploy that")
+                );
+            }
             Ok(_) => {}
             Err(error) => return Err(link.explain(error).await.into()),
         }
@@ -165,6 +174,7 @@ impl Rollback {
             "  service {name} is rolling back to its previous definition"
         ));
         record_image(global, &cluster, name).await;
+        checkpoints::resolve(&cluster, vec![name.clone()]).await?;
         if self.waiting.detach {
             return Ok(());
         }
@@ -186,6 +196,14 @@ async fn record_image(global: &Global, cluster: &Cluster, name: &str) {
             error.last_cause()
         )),
     }
+}
+
+/// Whether the previous definition mounts one of the volumes for which the current one is pinned, and may run elsewhere.
+fn loses_data_host(service: &Value) -> bool {
+    let [old, new] = ["PreviousSpec", "Spec"].map(|key| local_data::Service::of(&service[key]));
+    let none = Default::default();
+    let is_kept = |mount: &local_data::Mount| new.local(&none).any(|it| it.source == mount.source);
+    new.data_host.is_some() && old.data_host != new.data_host && old.mounts.iter().any(is_kept)
 }
 
 /// Whether the last update only started the tasks anew: docker remembers one definition, and that is the same.

@@ -88,9 +88,14 @@ impl Machine {
         }
     }
 
+    /// The socket of its engine.
+    pub fn socket(&self) -> std::path::PathBuf {
+        format!("/proc/{}/root/run/docker.sock", self.inner).into()
+    }
+
     /// Its engine, past ssh.
     pub fn docker(&self) -> Docker {
-        let socket = format!("/proc/{}/root/run/docker.sock", self.inner);
+        let socket = self.socket().display().to_string();
         wait("an engine's socket", || {
             Path::new(&socket).exists().then_some(())
         });

@@ -14,7 +14,11 @@ fn line(drbd: &str) -> String {
 
 pub fn volumes(operator: &Operator) {
     let good = operator.services();
-    let with = |drbd: &str| good.replace(PLAIN, &format!("{PLAIN}{}", line(drbd)));
+    let disposable = good.replace(
+        "  gamma:\n",
+        "  gamma:\n    labels: {hive.local-data: /data}\n",
+    );
+    let with = |drbd: &str| disposable.replace(PLAIN, &format!("{PLAIN}{}", line(drbd)));
 
     refused(operator, &good, &with);
     operator.write_services(&with("fstype: ext4, size: 100M"));

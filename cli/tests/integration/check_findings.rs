@@ -391,32 +391,37 @@ fn services_are_checked_for_local_data_and_later_errors() {
         format!("volumes:\n    - {{source: data, target: /data, type: volume, {more}}}")
     };
     let local = |more: &str| format!("{}\n    {more}", volume(""));
+    let several = |more: &str| local(&format!("replicas: 2\n    {more}"));
     for (text, expected) in [
+        (volume(""), ""),
         (
-            volume(""),
-            "warning:6:the local volume data at /data stays on its node",
+            local("replicas: 2"),
+            "error:6:it has 2 replicas, but the local volume data at /data stays on its node",
         ),
-        (volume("driver: local"), "warning:6:hive.local-data: /data"),
+        (
+            local("labels: {HIVE_VIP: 192.0.2.99}"),
+            "error:6:`hive.local-data: /data`",
+        ),
         (
             "volumes: [{source: /srv, target: /data}]".into(),
             "warning:5:the bind mount /srv",
         ),
         (
             "volumes: [{target: /data, type: volume}]".into(),
-            "warning:5:has no name",
+            "error:5:volumes without a name",
         ),
         (
-            local("placement: {constraints: [node.hostname != p-hive0]}"),
-            "warning:6:stays on its node",
+            several("placement: {constraints: [node.hostname != p-hive0]}"),
+            "error:6:stays on its node",
         ),
         (
-            local("labels: {hive.local-data: /other}"),
-            "warning:6:stays on its node",
+            several("labels: {hive.local-data: /other}"),
+            "error:6:`hive.local-data: /other,/data`",
         ),
-        (local("labels: {hive.local-data: '/other, /data/'}"), ""),
-        (local("labels: {hive.local-data: true}"), ""),
+        (several("labels: {hive.local-data: '/other, /data/'}"), ""),
+        (several("labels: {hive.local-data: true}"), ""),
         (
-            local("placement: {constraints: [node.hostname == p-hive0]}"),
+            several("placement: {constraints: [node.hostname == p-hive0]}"),
             "",
         ),
         (local("mode: global"), ""),

@@ -92,7 +92,9 @@ fn what_cannot_work_is_reported_with_its_replacement() {
         volumes: ['..:/d:ro'] | | the whole site
         env_file: /etc/hostname | | outside the site
         volumes: ['./conf:/d'] | volumes: {./conf: 1G} | is not copied
-        volumes: ['data:/d'] | | `volumes` of the stack
+        volumes: ['data:/d'], scale: 2 | | `volumes` of stack s
+        deploy: {placement: {constraints: [node.role == worker]}} | | `s_web` can run on no host
+        deploy: {placement: {constraints: [node.hostname == old]}} | services: {web: {placement: {constraints: [node.role == manager]}}} | no stage has a host `old`
         volumes: ['data:/d'] | volumes: {dta: 1G} | inventory/services.yml:4 | did you mean `data`
         volumes: ['data:/d'] | volumes: {data: big} | write a size
         volumes: ['data:/d'] | volumes: {data: {size: 1G, owner: www}} | numeric IDs
@@ -121,6 +123,31 @@ fn what_cannot_work_is_reported_with_its_replacement() {
         | ignore: web.devices | do not have
         | profiles: mor | no service has the profile",
     );
+}
+
+#[test]
+fn a_compose_file_precedes_the_defaults_for_all_services() {
+    let site = stack(
+        "command: serve, user: '1000', environment: {MODE: file}, mem_limit: 64m",
+        "",
+    );
+    site.write(
+        "inventory/group_vars/services.yml",
+        "hive_command: [sleep]\nhive_user: root\nhive_mem_limit: 1G\nhive_environment: {MODE: default, TZ: UTC}\n",
+    );
+    let web = || {
+        let plan = site.hive(&["plan", "--reveal"]);
+        plan.split_once("create service s_web")
+            .unwrap()
+            .1
+            .to_owned()
+    };
+    assert_has(
+        &web(),
+        &["[\"serve\"]", "user: 1000", "MODE: file", "TZ: UTC", "64"],
+    );
+    site.write("inventory/host_vars/s_web.yml", "hive_user: '7'\n");
+    assert_has(&web(), &["user: 7"]);
 }
 
 #[test]

@@ -233,25 +233,31 @@ fn warns_of_local_data(operator: &Operator) {
     runtime
         .block_on(futures_util::TryStreamExt::try_collect::<Vec<_>>(import))
         .unwrap();
-    let warnings = |labels: &str| {
+    let plan = |external: &str, labels: &str| {
         let file = format!(
             "services:\n  db: {{image: database, volumes: ['own:/db', 'typo:/covered'], deploy: {{labels: [{labels}]}}}}\n\
-             volumes: {{own: {{}}, typo: {{external: true}}}}\n"
+             volumes: {{own: {{}}, typo: {{{external}}}}}\n"
         );
         fs::write(operator.path("shop/db.yml"), file).unwrap();
-        err(&operator.passes(&["stack", "deploy", "--plan", "shop/db.yml", "db"]))
+        operator.hive(&["stack", "deploy", "--plan", "shop/db.yml", "db"])
     };
-    let text = warnings("");
-    for warning in [
-        "declares the volume /db/data",
-        "the local volume db_own",
-        "no host has the external volume typo",
+    for (external, cause) in [
+        ("external: true", "no host has the external volume typo"),
+        ("", "its data at /db/data is in volumes without a name"),
     ] {
-        assert!(text.contains(warning), "{text}");
+        let output = plan(external, "");
+        assert!(
+            !output.status.success() && err(&output).contains(cause),
+            "{}",
+            err(&output)
+        );
     }
-    assert_eq!(text.matches("warning: ").count(), 3, "{text}");
-    let text = warnings("hive.local-data=true");
-    assert!(!text.contains("warning"), "{text}");
+    let output = plan("external: true", "hive.local-data=true");
+    assert!(
+        output.status.success() && !err(&output).contains("warning"),
+        "{}",
+        err(&output)
+    );
 }
 
 fn listed(operator: &Operator) {

@@ -59,12 +59,11 @@ fn a_service_is_created_only_once_the_site_has_decided() {
     site.inventory("stacks: {notes: {file: notes, volumes: {db:/store/data: local, /uploads: local, files:/store/data: none}}}");
     site.ok(APPLY);
 
-    // Adoption restarts the services of a stack that was deployed by hand.
     site.file("old", "services: {db: {BOX, image: 'IMAGE:volume'}}");
-    site.ok("hive stack deploy --with-registry-auth old/compose.yml");
-    assert_has(&site.ok("hive status"), &["service old_db has /store/data"]);
-    site.inventory("stacks: {old: {file: old}}");
-    site.fails(APPLY, "service old_db at /store/data");
+    site.fails(
+        "hive stack deploy --with-registry-auth old/compose.yml",
+        "its data at /store/data",
+    );
 }
 
 #[test]
@@ -91,7 +90,10 @@ fn a_released_stack_keeps_running_and_its_data_can_be_saved() {
         "db",
         "echo record >/store/data/record; chown 70:71 /store/data/record",
     );
-    site.ok(APPLY);
+    site.fails(
+        APPLY,
+        "`hive status` prints the commands that copy the data",
+    );
     assert_eq!(containers(), before);
     let status = site.ok("hive status");
     assert_has(

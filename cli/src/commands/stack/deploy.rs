@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use hive_operations::invocation::args::Global;
 use hive_operations::workloads::checkpoints::Waiver;
 use hive_operations::workloads::deployment::reveal::Reveal;
+use hive_operations::workloads::deployment::sequence;
 use hive_operations::workloads::deployment::waiting::Waiting;
 use hive_operations::workloads::stack::deploy::{Deployment, ResolveImage};
 use hive_operations::workloads::stack::sources::{Selection, Sources};
@@ -71,7 +72,6 @@ fn docker_flag(flag: clap::Arg) -> clap::Arg {
 impl Deploy {
     /// Deploys the stack.
     pub fn run(self, global: &Global) -> Result<ExitCode> {
-        self.snapshot.apply();
         let (files, global) = self.files.resolve(global);
         let deployment = Deployment {
             plan: self.plan,
@@ -79,9 +79,13 @@ impl Deploy {
             with_registry_auth: self.with_registry_auth,
             resolve_image: self.resolve_image,
             quiet: self.quiet,
-            waiting: self.waiting,
-            reveal: self.reveal,
-            json: self.json,
+            options: sequence::Options {
+                waiting: self.waiting,
+                reveal: self.reveal,
+                snapshot: self.snapshot,
+                json: self.json,
+                yes: false,
+            },
         };
         deployment.run(
             &global,

@@ -16,6 +16,7 @@ use serde_json::{Map, Value};
 
 use crate::client::Client;
 use crate::engine::{Engine, Error, Result};
+use crate::failed_releases;
 use crate::history::{self, Entry, Outcome};
 use crate::jobs::{self, Execution, Progress};
 use crate::lock::{Attempt, EXPIRY, Holder, Lock, POLL, RENEWAL};
@@ -207,8 +208,8 @@ fn relay(command: &str, input: Option<Vec<u8>>) -> Result<ExitCode> {
     Ok(ExitCode::from(code.unwrap_or(1)))
 }
 
-/// Takes the snapshots that a release needs. Returns whether there are any.
-fn snapshot(engine: &Engine, targets: &[Target]) -> Result<bool> {
+/// Takes the snapshots that a release needs.
+fn snapshot(engine: &Engine, targets: &[Target]) -> Result<()> {
     let send = |request| {
         let mut words = REPOSITORY.split(' ');
         let program = Program::new(words.next().unwrap_or_default()).args(words);
@@ -220,22 +221,26 @@ fn snapshot(engine: &Engine, targets: &[Target]) -> Result<bool> {
         }
     };
     let planned = checkpoints::plan(engine, &release::updates(engine, targets)?)?;
-    let has_any = !planned.is_empty();
     for checkpoint in planned {
         let line = (checkpoint.take(engine, false, send))
             .map_err(|error| Error::Refused(format!("{error}; {}", checkpoints::WAIVE)))?;
         writeln!(io::stderr(), "  {line}")?;
     }
-    Ok(has_any)
+    Ok(())
 }
 
-/// Records the outcome for the snapshots, and prints the ways back after a failure.
+/// Records the outcome, and prints the ways back after a failure.
 fn settle(engine: &Engine, targets: &[Target], outcome: Outcome) -> Result<()> {
     let names = Vec::from_iter(targets.iter().map(|it| it.service().to_owned()));
     let failed = match outcome {
         Outcome::Succeeded => &[][..],
         _ => &names,
     };
+    match outcome {
+        Outcome::Succeeded => failed_releases::record(engine, &[], &names)?,
+        Outcome::Failed => failed_releases::record(engine, &names, &[])?,
+        _ => {}
+    }
     for offer in checkpoints::settle(engine, &names, failed)? {
         writeln!(io::stderr(), "for an administrator, {offer}")?;
     }
@@ -274,9 +279,12 @@ fn release(engine: &Engine, operator: &Operator, request: ReleaseWithOptions) ->
         }
     }
     let (mut entry, mut done) = (Entry::new(lock.holder(), Outcome::Failed), Vec::new());
-    let mut has_snapshots = false;
+    let mut has_started = false;
     let result = release::prepare(engine, &request.targets).and_then(|jobs| {
-        has_snapshots = !no_snapshot && snapshot(engine, &request.targets)?;
+        if !no_snapshot {
+            snapshot(engine, &request.targets)?;
+        }
+        has_started = true;
         for job in jobs {
             entry.changes.push(job.note());
             pre_deploy(engine, job, &mut lock, &mut client)?;
@@ -305,7 +313,7 @@ fn release(engine: &Engine, operator: &Operator, request: ReleaseWithOptions) ->
     });
     entry.changes.extend(done.iter().filter_map(Released::note));
     let mut recorded = history::append(engine, &entry, false);
-    if has_snapshots {
+    if has_started {
         recorded = recorded.and(settle(engine, &request.targets, entry.outcome));
     }
     result.and(lock.release(engine)).and(recorded)

@@ -3,15 +3,19 @@
 //! Seeds list the [`operators`] in a [`key_list`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
 //! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
 //! [`jobs`] run before a release, on a schedule or on request, and [`checkpoints`] record the state before an update.
+//! [`local_data`] keeps a service with its volumes, and [`failed_releases`] remembers an update until it is resolved.
 
 pub mod checkpoints;
 mod client;
+pub mod drain;
 mod engine;
+pub mod failed_releases;
 pub mod gate;
 pub mod history;
 pub mod host_key_proof;
 pub mod jobs;
 pub mod key_list;
+pub mod local_data;
 pub mod lock;
 pub mod operators;
 mod process;

@@ -6,6 +6,7 @@ use hive_inventory::jobs::RUNNER_LABEL;
 use serde_json::{Value, json};
 
 use crate::engine::{Engine, Error, Result};
+use crate::failed_releases;
 use crate::history;
 use crate::jobs::SETTINGS_PREFIX;
 use crate::operators::is_name;
@@ -75,6 +76,9 @@ fn route(line: &str) -> Option<(Route, String)> {
         | ["images", "json"] => Route::Redacted,
         ["events"] => Route::Events,
         ["configs"] if query.contains(history::LABEL) => Route::Configs(history::LABEL),
+        ["configs"] if query.contains(failed_releases::LABEL) => {
+            Route::Configs(failed_releases::LABEL)
+        }
         ["configs"] if query.contains("hive.volume.") => Route::Configs(VOLUME_RECORD),
         ["configs"] if query.contains("hive.volume-policy") => Route::Configs(VOLUME_POLICY),
         _ => return None,

@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::checkpoints::Update;
 use crate::engine::{Engine, Error, Result};
 use crate::jobs::{Execution, Service};
+use crate::local_data;
 use crate::operators::is_name;
 
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
@@ -154,7 +155,7 @@ impl Service {
 
 /// Checks all targets. Returns the `pre_deploy` jobs that have to succeed before [`run`].
 pub fn prepare(engine: &Engine, targets: &[Target]) -> Result<Vec<Execution>> {
-    let mut jobs = Vec::new();
+    let (mut jobs, swarm) = (Vec::new(), local_data::Swarm::read(engine)?);
     for (index, target) in targets.iter().enumerate() {
         if targets[..index]
             .iter()
@@ -177,6 +178,9 @@ pub fn prepare(engine: &Engine, targets: &[Target]) -> Result<Vec<Execution>> {
         }
         if released.changed {
             check_exists(engine, &released.image)?;
+            if let Some(host) = swarm.check(&target.service, Some(&released.image))? {
+                local_data::pin(&mut service.spec, &host);
+            }
             service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = released.image.into();
             jobs.extend(Execution::pre_deploy(service.spec)?);
         }
@@ -195,10 +199,21 @@ pub fn updates(engine: &Engine, targets: &[Target]) -> Result<Vec<Update>> {
             updates.push(Update {
                 spec: service.spec,
                 may_migrate: true,
+                existing: Default::default(),
             });
         }
     }
     Ok(updates)
+}
+
+/// The images that the services would get.
+pub fn images(engine: &Engine, targets: &[Target]) -> Result<Vec<String>> {
+    let mut images = Vec::new();
+    for target in targets {
+        let released = Service::named(engine, &target.service)?.released(target);
+        images.extend(released.changed.then_some(released.image));
+    }
+    Ok(images)
 }
 
 /// Updates each service and adds it to `done`.
@@ -232,6 +247,10 @@ fn update(engine: &Engine, target: &Target) -> Result<Released> {
             return Ok(released);
         };
         *image = released.image.clone().into();
+        let swarm = local_data::Swarm::read(engine)?;
+        if let Some(host) = swarm.check(&target.service, Some(&released.image))? {
+            local_data::pin(&mut service.spec, &host);
+        }
         // Without new credentials, Docker keeps those that the service has.
         let request = format!(
             "POST /services/{}/update?version={}",

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bollard::models::{Driver, NetworkCreateRequest, ServiceSpec};
+use hive_access::local_data;
 use ring::hmac;
 
 /// Label of secrets and configs: the name that they have in the files.
@@ -92,6 +93,19 @@ pub struct DesiredService {
 }
 
 impl DesiredService {
+    /// Keeps its task on the host that has its local volumes.
+    pub fn pin(&mut self, host: &str) {
+        let labels = self.spec.labels.get_or_insert_default();
+        labels.insert(local_data::HOST_LABEL.into(), host.into());
+        let task = self.spec.task_template.get_or_insert_default();
+        let constraints = task
+            .placement
+            .get_or_insert_default()
+            .constraints
+            .get_or_insert_default();
+        constraints.push(local_data::constraint(host));
+    }
+
     /// The image as the files name it.
     pub fn image(&self) -> &str {
         let task = self.spec.task_template.as_ref();

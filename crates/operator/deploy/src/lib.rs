@@ -30,5 +30,5 @@ mod shape;
 mod stacks;
 
 pub use error::Error;
-pub use shape::split_image;
+pub use shape::{DATA_HOST, split_image};
 pub use stacks::stack_of;

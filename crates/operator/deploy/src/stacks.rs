@@ -78,7 +78,7 @@ pub(crate) fn keeps_tasks(step: &Step) -> bool {
         } => changes.iter().all(|change| {
             matches!(
                 change.path.split('.').next(),
-                Some("labels" | "replicas" | "update" | "rollback")
+                Some("labels" | "replicas" | "update" | "rollback" | crate::DATA_HOST)
             )
         }),
         _ => false,

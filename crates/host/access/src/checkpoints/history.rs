@@ -93,7 +93,7 @@ impl History {
     }
 
     /// What to offer after the update of these services has failed.
-    pub(super) fn offers(&self, failed: &[String], now: i64) -> Vec<String> {
+    pub fn offers(&self, failed: &[String], now: i64) -> Vec<String> {
         let mut lines = Vec::new();
         for name in failed {
             let attempts = failed_attempts(&self.of(name), now);
@@ -102,7 +102,7 @@ impl History {
             for (it, which) in [(first, "the update"), (last, "this attempt")] {
                 let line = it.map(|it| {
                     format!(
-                        "`{}` returns definitions and data to their state before {which}, {} ago",
+                        "`{}` returns definitions and data to their state before {which}, {} ago, and DISCARDS all writes since then",
                         it.command(),
                         it.age(now)
                     )
@@ -113,8 +113,27 @@ impl History {
         lines
     }
 
-    /// The checkpoint that a rollback of the stack or service restores; `None` if the last rollback has done that.
-    pub fn choose(&self, name: &str, wanted: Wanted<'_>, now: i64) -> Result<Option<&Checkpoint>> {
+    /// Whether the containers of `running` are still defined as the finished rollback `last` has left them.
+    fn is_unchanged(&self, last: &Checkpoint, running: &BTreeMap<String, Value>) -> bool {
+        let container = |spec: &Value| spec["TaskTemplate"]["ContainerSpec"].clone();
+        let is_target = |it: &&Checkpoint| last.cause == Cause::Rollback(it.id());
+        self.0.iter().find(is_target).is_some_and(|target| {
+            let mut services = target.services.iter();
+            services.all(|(name, spec)| {
+                spec.as_ref().map(container) == running.get(name).map(container)
+            })
+        })
+    }
+
+    /// The checkpoint that a rollback of the stack or service restores; `None` if the last rollback has done that, and
+    /// the services are still `running` as it left them.
+    pub fn choose(
+        &self,
+        name: &str,
+        wanted: Wanted<'_>,
+        running: &BTreeMap<String, Value>,
+        now: i64,
+    ) -> Result<Option<&Checkpoint>> {
         let own = self.of(name);
         let refused = |cause: String, choices: &[&Checkpoint]| {
             let choices = choices.iter().rev();
@@ -134,6 +153,15 @@ impl History {
             Cause::Rollback(id) if last.is_finished => Some(id.as_str()),
             _ => None,
         };
+        // An update without a snapshot leaves no record.
+        let has_changed = restored.is_some() && !self.is_unchanged(last, running);
+        if has_changed && !matches!(wanted, Wanted::Id(_)) {
+            let cause = match last.is_expired(now) {
+                true => format!("snapshot {} has expired", last.id()),
+                false => format!("{name} was changed after its last rollback, without a snapshot"),
+            };
+            return refused(cause, &own);
+        }
         let undoes = |it: &Checkpoint| matches!(&it.cause, Cause::Rollback(id) if id.starts_with("hive-rollback"));
         let found = match wanted {
             Wanted::Id(id) => own.iter().copied().find(|it| it.id() == id),
@@ -158,7 +186,7 @@ impl History {
         };
         match found {
             None => refused(format!("{name} has no such snapshot"), &own),
-            Some(it) if restored == Some(&it.id()) => Ok(None),
+            Some(it) if restored == Some(&it.id()) && !has_changed => Ok(None),
             Some(it) if it.is_expired(now) => {
                 refused(format!("snapshot {} has expired", it.id()), &own)
             }
@@ -227,6 +255,7 @@ mod tests {
 
     struct Stage {
         history: History,
+        running: BTreeMap<String, Value>,
         now: i64,
     }
 
@@ -234,7 +263,12 @@ mod tests {
         /// Takes a checkpoint for each `+`, an update that succeeds, and each `-`, one that fails.
         fn after(events: &str) -> Self {
             let history = History::default();
-            let mut stage = Self { history, now: 0 };
+            let running = [("web".into(), Value::Null)].into();
+            let mut stage = Self {
+                history,
+                running,
+                now: 0,
+            };
             events.chars().for_each(|it| stage.update("web", it == '+'));
             stage
         }
@@ -259,12 +293,16 @@ mod tests {
 
         /// Returns the ID that was restored, or why none was.
         fn roll_back(&mut self, wanted: Wanted<'_>) -> String {
-            let target = match self.history.choose("web", wanted, self.now) {
+            let target = match self.history.choose("web", wanted, &self.running, self.now) {
                 Ok(Some(target)) => target,
                 Ok(None) => return "done".into(),
                 Err(error) => return error.to_string(),
             };
-            let mut before = (self.history).before_rollback(target, &BTreeMap::new(), self.now);
+            let mut before = (self.history).before_rollback(target, &self.running, self.now);
+            let specs = target.services.clone().into_iter();
+            self.running = specs
+                .filter_map(|(name, spec)| Some((name, spec?)))
+                .collect();
             before.is_finished = true;
             let id = target.id();
             self.history.0.push(before);
@@ -293,6 +331,21 @@ mod tests {
         assert_eq!(stage.history.rolled_back("web"), None);
         assert_eq!(stage.roll_back(Wanted::Undo), "done");
         assert_eq!(stage.roll_back(Wanted::LastUpdate), "hive-update-2");
+    }
+
+    #[test]
+    fn an_update_without_a_snapshot_is_not_reported_as_rolled_back() {
+        let mut stage = Stage::after("+");
+        assert_eq!(stage.roll_back(Wanted::LastUpdate), "hive-update-1");
+        let spec = serde_json::json!({"TaskTemplate": {"ContainerSpec": {"Image": "image:3"}}});
+        stage.running.insert("web".into(), spec);
+        for wanted in [Wanted::LastUpdate, Wanted::Undo] {
+            let refusal = stage.roll_back(wanted);
+            assert!(refusal.contains("--snapshot hive-update-1 "), "{refusal}");
+        }
+        let advised = Wanted::Id("hive-update-1");
+        assert_eq!(stage.roll_back(advised), "hive-update-1");
+        assert_eq!(stage.roll_back(advised), "done");
     }
 
     #[test]

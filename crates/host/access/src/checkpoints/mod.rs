@@ -19,7 +19,7 @@ pub use store::{define, images, settle, store};
 use crate::engine::{Engine, Error, Result};
 use crate::jobs::Service;
 
-/// `true` or `false`. Without it, only the services of stacks get a snapshot before an update.
+/// `false` waives the snapshot before an update. With `true`, a stage that cannot take one refuses the update.
 pub const SETTING_LABEL: &str = "hive.snapshot-before-update";
 /// In seconds.
 pub const LIFETIME: i64 = 7 * 24 * 3600;
@@ -69,7 +69,7 @@ pub struct Checkpoint {
     /// Whether the update or rollback has succeeded. It is a label of the config.
     #[serde(skip)]
     pub is_finished: bool,
-    /// Whether a setting demands it, as opposed to the default for stacks.
+    /// Whether a setting demands it, as opposed to the default.
     #[serde(skip)]
     is_required: bool,
 }

@@ -17,6 +17,8 @@ pub struct Update {
     pub spec: Value,
     /// Whether it gets another image, or its `pre_deploy` job runs.
     pub may_migrate: bool,
+    /// The mirrored volumes of `spec` that may have data, even if no service mounts them yet.
+    pub existing: BTreeSet<String>,
 }
 
 impl Update {
@@ -30,8 +32,7 @@ impl Update {
 
     /// Whether it gets a checkpoint if it has data.
     pub fn may_need_snapshot(&self) -> bool {
-        let default = stack(&self.spec).is_some();
-        self.may_migrate && self.setting().map_or(default, |value| value != "false")
+        self.may_migrate && self.setting() != Some("false")
     }
 }
 
@@ -101,6 +102,7 @@ pub(super) fn checkpoints(
     let old = running.iter().map(|(name, spec)| (name.as_str(), spec));
     let new = updates.iter().map(|update| (update.name(), &update.spec));
     let specs = Vec::from_iter(old.chain(new));
+    let is_stack = |name: &str| specs.iter().any(|(_, spec)| stack(spec) == Some(name));
     let mut all = Vec::<Checkpoint>::new();
     for update in updates {
         let name = update.name();
@@ -122,6 +124,8 @@ pub(super) fn checkpoints(
             (own.volumes).extend(volumes.map(|it| (it.to_owned(), Snapshots::default())));
             own.services.insert(name, spec.cloned());
         }
+        let existing = update.existing.iter().cloned();
+        (own.volumes).extend(existing.map(|it| (it, Snapshots::default())));
         if update.may_migrate {
             let image = image(&update.spec).unwrap_or_default();
             own.updates.insert(name.to_owned(), image.to_owned());
@@ -132,7 +136,8 @@ pub(super) fn checkpoints(
         }
         let related = Vec::from_iter(all.extract_if(.., |other| other.overlaps(&own)));
         for other in related {
-            if !other.name.is_empty() {
+            // A stack names the snapshot rather than a service outside it.
+            if !other.name.is_empty() && (is_stack(&other.name) || !is_stack(&own.name)) {
                 own.name = other.name;
             }
             own.is_required |= other.is_required;
@@ -195,7 +200,7 @@ mod tests {
         spec
     }
 
-    /// An update that ends with `!` may migrate.
+    /// An update that ends with `!` may migrate. The volume `kept` has data, and no service.
     fn plan(updates: &[&str]) -> Result<String> {
         let running = [
             "shop_web stack=shop uploads CACHE",
@@ -211,6 +216,11 @@ mod tests {
         let updates = updates.iter().map(|line| Update {
             spec: spec(line.trim_end_matches('!')),
             may_migrate: line.ends_with('!'),
+            existing: line
+                .contains(" kept")
+                .then(|| "kept".into())
+                .into_iter()
+                .collect(),
         });
         let describe = |it: Checkpoint| {
             let services = (it.services.iter()).map(|(name, spec)| match spec {
@@ -235,12 +245,18 @@ mod tests {
             (&["shop_web stack=shop setting=false!"], ""),
             (&["blog_web stack=blog!"], ""),
             (&["new_web stack=new setting=true data!"], ""),
-            (&["api needs=db!"], ""),
+            (&["api needs=db!"], "api: api db queue [data] [jobs]"),
+            (&["db setting=false data!"], ""),
+            (&["lone!"], ""),
+            (
+                &["old_db stack=old kept!", "old_migrate stack=old!"],
+                "old: +old_db +old_migrate [kept]",
+            ),
             (&["lone setting=true!"], "lone: lone"),
             (&["api setting=true!"], "api: api db queue [data] [jobs]"),
             (
                 &["worker!", "lone!", "api setting=true!"],
-                "api: api db queue worker [data] [jobs]",
+                "worker: api db queue worker [data] [jobs]",
             ),
             (
                 &["shop_init stack=shop!", "queue setting=true!"],

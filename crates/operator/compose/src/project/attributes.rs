@@ -77,7 +77,7 @@ pub(super) fn complete(spec: &mut ServiceSpec, facts: &Facts) -> Value {
         "mode": mode.global.as_ref().map(|_| "global"),
         "replicas": mode.replicated.as_ref().map(|mode| mode.replicas),
         "healthcheck": check.map(|_| json!({})),
-        "placement": task.placement.as_ref().map(|placement| json!({"max_replicas_per_node": placement.max_replicas.filter(|count| *count > 0)})),
+        "placement": task.placement.as_ref().map(|placement| json!({"constraints": placement.constraints, "max_replicas_per_node": placement.max_replicas.filter(|count| *count > 0)})),
         "update_config": spec.update_config.as_ref().map(|update| {
             json!({"parallelism": update.parallelism, "order": update.order, "failure_action": update.failure_action})
         }),

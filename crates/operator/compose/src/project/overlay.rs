@@ -14,9 +14,6 @@ use hive_site::stacks::{START_PERIOD, Stack};
 use super::names;
 use crate::stack::scoped;
 
-/// Whether the site sets an attribute of the service.
-type Sets<'a> = &'a dyn Fn(&str) -> bool;
-
 /// Merges `$file` into `$own`. The fields before the semicolon take the file's value unless the site has one, and each
 /// of the others names its rule. A field that is not listed fails to compile.
 macro_rules! merge {
@@ -64,26 +61,59 @@ pub fn overlay(site: &mut Desired, stack: &Stack, mut base: Desired) {
             site.networks.push(network);
         }
     }
-    for service in base.services {
+    for mut service in base.services {
         let key = &service.name[stack.name.len() + 1..];
         if let Some(own) = site
             .services
             .iter_mut()
             .find(|own| own.name == service.name)
         {
-            spec(&mut own.spec, service.spec, &|attribute| {
-                stack.sets(key, attribute)
-            });
+            if let (Some(own), Some(file)) =
+                (&mut own.spec.task_template, &mut service.spec.task_template)
+            {
+                yield_defaults(own, file, |attribute| stack.sets(key, attribute));
+            }
+            spec(&mut own.spec, service.spec);
             names::complete(&mut own.spec, &stack.name, key);
         }
     }
 }
 
-fn spec(own: &mut ServiceSpec, file: ServiceSpec, sets: Sets<'_>) {
+/// Exchanges the values of the attributes that the site does not set for this service. Its own value is then only a
+/// default, from `group_vars` or from hive, and the file's precedes it in the merge.
+fn yield_defaults(own: &mut TaskSpec, file: &mut TaskSpec, sets: impl Fn(&str) -> bool) {
+    macro_rules! exchange {
+        ($own:expr, $file:expr; $($attribute:literal: $field:ident),+) => {
+            $(if !sets($attribute) && $file.$field.is_some() {
+                std::mem::swap(&mut $own.$field, &mut $file.$field);
+            })+
+        };
+    }
+    exchange!(own, file; "logging": log_driver, "restart_config": restart_policy);
+    if let (Some(own), Some(file)) = (&mut own.resources, &mut file.resources) {
+        exchange!(own, file; "reservations": reservations);
+        if let (Some(own), Some(file)) = (&mut own.limits, &mut file.limits) {
+            exchange!(own, file; "cpu_limit": nano_cpus, "mem_limit": memory_bytes);
+        }
+    }
+    if let (Some(own), Some(file)) = (&mut own.container_spec, &mut file.container_spec) {
+        exchange!(own, file;
+            "command": args, "entrypoint": command, "environment": env, "user": user, "working_dir": dir,
+            "init": init, "read_only": read_only, "stop_grace_period": stop_grace_period, "sysctls": sysctls,
+            "ulimits": ulimits, "dns": dns_config, "hosts": hosts, "secrets": secrets, "configs": configs
+        );
+        let is_disabled = |check: &HealthConfig| check.test.iter().flatten().eq(["NONE"]);
+        if !sets("healthcheck") && file.health_check.as_ref().is_some_and(is_disabled) {
+            own.health_check = None;
+        }
+    }
+}
+
+fn spec(own: &mut ServiceSpec, file: ServiceSpec) {
     merge!(own, file, ServiceSpec {
         name, networks;
         labels: map(),
-        task_template: nested(|own, file| task(own, file, sets)),
+        task_template: nested(task),
         mode: job_mode(),
         update_config: nested(|own, file| merge!(own, file, ServiceSpecUpdateConfig {
             parallelism, delay, failure_action, monitor, max_failure_ratio, order;
@@ -98,11 +128,10 @@ fn spec(own: &mut ServiceSpec, file: ServiceSpec, sets: Sets<'_>) {
     });
 }
 
-fn task(own: &mut TaskSpec, file: TaskSpec, sets: Sets<'_>) {
+fn task(own: &mut TaskSpec, file: TaskSpec) {
     merge!(own, file, TaskSpec {
-        plugin_spec, network_attachment_spec, force_update, runtime;
-        container_spec: nested(|own, file| container(own, file, sets)),
-        log_driver: over_default(sets("logging")),
+        plugin_spec, network_attachment_spec, force_update, runtime, log_driver;
+        container_spec: nested(container),
         networks: list(|network| network.target.clone()),
         restart_policy: nested(|own, file| merge!(own, file, TaskSpecRestartPolicy {
             condition, delay, max_attempts, window;
@@ -121,15 +150,14 @@ fn task(own: &mut TaskSpec, file: TaskSpec, sets: Sets<'_>) {
     });
 }
 
-fn container(own: &mut TaskSpecContainerSpec, file: TaskSpecContainerSpec, sets: Sets<'_>) {
+fn container(own: &mut TaskSpecContainerSpec, file: TaskSpecContainerSpec) {
     // The inventory's default. `names` chooses another.
     own.hostname = None;
     merge!(own, file, TaskSpecContainerSpec {
-        image, command, args, hostname, dir, user, groups, tty, open_stdin, stop_signal, oom_score_adj, isolation, init;
+        image, command, args, hostname, dir, user, groups, tty, open_stdin, stop_signal, oom_score_adj, isolation, init,
+        read_only, stop_grace_period;
         labels: map(),
         sysctls: map(),
-        read_only: over_default(sets("read_only")),
-        stop_grace_period: over_default(sets("stop_grace_period")),
         mounts: merge_mounts(),
         env: list(|line| line.split('=').next().map(str::to_owned)),
         hosts: list(|line| line.split(' ').nth(1).map(str::to_owned)),
@@ -176,18 +204,11 @@ fn merge_mounts(own: &mut Option<Vec<Mount>>, file: Option<Vec<Mount>>) {
 /// The inventory knows no job modes.
 fn job_mode(own: &mut Option<ServiceSpecMode>, file: Option<ServiceSpecMode>) {
     let job = file.filter(|mode| mode.replicated.is_none() && mode.global.is_none());
-    over_default(own, job, false);
+    *own = job.or(own.take());
 }
 
 /// The site's value was derived from the file's, and the site may have removed it.
 fn from_attributes<T>(_own: &mut Option<T>, _file: Option<T>) {}
-
-/// The site's value is only a default unless `is_set`.
-fn over_default<T>(own: &mut Option<T>, file: Option<T>, is_set: bool) {
-    if file.is_some() && !is_set {
-        *own = file;
-    }
-}
 
 fn nested<T>(own: &mut Option<T>, base: Option<T>, merge: impl FnOnce(&mut T, T)) {
     match (own.as_mut(), base) {

@@ -35,7 +35,6 @@ pub fn map(
 ) -> Result<DesiredService, Error> {
     let service = &standalone::complete(service);
     let mut labels = strings(&service.labels);
-    labels.remove(Service::START_INTERVAL);
     labels.remove(Service::BUILD_SECRETS);
     labels.insert(owner.label.clone(), owner.value.clone());
     let (mode, keep_replicas) = match service.mode {
@@ -115,8 +114,7 @@ fn container(
         read_only: service.read_only.then_some(true),
         mounts: list(service.mounts.iter().map(|one| mount(one, volumes))),
         stop_grace_period: Some(nanoseconds(service.stop_grace_period)),
-        health_check: (service.healthcheck.as_ref())
-            .map(|check| health(check, service.start_interval())),
+        health_check: service.healthcheck.as_ref().map(health),
         hosts: list(hosts.map(|(name, address)| format!("{address} {name}"))),
         dns_config: (*dns != Default::default()).then(|| TaskSpecContainerSpecDnsConfig {
             nameservers: list(dns.servers.iter().cloned()),
@@ -197,7 +195,7 @@ fn port(port: &Port) -> EndpointPortConfig {
     }
 }
 
-fn health(check: &Healthcheck, start_interval: Option<Duration>) -> HealthConfig {
+fn health(check: &Healthcheck) -> HealthConfig {
     HealthConfig {
         test: list(check.test.iter().cloned()),
         interval: check.interval.map(nanoseconds),
@@ -206,9 +204,11 @@ fn health(check: &Healthcheck, start_interval: Option<Duration>) -> HealthConfig
         // Docker ignores the start interval outside a start period.
         start_period: (check.start_period.map(nanoseconds)).or_else(|| {
             let interval = check.interval.map(nanoseconds);
-            start_interval.map(|_| failover::start_period(interval))
+            check
+                .start_interval
+                .map(|_| failover::start_period(interval))
         }),
-        start_interval: start_interval.map(nanoseconds),
+        start_interval: check.start_interval.map(nanoseconds),
     }
 }
 

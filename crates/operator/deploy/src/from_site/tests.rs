@@ -158,11 +158,10 @@ fn a_start_interval_gets_the_start_period_that_it_needs() {
     let mut services = full();
     let service = services.services.values_mut().next().unwrap();
     service.healthcheck = Some(Healthcheck::default());
-    service.set_start_interval(std::time::Duration::from_secs(2));
+    service.healthcheck.as_mut().unwrap().start_interval = Some(std::time::Duration::from_secs(2));
     let spec = serde_json::json!(desired(&services, &contents()).unwrap().services[0].spec);
     assert_eq!(
         spec["TaskTemplate"]["ContainerSpec"]["HealthCheck"],
         serde_json::json!({"StartInterval": 2_000_000_000_i64, "StartPeriod": 30_000_000_000_i64})
     );
-    assert!(!spec["Labels"].to_string().contains("start_interval"));
 }

@@ -245,6 +245,22 @@ impl Step {
         self.target.spec.as_deref()
     }
 
+    /// Keeps the plan from being applied. An earlier reason stays.
+    pub fn block(&mut self, why: String, way_out: String) {
+        let changes = match &mut self.action {
+            Action::Blocked { .. } => return,
+            Action::Create { changes }
+            | Action::Update { changes, .. }
+            | Action::Recreate { changes } => std::mem::take(changes),
+            _ => Vec::new(),
+        };
+        self.action = Action::Blocked {
+            changes,
+            why,
+            way_out,
+        };
+    }
+
     fn new(kind: Kind, name: &str, action: Action) -> Self {
         Self {
             kind,

@@ -38,28 +38,12 @@ pub fn steps(
             continue;
         }
         let found = actual.services.get(&service.name);
-        let step = change(service, found, actual, images);
-        steps.push(
-            match obstacle(service, found, actual, before)
-                .or_else(|| taken_port(service, &held, &defined))
-            {
-                Some((why, way_out)) => {
-                    let changes = match step.action {
-                        Action::Create { changes }
-                        | Action::Update { changes, .. }
-                        | Action::Recreate { changes } => changes,
-                        _ => Vec::new(),
-                    };
-                    let blocked = Action::Blocked {
-                        changes,
-                        why,
-                        way_out,
-                    };
-                    Step::new(Kind::Service, &service.name, blocked)
-                }
-                None => step,
-            },
-        );
+        let mut step = change(service, found, actual, images);
+        let obstacle = obstacle(service, found, actual, before);
+        if let Some((why, way_out)) = obstacle.or_else(|| taken_port(service, &held, &defined)) {
+            step.block(why, way_out);
+        }
+        steps.push(step);
     }
     // The proxy that is replaced holds the volume of the issuer, and the site is down until both run.
     if steps

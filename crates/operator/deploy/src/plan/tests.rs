@@ -422,7 +422,7 @@ fn the_health_defaults_of_0_4_0_stay_until_the_tasks_are_replaced() {
     let mut released = services.clone();
     let service = released.services.values_mut().next().unwrap();
     // The start period is then the interval, as that release set it.
-    service.set_start_interval(std::time::Duration::from_secs(1));
+    service.healthcheck.as_mut().unwrap().start_interval = Some(std::time::Duration::from_secs(1));
     let actual = deployed(&desired(&released));
     assert!(planned(&desired(&services), &actual, &all_but_volumes()).is_empty());
 

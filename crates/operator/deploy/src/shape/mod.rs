@@ -13,6 +13,7 @@ mod words;
 use std::collections::BTreeMap;
 
 use bollard::models::ServiceSpec;
+use hive_access::local_data;
 use serde_json::{Map, Value};
 
 pub use health::{LABEL as HEALTH_LABEL, remember as remember_health};
@@ -52,6 +53,7 @@ pub fn service(spec: &ServiceSpec, networks: &BTreeMap<String, String>) -> Shape
     let mut whole = serde_json::to_value(spec).unwrap_or_default();
     let mut shape = Shape::new();
     take(&mut whole, "Name");
+    data_host(&mut shape, &mut whole);
     health::recall(&mut whole);
     lists::strings(&mut shape, "labels", take(&mut whole, "Labels"));
     let mut task = take(&mut whole, "TaskTemplate").unwrap_or_default();
@@ -108,6 +110,21 @@ pub fn service(spec: &ServiceSpec, networks: &BTreeMap<String, String>) -> Shape
     flatten(&mut shape, "", whole);
     shape.retain(|path, value| !DEFAULTS.contains(&(path.as_str(), value.as_str())));
     shape
+}
+
+/// The path of the host that has a service's local volumes. Unlike other placement, it replaces no task.
+pub const DATA_HOST: &str = "data_host";
+
+fn data_host(shape: &mut Shape, spec: &mut Value) {
+    if !spec["Labels"][local_data::HOST_LABEL].is_string() {
+        return;
+    }
+    let service = local_data::Service::of(spec);
+    if let Some(host) = service.data_host {
+        take(&mut spec["Labels"], local_data::HOST_LABEL);
+        spec["TaskTemplate"]["Placement"]["Constraints"] = service.constraints.into();
+        shape.insert(DATA_HOST.into(), host);
+    }
 }
 
 fn placement(shape: &mut Shape, placement: Option<Value>) {

@@ -55,6 +55,7 @@ pub fn full() -> Services {
         },
         endpoint_mode: EndpointMode::Vip,
         healthcheck: Some(Healthcheck {
+            start_interval: None,
             test: vec!["CMD".into(), "sleep".into(), "0".into()],
             interval: Some(Duration::from_secs(2)),
             timeout: Some(Duration::from_secs(3)),

@@ -12,7 +12,7 @@ use crate::error::Result;
 
 const FILE: &str = "pending.json";
 
-/// Names of services.
+/// Names of services, and of volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pending {
@@ -20,6 +20,8 @@ pub struct Pending {
     pub deploy: BTreeSet<String>,
     /// `hive apply` created them, and their `initialize_roles` have not succeeded.
     pub initialize: BTreeSet<String>,
+    /// The mirrored volumes that were created from here, and have no data yet. Their first service needs no snapshot.
+    pub unused_volumes: BTreeSet<String>,
 }
 
 impl Pending {

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
-use hive_deploy::desired::Owner;
 use hive_records::placement;
 use hive_volumes::sets::readiness::{self, Readiness, has_image};
 use serde::Serialize;
@@ -17,7 +16,6 @@ use crate::swarm::cluster::Link;
 use crate::swarm::cluster::tasks::{Running, is_current};
 use crate::workloads::deployment::anonymous_volumes::{self, Endangered};
 use crate::workloads::deployment::missing_images;
-use crate::workloads::stack::declared::label;
 
 /// The result of checking the services with mirrored volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -30,7 +28,7 @@ pub struct Report {
     /// The hosts whose tasks, with or without volumes, would not fit on the others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub capacity: Vec<Shortage>,
-    /// The data of stacks that no new task would get.
+    /// The data that no new task would get.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub anonymous_volumes: Vec<Endangered>,
 }
@@ -72,15 +70,10 @@ pub(super) async fn endangered(
     let short = |host: &str| host.split('.').next().unwrap_or_default().to_owned();
     let tasks = swarm.tasks.iter().filter(|task| is_current(task));
     let busy = BTreeSet::from_iter(tasks.filter_map(|task| swarm.host(task)).map(short));
-    let has_stacks = swarm
-        .services
-        .iter()
-        .flat_map(|service| &service.spec)
-        .any(|spec| label(spec, &Owner::stack("").label).is_some());
     let other = hosts
         .iter()
         .find(|host| host.status.is_some() && busy.contains(&short(&host.host)));
-    let link = match other.filter(|_| has_stacks && !busy.contains(&short(manager.host()))) {
+    let link = match other.filter(|_| !busy.contains(&short(manager.host()))) {
         Some(other) => Link::open(ssh_config, &other.host, sockets.join("images"))
             .await
             .ok(),

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEnum, TaskState};
+use hive_access::checkpoints::History;
+use hive_access::{Engine, failed_releases};
 use hive_inventory::jobs::is_runner;
 use serde::Serialize;
 
@@ -40,11 +42,54 @@ impl fmt::Display for Problem {
     }
 }
 
+/// An update that has failed, and was neither repeated nor rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct FailedRelease {
+    /// The service.
+    pub service: String,
+    /// The commands that return to a snapshot. Only an administrator can read them.
+    pub rollbacks: Vec<String>,
+}
+
+impl FailedRelease {
+    fn read(engine: &Engine) -> hive_access::Result<Vec<Self>> {
+        let names = match failed_releases::list(engine) {
+            // A viewer on a host of 0.5.0.
+            Err(hive_access::Error::Docker(403, _)) => Vec::new(),
+            names => names?,
+        };
+        let history = names.first().and_then(|_| History::read(engine).ok());
+        let (history, now) = (
+            history.unwrap_or_default(),
+            jiff::Timestamp::now().as_second(),
+        );
+        let release = |service: String| Self {
+            rollbacks: history.offers(std::slice::from_ref(&service), now),
+            service,
+        };
+        Ok(names.into_iter().map(release).collect())
+    }
+}
+
+impl fmt::Display for FailedRelease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "problem: the last update of service {} failed, so old code may run on migrated data; deploy a working version",
+            self.service
+        )?;
+        (self.rollbacks.iter()).try_for_each(|line| writeln!(f, "  {line}"))
+    }
+}
+
 /// The result of checking all services of the swarm.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// Those that lack replicas.
     pub problems: Vec<Problem>,
+    /// Those whose last update has failed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_releases: Vec<FailedRelease>,
     /// Why the services could not be checked.
     pub error: Option<String>,
 }
@@ -67,13 +112,7 @@ impl Report {
             None => Err("no manager with quorum is reachable".to_owned()),
         };
         match read {
-            Ok((running, failover)) => (
-                Self {
-                    problems: problems(&running),
-                    error: None,
-                },
-                failover,
-            ),
+            Ok(reports) => reports,
             Err(error) => {
                 let failover = failover::Report {
                     error: Some(error.clone()),
@@ -81,8 +120,8 @@ impl Report {
                 };
                 (
                     Self {
-                        problems: Vec::new(),
                         error: Some(error),
+                        ..Self::default()
                     },
                     failover,
                 )
@@ -102,7 +141,8 @@ impl Report {
             .error
             .iter()
             .map(|error| format!("services were not checked: {error}\n"));
-        self.problems.iter().map(line).chain(error).collect()
+        let failed = self.failed_releases.iter().map(ToString::to_string);
+        (self.problems.iter().map(line).chain(failed).chain(error)).collect()
     }
 }
 
@@ -111,7 +151,7 @@ fn read(
     context: &ContextFolder,
     manager: &str,
     hosts: &[HostStatus],
-) -> Result<(Running, failover::Report)> {
+) -> Result<(Report, failover::Report)> {
     let sockets = tempfile::tempdir()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -120,7 +160,9 @@ fn read(
     let work = async {
         let link = Link::open(&config, manager, sockets.path().join("docker")).await?;
         let failover = failover::problems(&link, &config, sockets.path(), hosts);
-        let (running, failover) = tokio::join!(Running::read(&link), failover);
+        let engine = Engine(link.socket().to_owned());
+        let failed = tokio::task::spawn_blocking(move || FailedRelease::read(&engine));
+        let (running, failover, failed) = tokio::join!(Running::read(&link), failover, failed);
         let running = running?;
         let failover = failover::Report {
             anonymous_volumes: failover::endangered(
@@ -135,7 +177,7 @@ fn read(
             problems: failover.unwrap_or_default(),
             capacity: Vec::new(),
         };
-        Result::<_>::Ok((running, failover))
+        Result::<_>::Ok((running, failover, failed??))
     };
     let responding = hosts
         .iter()
@@ -143,11 +185,18 @@ fn read(
     let usage = usage::of_hosts(&config, responding.map(|host| host.host.as_str()));
     let (read, usage) =
         runtime.block_on(async { tokio::join!(tokio::time::timeout(TIMEOUT, work), usage) });
-    let (running, mut failover) = read
+    // A request that timed out must not delay the report.
+    runtime.shutdown_background();
+    let (running, mut failover, failed_releases) = read
         .ok()
         .with_context(|| format!("{manager} did not respond within {} s", TIMEOUT.as_secs()))??;
     failover.capacity = capacity::shortages(&running, &usage);
-    Ok((running, failover))
+    let report = Report {
+        problems: problems(&running),
+        failed_releases,
+        error: None,
+    };
+    Ok((report, failover))
 }
 
 /// The services that lack replicas, by name. Jobs, and tasks that completed and are not restarted, lack nothing.
@@ -231,7 +280,7 @@ mod tests {
         assert_eq!(counts(&swarm), ["web 1/3", "with.dot 0/1"]);
         let report = Report {
             problems: problems(&swarm),
-            error: None,
+            ..Report::default()
         };
         let text = report.text();
         assert!(

@@ -19,8 +19,7 @@ use crate::site::phase_context::Context;
 use crate::swarm::policy::{Effect, Options, local_user};
 use crate::{known_swarm, output};
 
-/// The claim of the running command. It is not in [`Context`], which other programs construct, and which released
-/// functions such as `confirmation::ask` do not take.
+/// The claim of the running command.
 static CURRENT: Mutex<Weak<Mutex<Claim>>> = Mutex::new(Weak::new());
 
 pub(crate) struct Claim {

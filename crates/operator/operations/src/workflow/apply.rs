@@ -15,13 +15,15 @@ use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::SiteFolder;
 use crate::storage::volumes;
 use crate::swarm::confirmation;
+use crate::swarm::manager::Manager;
 use crate::workflow::phase_inputs::Inputs;
 use crate::workflow::plan::{Action, Kind, Plan};
 use crate::workflow::sequence::initialize_started;
 use crate::workflow::{phases, setup};
+use crate::workloads::checkpoints::Waiver;
 use crate::workloads::deployment::approval::{self, Unexpected};
 use crate::workloads::deployment::waiting::Waiting;
-use crate::workloads::deployment::{missing_images, networks, services};
+use crate::workloads::deployment::{missing_images, networks, sequence, services};
 use crate::workloads::desired::{self, Purpose};
 use crate::workloads::{pins, roles};
 use crate::{baking, output, repository};
@@ -40,18 +42,12 @@ pub struct Apply<'a> {
     pub timeout: u64,
     /// Whether to install the baked image on all hosts. Otherwise no host reboots.
     pub upgrade: bool,
+    /// Whether updates get a snapshot.
+    pub snapshot: Waiver,
 }
 
 impl Apply<'_> {
-    /// Calls `confirm` if there is anything to do, then does it.
-    ///
-    /// # Errors
-    /// The plan has conflicts, a phase fails, or the stage has a problem that remains.
-    pub fn run(&self, confirm: impl FnOnce() -> Result<()>) -> Result<()> {
-        self.run_confirmed(confirm, Unexpected::Stop)
-    }
-
-    /// Like [`Self::run`], and asks on the terminal unless `yes`. That does not cover an update that would undo a rollback
+    /// Applies the plan, and asks on the terminal first unless `yes`. That does not cover an update that would undo a rollback
     /// or a release, which also needs `allow_revert`.
     pub fn ask_and_run(&self, yes: bool, allow_revert: bool) -> Result<()> {
         let (stage, reverts) = (&self.plan.stage, &self.plan.facts.reverts);
@@ -158,16 +154,19 @@ impl Apply<'_> {
             networks::build(context, false)
         })?;
         let how = services::How {
-            waiting: Waiting {
-                detach: false,
-                timeout: self.timeout,
+            options: sequence::Options {
+                waiting: Waiting {
+                    detach: false,
+                    timeout: self.timeout,
+                },
+                snapshot: self.snapshot,
+                ..Default::default()
             },
             initialize_created: true,
             confirmed: facts.swarm_compared.then(|| services::Confirmed {
                 pull: facts.pull.clone(),
                 prune: self.prune,
             }),
-            ..services::How::default()
         };
         let deploys = needs(&[
             Kind::BackupSettings,
@@ -199,6 +198,11 @@ impl Apply<'_> {
             Phase::DeployServices,
             Options::default(),
         )?;
+        if !facts.withdrawn.is_empty() {
+            Manager::new(&context.private, context.stage)?.call(|engine| {
+                hive_access::failed_releases::record(engine, &[], &facts.withdrawn)
+            })?;
+        }
         repository::update_kit(&context);
         if needs(&[Kind::Volume]) {
             crate::storage::mirrored::sets::finish(&context)?;

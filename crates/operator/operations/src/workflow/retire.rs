@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow};
 use bollard::models::NodeSpecRoleEnum;
 use bollard::query_parameters::{DeleteNodeOptions, UpdateNodeOptions};
+use hive_access::drain::Drain;
 use hive_inventory::image::DrbdModule;
 use hive_site::{Host, SourceFile, Stage, retirement};
 use hive_storage::{Plan, relocate, retire};
@@ -23,6 +24,7 @@ use crate::storage::mirrored::admin::{Admin, refusal};
 use crate::storage::volumes;
 use crate::swarm::cluster::{Cluster, session};
 use crate::workflow::setup;
+use crate::workloads::jobs::follow::call;
 use crate::{output, remote};
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -210,6 +212,9 @@ async fn evacuate(
             .iter()
             .map(|volume| format!("its replica of {volume} moves to another host")),
     );
+    let hosts = [name.to_owned()];
+    let drain = call(cluster, move |engine| Drain::plan(engine, &hosts)).await?;
+    steps.extend(drain.effects.clone());
     steps.push("it is added to `retired_hosts`, powered off and removed from the swarm".into());
     steps.push("the other hosts get new seeds; local volumes stay on its disk".into());
     if request.check {
@@ -218,6 +223,7 @@ async fn evacuate(
     let (text, word, yes) = (steps.join("\n"), name.to_owned(), request.yes);
     tokio::task::spawn_blocking(move || crate::swarm::confirmation::ask(&text, &word, yes))
         .await??;
+    call(cluster, move |engine| drain.prepare(engine)).await?;
 
     until(cluster, &format!("draining {name}"), async |observed| {
         let node = observed.node(name);

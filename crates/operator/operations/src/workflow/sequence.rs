@@ -10,12 +10,19 @@ use crate::storage::volumes;
 use crate::workflow::phase_inputs::Inputs;
 use crate::workflow::phases::{Context, Options, go_on, index, run_in};
 use crate::workflow::{check, setup};
+use crate::workloads::checkpoints::Waiver;
 use crate::workloads::deployment::waiting::NotStarted;
 use crate::workloads::deployment::{networks, services};
 use crate::workloads::roles;
 
 /// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
-pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64) -> Result<()> {
+pub fn run_from(
+    global: &Global,
+    folder: &SiteFolder,
+    first: &str,
+    timeout: u64,
+    snapshot: Waiver,
+) -> Result<()> {
     let (skipped, remaining) = Phase::ALL.split_at(index(first)?);
     check::require(global, first)?;
     warn_of_changes(global, folder, skipped);
@@ -28,7 +35,8 @@ pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64)
             Phase::BuildNetworks => networks::build(context, false),
             Phase::DeployServices => {
                 let mut how = services::How::default();
-                how.waiting.timeout = timeout;
+                how.options.waiting.timeout = timeout;
+                how.options.snapshot = snapshot;
                 services::deploy(context, &how)
             }
             Phase::InitializeServices => roles::initialize::phase(context),

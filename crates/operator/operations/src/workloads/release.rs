@@ -25,9 +25,9 @@ use crate::swarm::{checkout, claim, history};
 use crate::workloads::checkpoints;
 use crate::workloads::deployment::account::Account;
 use crate::workloads::deployment::connected::{Connected, told};
-use crate::workloads::deployment::{failure, waiting};
+use crate::workloads::deployment::{failure, pulls, waiting};
 use crate::workloads::jobs::follow;
-use crate::workloads::stack::declared;
+use crate::workloads::stack::{self, declared};
 use crate::{output, remote, ssh_files};
 
 const CONNECT_TIMEOUT: u64 = 20;
@@ -36,6 +36,7 @@ const CONNECT_TIMEOUT: u64 = 20;
 pub fn deploy(
     context: &Context<'_>,
     targets: Vec<Target>,
+    waiver: checkpoints::Waiver,
     timeout: u64,
     lock_timeout: u64,
 ) -> Result<()> {
@@ -48,12 +49,13 @@ pub fn deploy(
         declared::warn_of_unreleased_one_shots(&link.docker(), &targets).await;
         if !ssh_files::is_restricted(&config) {
             let engine = Engine(link.socket().to_owned());
+            pull(context, &cluster, release::images(&engine, &targets)?).await;
             let jobs = release::prepare(&engine, &targets)?;
             let updates = release::updates(&engine, &targets)?;
-            let taken = checkpoints::before(context, &cluster, updates, None).await?;
+            checkpoints::before(context, &cluster, updates, waiver).await?;
             let result = directly(context, &cluster, (jobs, &targets), timeout).await;
-            let services = targets.iter().map(|it| it.service().to_owned()).collect();
-            return taken.settle(&cluster, services, result).await;
+            let services = Vec::from_iter(targets.iter().map(|it| it.service().to_owned()));
+            return checkpoints::settle(&cluster, services.clone(), services, result).await;
         }
         let release = gate::Release {
             targets,
@@ -62,7 +64,7 @@ pub fn deploy(
         };
         let request = gate::ReleaseWithOptions {
             release,
-            no_snapshot: checkpoints::is_waived(),
+            no_snapshot: waiver.no_snapshot,
         };
         through_gate(context, &cluster, link.host(), &request, timeout).await
     };
@@ -70,6 +72,22 @@ pub fn deploy(
         "interrupted; a job or an update that has started continues, and the same command waits for it"
             .into()
     })
+}
+
+/// Pulls the new images to every host, so that a standby has them and their volumes can be checked.
+///
+/// A failure is left to the tasks, since a service may have a login that the site does not know.
+async fn pull(context: &Context<'_>, cluster: &Cluster, images: Vec<String>) {
+    if !images.is_empty() {
+        let connected = Connected::to_all(cluster, "it pulls the images when a task starts").await;
+        let logins = stack::deploy::logins(context).unwrap_or_default();
+        pulls::attempt(
+            &connected.service_engines(),
+            images.into_iter().collect(),
+            &logins,
+        )
+        .await;
+    }
 }
 
 /// An administrator's release.

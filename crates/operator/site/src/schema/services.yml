@@ -86,7 +86,7 @@ service:
   backup_scripts: [list of backup, What to back up and how to restore it]
   initialize_roles: [string or list of string, Ansible roles to apply in the running service]
   pre_deploy: [string or list of string or pre_deploy, Command that must succeed in the new image before the service changes]
-  snapshot_before_update: [boolean, "Snapshot its mirrored volumes, and those of `needs`, before its image changes or `pre_deploy` runs; default false, and true in a stack"]
+  snapshot_before_update: [boolean, "Snapshot its mirrored volumes, and those of `needs`, before its image changes or `pre_deploy` runs; default true"]
   jobs: [map of job, Scheduled jobs by name]
 
 pre_deploy:

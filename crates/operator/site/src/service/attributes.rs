@@ -162,7 +162,6 @@ pub(crate) fn read(
     let (limits, reservations) = resources::read(&fields, report);
     let endpoint_mode = connection::endpoint_mode(&fields, &ports, report);
     let source = &around.sources[definition.place.file];
-    let mut start_interval = None;
     let mut service = Service {
         name: name.to_owned(),
         defined: (source.path.clone(), definition.place.line),
@@ -183,11 +182,8 @@ pub(crate) fn read(
             None => Placement::default(),
         },
         endpoint_mode,
-        healthcheck: fields.entry("healthcheck").and_then(|entry| {
-            let check;
-            (check, start_interval) = lifecycle::healthcheck(entry, report)?;
-            Some(check)
-        }),
+        healthcheck: (fields.entry("healthcheck"))
+            .and_then(|entry| lifecycle::healthcheck(entry, report)),
         restart: fields
             .entry("restart_config")
             .and_then(|entry| lifecycle::restart(entry, report)),
@@ -235,9 +231,6 @@ pub(crate) fn read(
         service
             .labels
             .insert(Service::BUILD_SECRETS.into(), build_secrets.join(" "));
-    }
-    if let Some(interval) = start_interval {
-        service.set_start_interval(interval);
     }
     if let Some(entry) = fields.entry("environment") {
         validate::environment(&entry.node, report);

@@ -30,11 +30,8 @@ const TESTS: &[&str] = &["NONE", "CMD", "CMD-SHELL"];
 /// Docker refuses shorter ones.
 const SHORTEST: Duration = Duration::from_millis(1);
 
-/// Reads `healthcheck`, and returns its `start_interval` separately.
-pub(crate) fn healthcheck(
-    entry: &Entry,
-    report: &mut Report<'_>,
-) -> Option<(Healthcheck, Option<Duration>)> {
+/// Reads `healthcheck`.
+pub(crate) fn healthcheck(entry: &Entry, report: &mut Report<'_>) -> Option<Healthcheck> {
     let what = "`healthcheck`";
     let fields = Fields::open(&entry.node, entry.place, what, HEALTH_KEYS, report)?;
     let mut check = Healthcheck {
@@ -42,12 +39,11 @@ pub(crate) fn healthcheck(
         retries: fields.whole("retries", 0..=u64::from(u32::MAX), report),
         ..Healthcheck::default()
     };
-    let mut start_interval = None;
     for (key, target) in [
         ("interval", &mut check.interval),
         ("timeout", &mut check.timeout),
         ("start_period", &mut check.start_period),
-        ("start_interval", &mut start_interval),
+        ("start_interval", &mut check.start_interval),
     ] {
         *target = values::duration(&fields, key, report);
         if let Some(entry) = fields.entry(key)
@@ -60,7 +56,7 @@ pub(crate) fn healthcheck(
             );
         }
     }
-    Some((check, start_interval))
+    Some(check)
 }
 
 fn test(fields: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {

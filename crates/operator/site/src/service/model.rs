@@ -107,10 +107,6 @@ pub struct Service {
 }
 
 impl Service {
-    /// The key in `labels` that holds [`Self::start_interval`] in nanoseconds, and is not deployed. A new field in
-    /// [`Healthcheck`] would break programs that construct one.
-    pub const START_INTERVAL: &str = "hive.healthcheck.start_interval";
-
     /// The key in `labels` that holds [`Self::build_secrets`], and is not deployed either.
     pub const BUILD_SECRETS: &str = "hive.build.secrets";
 
@@ -126,18 +122,6 @@ impl Service {
     pub fn depends_on(&self) -> impl Iterator<Item = &str> {
         let label = self.labels.get(crate::stacks::DEPENDS_ON_LABEL);
         label.into_iter().flat_map(|names| names.split_whitespace())
-    }
-
-    /// The health check's interval during its start period, until the first success.
-    pub fn start_interval(&self) -> Option<Duration> {
-        let nanoseconds = self.labels.get(Self::START_INTERVAL)?.parse().ok()?;
-        Some(Duration::from_nanos(nanoseconds))
-    }
-
-    /// Sets [`Self::start_interval`].
-    pub fn set_start_interval(&mut self, interval: Duration) {
-        let nanoseconds = interval.as_nanos().to_string();
-        self.labels.insert(Self::START_INTERVAL.into(), nanoseconds);
     }
 }
 
@@ -301,6 +285,8 @@ pub struct Healthcheck {
     pub retries: Option<u64>,
     /// Failures this soon after the start don't count.
     pub start_period: Option<Duration>,
+    /// The interval during the start period, until the first success.
+    pub start_interval: Option<Duration>,
 }
 
 /// When tasks are started again.

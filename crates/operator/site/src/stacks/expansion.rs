@@ -2,7 +2,8 @@
 
 use super::definition::{self, mapping};
 use super::{Expand, Expansion, Stack};
-use crate::service::{Trees, https, values};
+use crate::service::evaluate::Evaluate as _;
+use crate::service::{ATTRIBUTE_VARIABLES, Trees, https, values};
 use crate::variables::layers;
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -93,7 +94,7 @@ pub(crate) fn expand(
                 continue;
             };
             let stack = definition::read(&settings, report);
-            let Some(stack) = stack.filter(|_| report.errors() == errors) else {
+            let Some(mut stack) = stack.filter(|_| report.errors() == errors) else {
                 continue;
             };
             let mut expansion = expand(&stack, evaluation.surroundings().as_ref());
@@ -103,6 +104,24 @@ pub(crate) fn expand(
             if report.errors() == errors || expansion.is_usable {
                 check_names(&settings, &expansion, report);
                 add(tree, entry, &settings, &expansion);
+                for key in expansion.services.keys() {
+                    let name = format!("{}_{key}", stack.name);
+                    let is_set = |it: &&&str| {
+                        evaluation
+                            .overriding(&name, &format!("hive_{it}"))
+                            .is_some()
+                    };
+                    let own = ATTRIBUTE_VARIABLES
+                        .iter()
+                        .filter(is_set)
+                        .map(|it| (*it).to_owned());
+                    stack
+                        .overrides
+                        .entry(key.clone())
+                        .or_default()
+                        .attributes
+                        .extend(own);
+                }
                 stacks.push(stack);
             }
         }
@@ -216,7 +235,7 @@ fn add(tree: &mut Node, written: &Entry, settings: &Entry, expansion: &Expansion
     }
 }
 
-/// Mappings are merged by key, and mounts by their target. Any other attribute replaces the generated one.
+/// Mappings are merged by key, mounts by their target, and constraints add up. Any other attribute replaces the generated one.
 fn merge(service: &mut Node, mut attribute: Entry) {
     let own = attribute.node.clone();
     let generated = service
@@ -225,7 +244,20 @@ fn merge(service: &mut Node, mut attribute: Entry) {
     match (attribute.key.as_str(), &mut attribute.node.value, generated) {
         (_, Value::Null, _) => return,
         ("image", ..) => {}
-        (_, Value::Map(entries), Some(Value::Map(generated))) => {
+        (key, Value::Map(entries), Some(Value::Map(generated))) => {
+            let is_constraints = |entry: &Entry| key == "placement" && entry.key == "constraints";
+            if let Some(Value::List(own)) =
+                (entries.iter_mut().find(|it| is_constraints(it))).map(|it| &mut it.node.value)
+                && let Some(Value::List(file)) =
+                    (generated.iter().find(|it| is_constraints(it))).map(|it| &it.node.value)
+            {
+                let added = Vec::from_iter(
+                    file.iter()
+                        .filter(|it| own.iter().all(|own| own.as_text() != it.as_text()))
+                        .cloned(),
+                );
+                own.splice(..0, added);
+            }
             entries.extend(
                 generated
                     .into_iter()

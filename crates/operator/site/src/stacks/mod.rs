@@ -73,7 +73,7 @@ impl Stack {
         }
     }
 
-    /// Whether the site sets this attribute of a service.
+    /// Whether the site sets this attribute for one service, as opposed to a default for all.
     pub fn sets(&self, service: &str, attribute: &str) -> bool {
         let overrides = self.overrides.get(service);
         overrides.is_some_and(|overrides| overrides.attributes.contains(attribute))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
+use hive_access::drain::Drain;
 use hive_upgrade::client::Fleet;
 use hive_upgrade::protocol::NextImage;
 use hive_upgrade::rollout::{self, Goal, Observation, Target};
@@ -13,6 +14,7 @@ use crate::site::phase_context::Context;
 use crate::site::phase_options::HostLimit;
 use crate::site::site_folder::SiteFolder;
 use crate::swarm::confirmation;
+use crate::swarm::manager::Manager;
 use crate::{output, ssh_files};
 
 /// Seconds that one step may take.
@@ -188,7 +190,10 @@ impl<'a> Rollout<'a> {
                     .extend(rollout::downtime(&self.seen, swarm, name));
             }
         }
-        for effect in &self.goal.confirmed {
+        let mut manager = Manager::new(&self.context.private, self.context.stage)?;
+        let hosts = Vec::from_iter(self.goal.targets.keys().cloned());
+        let drain = manager.call(|engine| Drain::plan(engine, &hosts))?;
+        for effect in self.goal.confirmed.iter().chain(&drain.effects) {
             output::data(&format!("Downtime: {effect}\n"))?;
         }
         if !self.options.plan {
@@ -197,6 +202,7 @@ impl<'a> Rollout<'a> {
                 verb,
                 self.options.yes,
             )?;
+            manager.call(|engine| drain.prepare(engine))?;
         }
         Ok(!self.options.plan)
     }

@@ -17,6 +17,7 @@ use crate::error::{Result, Usage};
 use crate::output;
 use crate::repository::{Remote, RequestError};
 use crate::site::names;
+use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
 use crate::storage::mirrored::wanted;
 use crate::swarm::confirmation;
@@ -119,6 +120,11 @@ impl Import {
             lines.join("\n  ")
         );
         confirmation::ask(&consequence, stage, self.yes)?;
+        Pending::update(&context.private, |pending| {
+            pending
+                .unused_volumes
+                .retain(|name| !sources.contains_key(name));
+        })?;
         history::announce(changes);
 
         let no_undo = self.no_undo;

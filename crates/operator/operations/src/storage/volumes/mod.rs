@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
+use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
 use crate::storage::mirrored::sets::{self, Inventory, Sets, WhenBlocked};
 use crate::storage::mirrored::waiting::Waiting;
@@ -162,6 +163,11 @@ async fn make(
         }
         mirrored::store_policy(&mut connected, &policy).await?;
     }
+    let lines = mirrored.plan.lines.iter();
+    let created = lines.filter(|it| matches!(it.action, hive_volumes::plan::Action::Create(_)));
+    Pending::update(&context.private, |pending| {
+        (pending.unused_volumes).extend(created.map(|it| it.name.as_str().to_owned()));
+    })?;
     mirrored.write(&mut connected, account).await?;
     missing_shares(wanted, &actual)?;
     if how.waiting.detach {

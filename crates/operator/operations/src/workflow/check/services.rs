@@ -1,5 +1,6 @@
 //! Checks services, volumes and networks for what the swarm or the hosts would reject.
 
+use hive_access::local_data::Undecided;
 use hive_deploy::desired::{Desired, DesiredService};
 use hive_repository::config::{Logs, Patterns};
 use hive_site::service::DEFAULT_NETWORK;
@@ -13,7 +14,7 @@ use crate::error::Result;
 use crate::site::hive_variables::Variables;
 use crate::site::phase_context::Context;
 use crate::storage::volumes::nfs;
-use crate::workloads::deployment::local_data;
+use crate::workloads::deployment::local_data::LocalData;
 use crate::workloads::stack::declared;
 
 /// The services of one stage.
@@ -33,24 +34,42 @@ impl Stage<'_> {
     /// Checks one service, given as the swarm gets it.
     pub fn service(&self, desired: &DesiredService) -> Vec<Finding> {
         let service = &self.services.services[&desired.name];
-        let risks = local_data::of_site(desired, self.services, self.context.stage).into_iter();
-        let risks = risks.map(|risk| {
-            let place = self.locate(service, &["volumes", &risk.target]);
-            Finding::warning(risk.message)
-                .help(risk.help)
-                .located(place)
-        });
-        let errors = [
-            Self::templates,
-            Self::patterns,
-            Self::virtual_ips,
-            Self::reservations,
-        ];
-        errors
-            .iter()
-            .flat_map(|check| check(self, service))
-            .chain(risks)
-            .collect()
+        let errors = [Self::templates, Self::patterns, Self::virtual_ips];
+        let errors = errors.iter().flat_map(|check| check(self, service));
+        errors.chain(self.reservations(service, desired)).collect()
+    }
+
+    /// Finds the data that a move or a restart would lose.
+    pub fn local_data(&self, desired: &Desired) -> Vec<Finding> {
+        let data = LocalData::new(self.context.stage, desired, self.services, []);
+        let mut findings = Vec::new();
+        for service in &data.services {
+            let defined = &self.services.services[&service.name];
+            let errors = data.undecided(service).into_iter().map(|it| (true, it));
+            let warnings = data.warnings(service).into_iter().map(|it| (false, it));
+            for (
+                is_error,
+                Undecided {
+                    target,
+                    cause,
+                    remedy,
+                },
+            ) in errors.chain(warnings)
+            {
+                let message = format!("service {}: {cause}", service.name);
+                let finding = if is_error {
+                    Finding::error(message)
+                } else {
+                    Finding::warning(message)
+                };
+                findings.push(
+                    finding
+                        .help(remedy)
+                        .located(self.locate(defined, &["volumes", &target])),
+                );
+            }
+        }
+        findings
     }
 
     /// Finds the names within stacks that another service hides.
@@ -215,8 +234,10 @@ impl Stage<'_> {
     }
 
     /// The inventory decides the size of a host only if it is a local VM.
-    fn reservations(&self, service: &Service) -> Vec<Finding> {
-        let (stage, reserved) = (self.context.stage, service.reservations);
+    fn reservations(&self, service: &Service, desired: &DesiredService) -> Vec<Finding> {
+        let task = desired.spec.task_template.as_ref();
+        let reserved = task.and_then(|task| task.resources.as_ref()?.reservations.clone());
+        let (stage, reserved) = (self.context.stage, reserved.unwrap_or_default());
         let exceeds = |wanted: Option<i64>, capacity: fn(&Host) -> Option<u64>| {
             let mut nodes = stage.service_nodes();
             stage.provider.is_local()
@@ -229,7 +250,7 @@ impl Stage<'_> {
         let resources = [
             (
                 "memory",
-                exceeds(reserved.memory, |host| Some(host.memory_mb? << 20)),
+                exceeds(reserved.memory_bytes, |host| Some(host.memory_mb? << 20)),
             ),
             (
                 "cpus",

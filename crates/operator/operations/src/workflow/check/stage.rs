@@ -240,7 +240,8 @@ impl Checker {
         };
         // Services that share a volume have the same finding.
         let (services, mut messages) = (wanted.desired.services.iter(), BTreeSet::new());
-        let findings = services.flat_map(|service| stage.service(service));
+        let findings = (services.flat_map(|service| stage.service(service)))
+            .chain(stage.local_data(&wanted.desired));
         self.findings.extend(findings.filter(|finding| {
             finding.is_error() || messages.insert(finding.diagnostic.message.clone())
         }));

@@ -21,6 +21,7 @@ use crate::site::phase_context::{Context, Options as PhaseOptions};
 use crate::site::site_folder::SiteFolder;
 use crate::workflow::check;
 use crate::workflow::phase_inputs::{BUNDLE, Inputs};
+use crate::workloads::checkpoints::Waiver;
 use crate::workloads::deployment::approval::{Approval, Creations};
 use crate::workloads::deployment::reveal::Reveal;
 use crate::workloads::pins::record::Unrecorded;
@@ -36,6 +37,8 @@ pub struct Options {
     pub upgrade: bool,
     /// Whether to show values that may be secret.
     pub reveal: Reveal,
+    /// Whether updates get a snapshot.
+    pub snapshot: Waiver,
 }
 
 /// The differences between a site and its stage.
@@ -57,6 +60,8 @@ pub struct Plan {
 /// Results of the comparison that are not shown.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
+    /// The services whose failed release the site no longer asks for.
+    pub withdrawn: Vec<String>,
     /// Whether the machines are known to match the inventory, apart from the listed changes.
     pub machines_compared: bool,
     /// Whether the swarm's objects were compared.

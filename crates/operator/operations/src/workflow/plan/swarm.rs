@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hive_access::checkpoints::WAIVE;
+use hive_access::failed_releases;
 use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
@@ -23,10 +24,13 @@ use crate::swarm::cluster::{Cluster, session};
 use crate::workflow::phase_inputs::BUNDLE;
 use crate::workloads::deployment::connected::Connected;
 use crate::workloads::deployment::first_mount;
+use crate::workloads::deployment::local_data::LocalData;
 use crate::workloads::deployment::missing::{self, Needs};
-use crate::workloads::deployment::{local_data, missing_images, waiting};
+use crate::workloads::deployment::safeguards::Obstacles;
+use crate::workloads::deployment::{missing_images, waiting};
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
+use crate::workloads::jobs::follow::call;
 use crate::workloads::pins::{self, Selection};
 use crate::workloads::stack::conflicts;
 use crate::workloads::{checkpoints, jobs};
@@ -50,13 +54,21 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let actual = connected.actual(has_volumes).await?;
         let running = pins::running(&actual);
         let selection = Selection::read(context, &mut connected, &mut wanted, running).await?;
-        let images = selection.preview(&mut wanted.desired.services);
+        let rebuilt = selection.sharing(&plan.rebuilt());
+        let images = selection.preview(&mut wanted.desired.services, &rebuilt);
         plan.facts.unrecorded.extend(selection.unrecorded());
-        local_data::warn(local_data::of_images(&connected.engines, &wanted.desired.services).await);
+        let Wanted {
+            desired, services, ..
+        } = &mut wanted;
+        let swarm = (&cluster, &mut connected);
+        let mut obstacles =
+            Obstacles::find(swarm, context.stage, desired, services, &actual, &images).await?;
+        obstacles.postpone(&rebuilt);
         let state = State {
             actual: &actual,
             images: &images,
             selection: &selection,
+            obstacles: &obstacles,
         };
         add_steps(plan, &wanted, state, &Request::volumes(), options)?;
         if has_volumes && plan.facts.approval.adds_hosts {
@@ -93,13 +105,12 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         }
         let services = add_services(plan, context, &mut wanted, state, options)?;
         let planned = (&services, &wanted.desired, &actual, &images);
-        let rebuilt = selection.sharing(&plan.rebuilt());
         plan.facts.reverts = selection.reverts(&cluster, planned, &rebuilt).await?;
         let repeats = checkpoints::repeats(&cluster, &services, &actual, &rebuilt).await?;
         plan.facts.reverts.extend(repeats);
         let rebuilt = &rebuilt | &selection.sharing(&Pending::load(&context.private)?.deploy);
-        let updates = checkpoints::updates(&services, &actual, &rebuilt)?;
-        match checkpoints::preview(context, &cluster, updates).await {
+        let updates = checkpoints::updates(context, &services, &actual, &rebuilt)?;
+        match checkpoints::preview(context, &cluster, updates, options.snapshot).await {
             Ok(lines) => plan.notes.extend(lines),
             Err(error) => plan.changes.push(
                 Change::new(Action::Blocked, Kind::Volume, "(snapshot)")
@@ -147,6 +158,16 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
                     .push(Change::new(Action::Wait, Kind::Service, name).with([detail]));
             }
         }
+        for name in call(&cluster, failed_releases::list).await? {
+            let is_planned = |it: &Change| (it.kind, &it.name) == (Kind::Service, &name);
+            if wanted.services.services.contains_key(&name) && !plan.changes.iter().any(is_planned)
+            {
+                plan.notes.push(format!(
+                    "the failed release of {name} is withdrawn, since the site defines what runs"
+                ));
+                plan.facts.withdrawn.push(name);
+            }
+        }
         for missing in missing_images::find(&mut connected).await? {
             let is_removed = |change: &Change| {
                 (change.action, change.kind, &change.name)
@@ -179,11 +200,13 @@ pub fn compare_with_empty(plan: &mut Plan, context: &Context<'_>, options: Optio
         .iter()
         .map(|volume| volume.name.clone());
     plan.facts.approval.new_volumes.extend(names);
+    let data = LocalData::new(context.stage, &wanted.desired, &wanted.services, []);
     let selection = Selection::for_new_swarm(context, &mut wanted)?;
     let state = State {
         actual: &Actual::default(),
-        images: &selection.preview(&mut wanted.desired.services),
+        images: &selection.preview(&mut wanted.desired.services, &BTreeSet::new()),
         selection: &selection,
+        obstacles: &Obstacles::of_definitions(&data),
     };
     add_services(plan, context, &mut wanted, state, options).map(drop)
 }
@@ -194,6 +217,7 @@ struct State<'a> {
     actual: &'a Actual,
     images: &'a Images,
     selection: &'a Selection,
+    obstacles: &'a Obstacles,
 }
 
 /// Adds the steps of the requested kinds, and returns them.
@@ -204,6 +228,7 @@ fn add_steps(
         actual,
         images,
         selection,
+        obstacles,
     }: State<'_>,
     request: &Request,
     options: Options,
@@ -211,7 +236,9 @@ fn add_steps(
     let mut steps = plan::plan(&wanted.desired, actual, images, request)
         .map_err(|error| Usage(error.to_string()))?;
     conflicts::mark_fixed_names(&mut steps, &wanted.desired, actual);
-    let first_mounts = first_mount::of(&steps, actual, &first_mount::Owners::new());
+    obstacles.block(&mut steps);
+    let first_mounts =
+        first_mount::of(&steps, actual, &wanted.desired, &first_mount::Owners::new());
     plan.notes
         .extend(first_mounts.iter().filter_map(|first| first.note()));
     let is_about_services = request.kinds.contains(&plan::Kind::Service);
@@ -341,13 +368,6 @@ fn add_services(
     state: State<'_>,
     options: Options,
 ) -> Result<plan::Plan> {
-    for service in &wanted.desired.services {
-        local_data::warn(local_data::of_site(
-            service,
-            &wanted.services,
-            context.stage,
-        ));
-    }
     let labels = wanted
         .services
         .services

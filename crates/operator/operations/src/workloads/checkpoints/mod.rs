@@ -3,13 +3,13 @@
 pub mod rollback;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use bollard::models::ServiceSpec;
-use hive_access::Engine;
 use hive_access::checkpoints::{self, Checkpoint, History, Response, Update, WAIVE};
 use hive_access::jobs::{PRE_DEPLOY, SETTINGS_PREFIX};
+use hive_access::local_data::{self, Service};
+use hive_access::{Engine, failed_releases};
 use hive_deploy::actual::Actual;
 use hive_deploy::plan::{Action, Kind, Plan, Step};
 use hive_deploy::split_image;
@@ -17,36 +17,29 @@ use hive_inventory::checkpoints::CONFIG_LABEL;
 use hive_repository::backup::predates_checkpoints;
 use hive_repository::request::Request;
 
+use super::deployment::missing::has_record;
 use super::deployment::waiting::NotStarted;
 use super::jobs::deployment::is_release;
 use super::jobs::follow::call;
 use crate::error::{CommandError, Interrupted, Result};
 use crate::output;
 use crate::repository::Remote;
+use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::Cluster;
 use crate::swarm::{claim, history};
 
-/// Like the approval, it is not in `Context`, which other programs construct.
-static IS_WAIVED: AtomicBool = AtomicBool::new(false);
-
 /// The option of the commands that update services.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Waiver {
     /// Update without taking a snapshot of the mirrored volumes first
     #[arg(long)]
-    no_snapshot: bool,
+    pub no_snapshot: bool,
 }
 
-impl Waiver {
-    /// Applies the option to the running command.
-    pub fn apply(&self) {
-        IS_WAIVED.store(self.no_snapshot, Ordering::Relaxed);
-    }
-}
-
-pub(crate) fn is_waived() -> bool {
-    IS_WAIVED.load(Ordering::Relaxed)
+fn mirrored_volumes(spec: &ServiceSpec) -> impl Iterator<Item = String> + use<> {
+    let mounts = Service::of(spec).mounts.into_iter();
+    mounts.filter_map(|it| (it.kind == local_data::Kind::Mirrored).then_some(it.source))
 }
 
 fn image(spec: &ServiceSpec) -> Option<&str> {
@@ -76,6 +69,7 @@ fn changed_services(plan: &Plan) -> impl Iterator<Item = (&Step, &ServiceSpec)> 
 
 /// The services that a plan changes. The `rebuilt` ones may get another image although the plan does not show it yet.
 pub(crate) fn updates(
+    context: &Context<'_>,
     plan: &Plan,
     actual: &Actual,
     rebuilt: &BTreeSet<String>,
@@ -87,11 +81,35 @@ pub(crate) fn updates(
         let migrates = all.contains_key(&step.name) || may_migrate(step);
         all.insert(&step.name, (spec, migrates));
     }
-    let update = |(spec, may_migrate)| {
-        let spec = serde_json::to_value(spec)?;
-        Ok(Update { spec, may_migrate })
+    let unused = Pending::load(&context.private)?.unused_volumes;
+    let update = |(name, (spec, migrates)): (&String, (&ServiceSpec, bool))| {
+        let existing =
+            mirrored_volumes(spec).filter(|it| has_record(it, actual) && !unused.contains(it));
+        let existing = BTreeSet::from_iter(existing);
+        // Nothing is known about the image that wrote the data.
+        let inherits = !actual.services.contains_key(name) && !existing.is_empty();
+        Ok(Update {
+            spec: serde_json::to_value(spec)?,
+            may_migrate: migrates || inherits,
+            existing,
+        })
     };
-    all.into_values().map(update).collect()
+    all.into_iter().map(update).collect()
+}
+
+/// Records that the volumes of these services may get data from now on.
+pub(crate) fn note_mounted(context: &Context<'_>, plan: &Plan, actual: &Actual) -> Result<()> {
+    if Pending::load(&context.private)?.unused_volumes.is_empty() {
+        return Ok(());
+    }
+    let specs =
+        (actual.services.values().map(|it| &it.spec)).chain(changed_services(plan).map(|it| it.1));
+    let mounted = BTreeSet::from_iter(specs.flat_map(mirrored_volumes));
+    Pending::update(&context.private, |pending| {
+        pending
+            .unused_volumes
+            .retain(|name| !mounted.contains(name));
+    })
 }
 
 /// Has a manager take or check the snapshots, and returns a line for each.
@@ -99,6 +117,7 @@ async fn request(
     context: &Context<'_>,
     cluster: &Cluster,
     updates: Vec<Update>,
+    waiver: Waiver,
     is_preview: bool,
 ) -> Result<Vec<String>> {
     if !updates.iter().any(Update::may_need_snapshot) {
@@ -107,7 +126,7 @@ async fn request(
     let planned = call(cluster, move |engine| checkpoints::plan(engine, &updates)).await?;
     let mut lines = Vec::new();
     for checkpoint in planned {
-        if is_waived() {
+        if waiver.no_snapshot {
             lines.push(format!(
                 "{} gets no snapshot: --no-snapshot",
                 checkpoint.name
@@ -150,58 +169,64 @@ pub(crate) async fn preview(
     context: &Context<'_>,
     cluster: &Cluster,
     updates: Vec<Update>,
+    waiver: Waiver,
 ) -> Result<Vec<String>> {
-    request(context, cluster, updates, true).await
+    request(context, cluster, updates, waiver, true).await
 }
 
-/// Whether a deployment has snapshots to settle.
-#[must_use]
-pub(crate) struct Taken(bool);
-
-/// Takes the snapshots that the updates need. `actual` shows whether an earlier command has taken any.
+/// Takes the snapshots that the updates need.
 pub(crate) async fn before(
     context: &Context<'_>,
     cluster: &Cluster,
     updates: Vec<Update>,
-    actual: Option<&Actual>,
-) -> Result<Taken> {
-    let lines = request(context, cluster, updates, false).await?;
-    for line in &lines {
+    waiver: Waiver,
+) -> Result<()> {
+    for line in request(context, cluster, updates, waiver, false).await? {
         output::say(&format!("  {line}"));
         history::note(line.split(": ").next().unwrap_or_default().to_owned());
     }
-    Ok(Taken(!lines.is_empty() || actual.is_none_or(has_records)))
+    Ok(())
 }
 
 fn has_records(actual: &Actual) -> bool {
     (actual.configs.keys()).any(|name| name.starts_with(CONFIG_LABEL))
 }
 
-impl Taken {
-    /// Records the result of the deployment of `services`, and adds the way back to its error.
-    pub async fn settle(
-        self,
-        cluster: &Cluster,
-        services: Vec<String>,
-        result: Result<()>,
-    ) -> Result<()> {
-        let failed = match &result {
-            _ if !self.0 => return result,
-            Ok(()) => Vec::new(),
-            Err(error) if error.downcast_ref::<Interrupted>().is_some() => return result,
-            Err(error) => (error.downcast_ref::<NotStarted>())
-                .map_or_else(|| services.clone(), |it| it.failed.clone()),
-        };
-        let settle = move |engine: &Engine| checkpoints::settle(engine, &services, &failed);
-        let offers = call(cluster, settle).await.unwrap_or_else(|error| {
-            output::warn(&format!(
-                "the result of the update was not recorded with its snapshot: {}",
-                error.last_cause()
-            ));
-            Vec::new()
-        });
-        result.map_err(|error| offers.into_iter().fold(error, CommandError::hint))
-    }
+/// Records the result for the `deployed` services, of which some were `updated`, and adds the way back to its error.
+pub(crate) async fn settle(
+    cluster: &Cluster,
+    deployed: Vec<String>,
+    updated: Vec<String>,
+    result: Result<()>,
+) -> Result<()> {
+    let failed = match &result {
+        Ok(()) => Vec::new(),
+        Err(error) if error.downcast_ref::<Interrupted>().is_some() => return result,
+        Err(error) => (error.downcast_ref::<NotStarted>())
+            .map_or_else(|| deployed.clone(), |it| it.failed.clone()),
+    };
+    let settle = move |engine: &Engine| {
+        let releases = Vec::from_iter(updated.iter().filter(|it| failed.contains(it)).cloned());
+        let resolved = Vec::from_iter(deployed.iter().filter(|it| !failed.contains(it)).cloned());
+        failed_releases::record(engine, &releases, &resolved)?;
+        checkpoints::settle(engine, &deployed, &failed)
+    };
+    let offers = call(cluster, settle).await.unwrap_or_else(|error| {
+        output::warn(&format!(
+            "the result of the update was not recorded: {}",
+            error.last_cause()
+        ));
+        Vec::new()
+    });
+    result.map_err(|error| offers.into_iter().fold(error, CommandError::hint))
+}
+
+/// Ends the failed releases of services that were rolled back.
+pub async fn resolve(cluster: &Cluster, services: Vec<String>) -> Result<()> {
+    call(cluster, move |engine| {
+        failed_releases::record(engine, &[], &services)
+    })
+    .await
 }
 
 /// For each service that the plan would update as before `hive rollback --data`, a description. The images of `rebuilt`

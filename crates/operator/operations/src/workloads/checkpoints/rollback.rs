@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::anyhow;
 use hive_access::checkpoints::{self, Cause, Checkpoint, History, Wanted};
+use hive_access::local_data;
 use hive_deploy::actual::Actual;
 use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring};
 use hive_repository::backup::Rollback;
@@ -118,13 +119,24 @@ async fn plan(context: &Context<'_>, options: Options<'_>) -> Result<Option<(Rol
     let cluster = Cluster::connect(&context.private, context.stage).await?;
     let history = call(&cluster, History::read).await?;
     let now = Timestamp::now().as_second();
-    let Some(target) = history.choose(options.name, options.wanted, now)? else {
+    let running = call(&cluster, checkpoints::definitions).await?;
+    let Some(target) = history.choose(options.name, options.wanted, &running, now)? else {
         return Ok(None);
     };
-    let target = history.with_later_services(target);
+    let mut target = history.with_later_services(target);
+    // A definition may be older than its pin.
+    for (name, spec) in &mut target.services {
+        let host = running
+            .get(name)
+            .and_then(|it| local_data::Service::of(it).data_host);
+        if let Some((spec, host)) = spec.as_mut().zip(host)
+            && local_data::Service::of(spec).data_host.is_none()
+        {
+            local_data::pin(spec, &host);
+        }
+    }
     let mut connected = Connected::to_all(&cluster, "its images are not checked").await;
     check(&target, &connected.actual(false).await?)?;
-    let running = call(&cluster, checkpoints::definitions).await?;
     let mut before = history.before_rollback(&target, &running, now);
     if options.no_undo {
         before.volumes.clear();

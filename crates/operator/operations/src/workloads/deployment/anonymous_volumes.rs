@@ -1,103 +1,48 @@
-//! Keeps the data of the site's stacks out of volumes without a name.
+//! Finds the data that running tasks have in volumes without a name.
 //!
 //! Docker Compose passes such a volume on to a service's next container, so published files rely on it. Swarm gives each
 //! task an empty one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use anyhow::anyhow;
 use bollard::Docker;
 use bollard::models::{ServiceSpec, TaskState};
-use hive_deploy::actual::Actual;
-use hive_deploy::desired::Owner;
-use hive_deploy::plan::{Action, Plan};
+use futures_util::future::join_all;
+use hive_access::local_data::Service;
 use serde::Serialize;
 
-use super::connected::Connected;
-use super::first_mount::FirstMount;
-use super::local_data;
-use crate::error::{CommandError, Result};
-use crate::swarm::cluster::Cluster;
 use crate::swarm::cluster::tasks::{self, Running};
-use crate::workloads::stack::declared;
 
-/// The paths at which a service has such a volume that the site has not accepted. `None` if no engine has its image.
-async fn paths(engines: &BTreeMap<String, Docker>, spec: &ServiceSpec) -> Option<Vec<String>> {
-    let image = spec
-        .task_template
-        .as_ref()?
-        .container_spec
-        .as_ref()?
-        .image
-        .as_ref()?;
-    Some(local_data::anonymous(
-        spec,
-        &local_data::declared(engines, image).await?,
-    ))
-}
-
-/// Refuses a plan that gives a service such a volume, or that replaces one with an empty volume. The images must have
-/// been pulled.
-pub(crate) async fn refuse(
-    cluster: &Cluster,
-    connected: &mut Connected<'_>,
-    plan: &Plan,
-    actual: &Actual,
-) -> Result<()> {
-    let mut undecided = Vec::new();
-    for step in plan
-        .steps
-        .iter()
-        .filter(|step| step.action != Action::Unchanged)
-    {
-        let Some((spec, stack)) = step
-            .spec()
-            .and_then(|spec| Some((spec, declared::stack_of(spec)?)))
-        else {
-            continue;
-        };
-        let found = actual.services.get(&step.name);
-        let old = match found {
-            Some(found) => paths(&connected.engines, &found.spec).await,
-            None => Some(Vec::new()),
-        };
-        let Some(old) = old else { continue };
-        let new = paths(&connected.engines, spec).await.unwrap_or_default();
-        // Adopting a stack that was deployed by hand replaces its tasks.
-        let is_known = found.is_some_and(|found| declared::stack_of(&found.spec).is_some());
-        for path in new.iter().filter(|path| !is_known || !old.contains(path)) {
-            undecided.push(format!(
-                "service {} at {path}: {}",
-                step.name,
-                local_data::decisions(spec, stack, path)
-            ));
-        }
-        let is_running = found
-            .and_then(|found| found.tasks)
-            .is_some_and(|(running, _)| running > 0);
-        for path in old.iter().filter(|_| is_running) {
-            let Some(first) = FirstMount::at(&step.name, spec, path) else {
-                continue;
-            };
-            if first.initialize(cluster, connected).await? {
-                let error = anyhow!(
-                    "service {} has its data at {path} in a volume without a name, and volume {} is empty; no service was changed",
-                    step.name,
-                    first.volume
-                );
-                return Err(CommandError::from(error)
-                    .hint("`hive status` prints the commands that copy the data; do not stop the service, which deletes it")
-                    .hint(format!("to start without the data instead, run `hive docker service rm {}`", step.name)));
+/// The `VOLUME` paths of those images that an engine has.
+pub(super) async fn declared(
+    engines: &BTreeMap<String, Docker>,
+    images: impl IntoIterator<Item = String>,
+) -> BTreeMap<String, Vec<String>> {
+    let inspect = async |image: String| {
+        for engine in engines.values() {
+            if let Ok(found) = engine.inspect_image(&image).await {
+                let paths = found.config.and_then(|config| config.volumes);
+                return Some((image, paths.unwrap_or_default()));
             }
         }
-    }
-    match undecided.is_empty() {
-        true => Ok(()),
-        false => Err(anyhow!(undecided.join("\n"))
-            .context("data would be in volumes without a name, which every restart empties; no service was changed")
-            .into()),
-    }
+        None
+    };
+    let inspections = BTreeSet::from_iter(images).into_iter().map(inspect);
+    join_all(inspections).await.into_iter().flatten().collect()
+}
+
+/// The paths at which a service has such a volume that the site has not accepted.
+pub(super) async fn paths(
+    engines: &BTreeMap<String, Docker>,
+    spec: &ServiceSpec,
+) -> BTreeSet<String> {
+    let containers = spec
+        .task_template
+        .iter()
+        .flat_map(|task| &task.container_spec);
+    let declared = declared(engines, containers.filter_map(|it| it.image.clone())).await;
+    Service::of(spec).anonymous(&Vec::from_iter(declared.into_values().flatten()))
 }
 
 /// Data that a running task has in a volume without a name.
@@ -106,8 +51,8 @@ pub(crate) async fn refuse(
 pub struct Endangered {
     /// The service.
     pub service: String,
-    /// Its stack.
-    pub stack: String,
+    /// Its stack, if it has one.
+    pub stack: Option<String>,
     /// The path in the container.
     pub path: String,
     /// The task's host.
@@ -116,15 +61,12 @@ pub struct Endangered {
     pub container: String,
 }
 
-/// The first running task of each service of any stack that has such data, as far as `engines` have the images.
+/// The first running task of each of hive's services that has such data, as far as `engines` have the images.
 pub(crate) async fn find(engines: &BTreeMap<String, Docker>, swarm: &Running) -> Vec<Endangered> {
-    let (mut found, namespace) = (Vec::new(), Owner::stack("").label);
+    let mut found = Vec::new();
     for service in &swarm.services {
-        let Some((spec, stack)) = service
-            .spec
-            .as_ref()
-            .and_then(|spec| Some((spec, declared::label(spec, &namespace)?)))
-        else {
+        let own = Service::of(&service.spec);
+        let Some(spec) = service.spec.as_ref().filter(|_| own.is_managed()) else {
             continue;
         };
         let mut running = swarm
@@ -140,10 +82,9 @@ pub(crate) async fn find(engines: &BTreeMap<String, Docker>, swarm: &Running) ->
             paths(engines, spec)
                 .await
                 .into_iter()
-                .flatten()
                 .map(|path| Endangered {
                     service: tasks::service_name(service).to_owned(),
-                    stack: stack.to_owned(),
+                    stack: own.stack().map(|(stack, _)| stack.to_owned()),
                     path,
                     host: host.to_owned(),
                     container: container.chars().take(12).collect(),
@@ -163,21 +104,30 @@ impl fmt::Display for Endangered {
             host,
             container,
         } = self;
-        let key = declared::key(service, stack);
         let volume = format!("{service}_{}", hive_compose::project::slug(path));
         let source = format!("{container}:{path}/.");
-        let source = match source
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/.:_-".contains(c))
-        {
-            true => source,
-            false => format!("'{}'", source.replace('\'', r"'\''")),
+        let source = shlex::try_quote(&source).map_err(|_| fmt::Error)?;
+        let (discard, keep) = match stack {
+            Some(stack) => {
+                let key = crate::workloads::stack::declared::key(service, stack);
+                let line = format!(
+                    "write `{key}:{path}: none` in `volumes` of stack {stack} in the inventory"
+                );
+                (line, "write a size there instead".to_owned())
+            }
+            None => (
+                format!(
+                    "add `{}: {path}` to its `labels`",
+                    hive_access::local_data::DISPOSABLE_LABEL
+                ),
+                format!("mount a mirrored volume {volume} there"),
+            ),
         };
         write!(
             f,
             "service {service} has {path} in a volume without a name, which its next restart empties\n  \
-             If that data is expendable, write `{key}:{path}: none` in `volumes` of stack {stack} in the inventory.\n  \
-             To keep it, write a size there instead, and run:\n    \
+             If that data is expendable, {discard}.\n  \
+             To keep it, {keep}, and run:\n    \
              hive build-volumes\n    \
              hive ssh -t {host} -- docker pause {container}\n    \
              hive ssh -t {host} -- docker cp {source} - >{volume}.tar\n    \

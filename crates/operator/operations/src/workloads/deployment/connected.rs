@@ -1,6 +1,6 @@
 //! The swarm through a manager, and the engines of all hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::Docker;
 use hive_deploy::actual::Actual;
@@ -8,8 +8,8 @@ use hive_deploy::managers::Swarm;
 
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::swarm::cluster::Cluster;
 use crate::swarm::cluster::everyone::Everyone;
+use crate::swarm::cluster::{Cluster, json};
 
 /// A swarm that can be asked and changed.
 pub struct Connected<'c> {
@@ -52,6 +52,50 @@ impl<'c> Connected<'c> {
         let mut engines = self.engines.clone();
         engines.retain(|host, _| Some(host.as_str()) != self.witness);
         engines
+    }
+
+    /// For each of these local volumes, the reachable hosts on which it has content.
+    ///
+    /// Docker measures all volumes of a host at once, so only the hosts that have one of them are asked.
+    pub(crate) async fn filled(
+        &self,
+        volumes: &BTreeSet<&str>,
+    ) -> Result<BTreeMap<String, BTreeSet<String>>> {
+        let mut hosts = Actual::default();
+        hosts
+            .read_volumes(&self.service_engines())
+            .await
+            .map_err(told)?;
+        hosts
+            .volumes
+            .retain(|_, own| volumes.iter().any(|name| own.contains_key(*name)));
+        let mut filled = BTreeMap::<_, BTreeSet<_>>::new();
+        for (host, own) in &hosts.volumes {
+            let link = &self.everyone.links[host];
+            let usage =
+                match json::ask(link.socket(), "GET /system/df?type=volume&verbose=1", "").await {
+                    Ok(usage) => usage,
+                    Err(error) => return Err(link.explain(error).await.into()),
+                };
+            // The list has moved in API 1.52.
+            let measured = [&usage["Volumes"], &usage["VolumeUsage"]["Items"]];
+            let measured = measured
+                .into_iter()
+                .filter_map(|it| it.as_array())
+                .flatten();
+            let empty = measured.filter(|it| it["UsageData"]["Size"] == 0);
+            let empty = BTreeSet::from_iter(empty.filter_map(|it| it["Name"].as_str()));
+            for name in volumes
+                .difference(&empty)
+                .filter(|name| own.contains_key(**name))
+            {
+                filled
+                    .entry((*name).to_owned())
+                    .or_default()
+                    .insert(host.clone());
+            }
+        }
+        Ok(filled)
     }
 
     /// Whether hosts are missing.

@@ -1,23 +1,25 @@
-//! Prepares a volume before a service first mounts it: sets its owner, and refuses an empty one in place of local data.
+//! Prepares a volume before a service first mounts it: sets its owner, and refuses an empty one in place of one with data.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use bollard::models::{Mount, MountType, ServiceSpec};
+use hive_access::local_data::{Kind, Mount, Service};
+use hive_access::release::repository;
 use hive_deploy::actual::Actual;
 use hive_deploy::desired::Desired;
 use hive_deploy::from_site::mirrored::{self, DRIVER};
-use hive_deploy::plan::Plan;
+use hive_deploy::plan::{Action, Plan};
+use hive_deploy::split_image;
 
+use super::anonymous_volumes;
 use super::connected::{Connected, told};
 use crate::error::{CommandError, Result};
 use crate::site::phase_context::Context;
 use crate::ssh_files;
 use crate::swarm::claim;
 use crate::swarm::cluster::Cluster;
-use crate::swarm::single_node::is_mirrored;
 
 /// A mount may wait for another host to release the volume.
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -28,19 +30,11 @@ pub(crate) type Owners = BTreeMap<String, String>;
 /// A volume that needs preparation.
 pub(crate) struct FirstMount {
     service: String,
-    pub volume: String,
+    volume: String,
     is_mirrored: bool,
     owner: Option<String>,
-    /// The local volume or path that the service has in its place.
-    replaces: Option<String>,
-}
-
-pub(super) fn mounts(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
-    let containers = spec
-        .task_template
-        .iter()
-        .flat_map(|task| &task.container_spec);
-    containers.flat_map(|container| container.mounts.iter().flatten())
+    /// The service that has data in its place, and that mount.
+    replaces: Option<(String, Mount)>,
 }
 
 /// Docker would otherwise give an empty volume the owner of the image's directory.
@@ -61,47 +55,103 @@ pub(crate) fn keep_owners(desired: &mut Desired, owners: &Owners) {
     }
 }
 
+/// The services that a new one may be with another name: the same owner no longer defines them, and their image is of
+/// the same repository.
+fn predecessors(image: &str, actual: &Actual, desired: &Desired) -> Vec<Service> {
+    let name = |image: &str| repository(&split_image(image).0).to_owned();
+    let is_predecessor = |(own, found): &(
+        &String,
+        &hive_deploy::actual::Found<bollard::models::ServiceSpec>,
+    )| {
+        let container = found
+            .spec
+            .task_template
+            .as_ref()
+            .and_then(|it| it.container_spec.as_ref());
+        // The name of an image that the site builds follows that of its service.
+        let is_built = |image: &str| image.contains("/image_");
+        let is_same = |old: &String| name(old) == name(image) || is_built(old) && is_built(image);
+        let owner = found
+            .spec
+            .labels
+            .as_ref()
+            .and_then(|it| it.get(&desired.owner.label));
+        owner == Some(&desired.owner.value)
+            && desired.services.iter().all(|it| it.name != **own)
+            && container
+                .and_then(|it| it.image.as_ref())
+                .is_some_and(is_same)
+    };
+    let found = actual.services.iter().filter(is_predecessor);
+    found.map(|(_, found)| Service::of(&found.spec)).collect()
+}
+
 /// The volumes that need preparation before the plan is applied.
-pub(crate) fn of(plan: &Plan, actual: &Actual, owners: &Owners) -> Vec<FirstMount> {
-    let mut found = Vec::new();
-    for (step, spec) in plan
-        .steps
-        .iter()
-        .filter_map(|step| Some((step, step.spec()?)))
-    {
-        let deployed = actual.services.get(&step.name).into_iter();
-        let old = Vec::from_iter(deployed.flat_map(|service| mounts(&service.spec)));
-        let is_same =
-            |a: &Mount, b: &Mount| a.source == b.source && is_mirrored(a) == is_mirrored(b);
-        for new in mounts(spec).filter(|mount| mount.typ == Some(MountType::VOLUME)) {
-            let Some(volume) = new
-                .source
-                .clone()
-                .filter(|_| !old.iter().any(|old| is_same(old, new)))
-            else {
+pub(crate) fn of(
+    plan: &Plan,
+    actual: &Actual,
+    desired: &Desired,
+    owners: &Owners,
+) -> Vec<FirstMount> {
+    let mut found = Vec::<FirstMount>::new();
+    for step in &plan.steps {
+        let Some(spec) = step.spec() else { continue };
+        let service = Service::of(spec);
+        let earlier = match actual.services.get(&step.name) {
+            Some(found) => vec![Service::of(&found.spec)],
+            None => {
+                let container = spec
+                    .task_template
+                    .as_ref()
+                    .and_then(|it| it.container_spec.as_ref());
+                let image = container
+                    .and_then(|it| it.image.as_deref())
+                    .unwrap_or_default();
+                predecessors(image, actual, desired)
+            }
+        };
+        let old = Vec::from_iter(
+            earlier
+                .iter()
+                .flat_map(|it| it.mounts.iter().map(|mount| (&it.name, mount))),
+        );
+        let is_same = |a: &Mount, b: &Mount| {
+            a.source == b.source && (a.kind == Kind::Mirrored) == (b.kind == Kind::Mirrored)
+        };
+        for new in service
+            .mounts
+            .iter()
+            .filter(|it| it.kind != Kind::Bind && !it.source.is_empty())
+        {
+            if old
+                .iter()
+                .any(|(name, old)| **name == step.name && is_same(old, new))
+            {
                 continue;
-            };
-            let is_replaced = |old: &&&Mount| {
-                let [before, after] =
-                    [old, new].map(|mount| Path::new(mount.target.as_deref().unwrap_or("/")));
+            }
+            let is_replaced = |(_, old): &&(&String, &Mount)| {
+                let [before, after] = [old, new].map(|mount| Path::new(&mount.target));
                 // The new volume hides part of the old one, or takes the place of one below it.
                 let overlaps = after.starts_with(before)
-                    || before.starts_with(after) && !mounts(spec).any(|kept| is_same(kept, old));
-                overlaps && is_mirrored(new) && !is_mirrored(old)
+                    || before.starts_with(after)
+                        && !service.mounts.iter().any(|kept| is_same(kept, old));
+                let is_kept = new.kind == Kind::Mirrored && old.kind != Kind::Mirrored
+                    || !new.is_disposable && !old.is_disposable;
+                overlaps
+                    && is_kept
+                    && new.kind != Kind::Other
+                    && !old.source.is_empty()
+                    && !is_same(old, new)
             };
             let first = FirstMount {
                 service: step.name.clone(),
-                is_mirrored: is_mirrored(new),
-                owner: owners.get(&volume).cloned(),
-                replaces: old
-                    .iter()
-                    .filter(is_replaced)
-                    .find_map(|old| old.source.clone()),
-                volume,
+                volume: new.source.clone(),
+                is_mirrored: new.kind == Kind::Mirrored,
+                owner: owners.get(&new.source).cloned(),
+                replaces: (old.iter().find(is_replaced))
+                    .map(|(name, old)| ((*name).clone(), (*old).clone())),
             };
-            let is_known = found
-                .iter()
-                .any(|other: &FirstMount| other.volume == first.volume);
+            let is_known = found.iter().any(|other| other.volume == first.volume);
             if first.replaces.is_some() || first.owner.is_some() && !is_known {
                 found.push(first);
             }
@@ -110,32 +160,68 @@ pub(crate) fn of(plan: &Plan, actual: &Actual, owners: &Owners) -> Vec<FirstMoun
     found
 }
 
+/// Refuses an empty volume at a path where a running task has data in a volume without a name.
+pub(super) async fn refuse_lost_anonymous(
+    cluster: &Cluster,
+    connected: &mut Connected<'_>,
+    plan: &Plan,
+    actual: &Actual,
+) -> Result<()> {
+    for step in plan
+        .steps
+        .iter()
+        .filter(|it| matches!(it.action, Action::Update { .. }))
+    {
+        let running = actual
+            .services
+            .get(&step.name)
+            .filter(|it| it.tasks.is_some_and(|(count, _)| count > 0));
+        let Some((found, spec)) = running.zip(step.spec()) else {
+            continue;
+        };
+        let paths = anonymous_volumes::paths(&connected.engines, &found.spec).await;
+        for new in Service::of(spec).mounts {
+            let first = FirstMount {
+                service: step.name.clone(),
+                volume: new.source,
+                is_mirrored: new.kind == Kind::Mirrored,
+                owner: None,
+                replaces: None,
+            };
+            let is_kept = matches!(new.kind, Kind::Named | Kind::Mirrored) && !new.is_disposable;
+            if is_kept && paths.contains(&new.target) && first.is_empty(cluster, connected).await? {
+                let error = anyhow!(
+                    "service {} has its data at {} in a volume without a name, and volume {} is empty; no service was changed",
+                    step.name,
+                    new.target,
+                    first.volume
+                );
+                return Err(CommandError::from(error)
+                    .hint("`hive status` prints the commands that copy the data; do not stop the service, which deletes it")
+                    .hint(format!("to start without the data instead, run `hive docker service rm {}`", step.name)));
+            }
+        }
+    }
+    Ok(())
+}
+
 impl FirstMount {
-    /// The volume that `spec` mounts at `path`, unless its data is meant to be local.
-    pub fn at(service: &str, spec: &ServiceSpec, path: &str) -> Option<Self> {
-        let mount = mounts(spec)
-            .find(|mount| mount.target.as_deref().map(Path::new) == Some(Path::new(path)))?;
-        let is_kept =
-            mount.typ == Some(MountType::VOLUME) && !super::local_data::is_exempt(spec, path);
-        Some(Self {
-            service: service.to_owned(),
-            volume: mount
-                .source
-                .clone()
-                .filter(|name| is_kept && !name.is_empty())?,
-            is_mirrored: is_mirrored(mount),
-            owner: None,
-            replaces: None,
-        })
+    fn description(&self) -> String {
+        let kind = if self.is_mirrored {
+            "mirrored"
+        } else {
+            "local"
+        };
+        format!("the {kind} volume {}", self.volume)
     }
 
     /// What a plan says about it.
     pub fn note(&self) -> Option<String> {
         Some(format!(
-            "service {} changes from {} to the mirrored volume {}, which is refused while that is empty",
+            "service {} changes from {} to {}, which is refused while that is empty",
             self.service,
-            self.replaces.as_ref()?,
-            self.volume
+            self.replaces.as_ref()?.1.source,
+            self.description()
         ))
     }
 
@@ -146,32 +232,46 @@ impl FirstMount {
         connected: &mut Connected<'_>,
     ) -> Result<()> {
         claim::before_change()?;
-        let is_empty = self.initialize(cluster, connected).await?;
-        let Some(old) = self.replaces.as_ref().filter(|_| is_empty) else {
+        let is_empty = self.is_empty(cluster, connected).await?;
+        let Some((service, old)) = self.replaces.as_ref().filter(|_| is_empty) else {
             return Ok(());
         };
-        let Self {
-            service, volume, ..
-        } = self;
-        let config = ssh_files::config_file(&context.private);
-        let error = anyhow!(
-            "service {service} has its data in {old}, and the mirrored volume {volume} is empty; no service was changed"
-        );
-        Err(CommandError::from(error)
-            .hint(format!("find its host with `hive ps {service}`, stop it with `hive docker service scale {service}=0`, and wait until its container has exited"))
-            .hint(format!(
-                "run `hive volumes import {volume} --from HOST:{old} --ssh-config {} --final`, repeat this command, and check that `hive ps {service}` has tasks again",
- config.display()
-            ))
-            .hint(format!("to start without the data instead, run `hive docker service rm {service}`")))
+        let (volume, source) = (&self.volume, &old.source);
+        let mut error = CommandError::from(anyhow!(
+            "service {service} has its data in {source}, and {} is empty; no service was changed",
+            self.description()
+        ));
+        if self.is_mirrored && old.kind != Kind::Mirrored {
+            error = error
+                .hint(format!("find its host with `hive ps {service}`, stop it with `hive docker service scale {service}=0`, and wait until its container has exited"))
+                .hint(format!(
+                    "run `hive volumes import {volume} --from HOST:{source} --ssh-config {} --final`, repeat this command, and check that `hive ps {}` has tasks again",
+                    ssh_files::config_file(&context.private).display(),
+                    self.service
+                ));
+        } else if old.kind != Kind::Bind {
+            error = error.hint(format!(
+                "to keep the data, mount {source} as before; in a stack, give the volume `name: {source}`"
+            ));
+        }
+        Err(error.hint(format!(
+            "to start without the data instead, run `hive docker service rm {service}`"
+        )))
+    }
+
+    /// Whether the volume has no content. If so, it gets its owner.
+    async fn is_empty(&self, cluster: &Cluster, connected: &mut Connected<'_>) -> Result<bool> {
+        match self.is_mirrored || self.owner.is_some() {
+            true => self.initialize(cluster, connected).await,
+            false => Ok(connected
+                .filled(&[self.volume.as_str()].into())
+                .await?
+                .is_empty()),
+        }
     }
 
     /// Runs the script on the first host that can mount the volume, and returns whether it is empty.
-    pub async fn initialize(
-        &self,
-        cluster: &Cluster,
-        connected: &mut Connected<'_>,
-    ) -> Result<bool> {
+    async fn initialize(&self, cluster: &Cluster, connected: &mut Connected<'_>) -> Result<bool> {
         let nodes = connected.swarm.ask("listing nodes", |docker| async move {
             docker.list_nodes(None).await
         });
@@ -194,9 +294,7 @@ impl FirstMount {
             driver,
             owner,
         ];
-        let command = words
-            .map(|word| format!("'{}'", word.replace('\'', r"'\''")))
-            .join(" ");
+        let command = shlex::try_join(words)?;
         let (mut is_empty, mut errors) = (None, Vec::new());
         for (_, host) in hosts.iter().rev() {
             match cluster.output(host, &[&command], TIMEOUT).await {
@@ -221,6 +319,7 @@ impl FirstMount {
 
 #[cfg(test)]
 mod tests {
+    use bollard::models::ServiceSpec;
     use hive_deploy::actual::Found;
     use hive_deploy::desired::DesiredService;
     use hive_deploy::plan::{self, Images, Request};
@@ -234,12 +333,14 @@ mod tests {
             let parts = Vec::from_iter(mount.split(':'));
             json!({"Type": "volume", "VolumeOptions": {"DriverConfig": {"Name": parts[0]}}, "Source": parts[1], "Target": parts[2]})
         }));
-        serde_json::from_value(json!({"TaskTemplate": {"ContainerSpec": {"Mounts": mounts}}}))
-            .unwrap()
+        serde_json::from_value(
+            json!({"Name": "db", "TaskTemplate": {"ContainerSpec": {"Mounts": mounts}}}),
+        )
+        .unwrap()
     }
 
     #[test]
-    fn only_a_mirrored_volume_that_hides_local_data_replaces_it() {
+    fn only_a_volume_that_hides_other_data_replaces_it() {
         for (old, new, expected) in [
             ("local:a:/d", "drbd:b:/d/", "a"),
             ("local:a:/d", "drbd:a:/d", "a"),
@@ -247,7 +348,11 @@ mod tests {
             ("local:a:/d", "local:a:/d drbd:b:/d/e", "a"),
             ("local:a:/d/e", "local:a:/d/e drbd:b:/d", ""),
             ("local:a:/d", "drbd:b:/data", ""),
-            ("drbd:a:/d", "drbd:b:/d", ""),
+            ("drbd:a:/d", "drbd:b:/d", "a"),
+            ("drbd:a:/d", "local:a:/d", "a"),
+            ("local:a:/d", "local:b:/d", "a"),
+            ("local:a:/d", "local:a:/e", ""),
+            ("local:a:/d", "nas:b:/d", ""),
             ("", "drbd:b:/d", ""),
         ] {
             let (mut desired, mut actual) = (Desired::default(), Actual::default());
@@ -265,9 +370,9 @@ mod tests {
             );
             let plan =
                 plan::plan(&desired, &actual, &Images::default(), &Request::services()).unwrap();
-            let replaced = of(&plan, &actual, &Owners::new())
+            let replaced = of(&plan, &actual, &desired, &Owners::new())
                 .into_iter()
-                .filter_map(|first| first.replaces);
+                .filter_map(|first| Some(first.replaces?.1.source));
             assert_eq!(String::from_iter(replaced), expected, "{old} to {new}");
         }
     }

@@ -72,7 +72,10 @@ fn published_ports(spec: &ServiceSpec) -> BTreeSet<i64> {
 pub(crate) fn is_release(action: &Action) -> bool {
     let is_relevant = |path: &str| match path.split('.').next() {
         Some("labels") => path == format!("labels.{COMMAND_PREFIX}{PRE_DEPLOY}"),
-        first => !matches!(first, Some("replicas" | "update" | "rollback")),
+        first => !matches!(
+            first,
+            Some("replicas" | "update" | "rollback" | hive_deploy::DATA_HOST)
+        ),
     };
     match action {
         Action::Create { .. } => true,
@@ -240,11 +243,10 @@ impl Deployment<'_> {
     }
 
     async fn prune_runners(&self) -> Result<()> {
-        if !self
-            .actual
-            .services
-            .values()
-            .any(|found| is_runner(&found.spec.labels))
+        // Only the inventory has jobs.
+        let mut services = self.actual.services.values();
+        if self.inputs.desired.owner != Owner::site()
+            || !services.any(|found| is_runner(&found.spec.labels))
         {
             return Ok(());
         }

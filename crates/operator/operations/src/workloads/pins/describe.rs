@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use bollard::models::{MountType, ServiceSpec};
+use hive_access::local_data::is_data;
 use hive_builder::lock::images::{Pin, short};
 use hive_deploy::images::HostImages;
 use hive_deploy::plan::{Action, Change, Plan, Step};
@@ -11,7 +12,6 @@ use jiff::Timestamp;
 
 use super::choice::Origin;
 use super::{Selection, copies};
-use crate::workloads::deployment::local_data::is_data;
 
 const VERSION_LABELS: [&str; 3] = [
     "org.opencontainers.image.version",

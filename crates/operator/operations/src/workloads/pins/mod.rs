@@ -205,10 +205,11 @@ impl Selection {
         images
     }
 
-    /// Like [`Self::pin`], for a plan that is confirmed before anything is pulled. It names no digest that a pull may change.
-    pub fn preview(&self, services: &mut [DesiredService]) -> Images {
+    /// Like [`Self::pin`], for a plan that is confirmed before anything is pulled. It names no digest that a pull may
+    /// change, or the build of the `rebuilt` services.
+    pub fn preview(&self, services: &mut [DesiredService], rebuilt: &BTreeSet<String>) -> Images {
         let mut images = self.pin(services, &[]);
-        for name in self.unresolved() {
+        for name in self.unresolved().chain(rebuilt) {
             images.digests.remove(&self.services[name].reference);
         }
         images

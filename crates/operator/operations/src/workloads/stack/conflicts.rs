@@ -10,10 +10,8 @@ use hive_deploy::plan::{Action, Kind, Plan};
 /// The command that plans name for services of an inventory.
 const OF_SITES: &str = "hive deploy-services -D -l ";
 
-/// Marks secrets and configs of a fixed name whose content would have to change, and gives the other
-/// ways out in words that fit a stack.
-pub fn mark(plan: &mut Plan, desired: &Desired, actual: &Actual) {
-    mark_fixed_names(plan, desired, actual);
+/// Rewrites the advice of blocked steps for a stack.
+pub fn adapt_advice(plan: &mut Plan) {
     for step in &mut plan.steps {
         if let Action::Blocked { way_out, .. } = &mut step.action {
             *way_out = fitting(way_out);
@@ -100,7 +98,7 @@ mod tests {
         actual.configs.insert("page-1".into(), found);
         let request = Request::everything();
         let mut plan = plan(&desired, &actual, &Images::default(), &request).unwrap();
-        mark(&mut plan, &desired, &actual);
+        mark_fixed_names(&mut plan, &desired, &actual);
         plan
     }
 

@@ -1,13 +1,12 @@
-//! Deploys a stack: plan, show, apply, wait.
+//! Compose files as the source of a deployment: `hive stack deploy`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::auth::DockerCredentials;
 use hive_compose::Stack;
-use hive_deploy::apply::{Ended, Inputs};
-use hive_deploy::convergence::ServiceState;
+use hive_deploy::actual::Actual;
 use hive_deploy::desired::{Content, DesiredService};
-use hive_deploy::plan::{self, Plan, Request};
+use hive_deploy::plan::{Images, Plan, Request};
 use serde::Serialize;
 
 use super::sources::Sources;
@@ -15,20 +14,18 @@ use super::{conflicts, host_ports, volumes};
 use crate::error::{CommandError, Result, Usage};
 use crate::invocation::args::Global;
 use crate::output;
-use crate::site::credentials;
 use crate::site::phase_context::Context;
-use crate::site::service_names;
 use crate::site::site_folder::SiteFolder;
 use crate::site::vault::Vault;
-use crate::site::{outside, secrets};
+use crate::site::{credentials, outside, secrets, service_names};
 use crate::swarm::cluster::{Cluster, session};
 use crate::workloads::deployment::account::{Account, State};
 use crate::workloads::deployment::connected::Connected;
-use crate::workloads::deployment::first_mount;
-use crate::workloads::deployment::reveal::Reveal;
-use crate::workloads::deployment::waiting::{self, Waiting};
-use crate::workloads::deployment::{carrying_out, failure, local_data, plan_text, pulls};
-use crate::workloads::{checkpoints, desired, hive_wide};
+use crate::workloads::deployment::first_mount::{self, Owners};
+use crate::workloads::deployment::sequence::{Options, Outcome, Run, Source};
+use crate::workloads::deployment::{plan_text, platforms, pulls};
+use crate::workloads::desired::{self, Wanted};
+use crate::workloads::hive_wide;
 
 /// A deployment of a stack.
 #[derive(Debug)]
@@ -43,12 +40,8 @@ pub struct Deployment {
     pub resolve_image: ResolveImage,
     /// Print the plan only if it has conflicts.
     pub quiet: bool,
-    /// Whether and how long to wait for tasks.
-    pub waiting: Waiting,
-    /// Whether the plan shows values that may be secret.
-    pub reveal: Reveal,
-    /// Print the plan and the result as JSON.
-    pub json: bool,
+    /// The options of every deployment.
+    pub options: Options,
 }
 
 /// Which images are pulled and pinned by digest.
@@ -95,11 +88,8 @@ impl ResolveImage {
 struct Report {
     stack: String,
     warnings: Vec<String>,
-    plan: Option<Plan>,
-    /// What was done.
-    steps: Vec<Ended>,
-    /// What was waited for.
-    services: Vec<ServiceState>,
+    #[serde(flatten)]
+    outcome: Outcome,
 }
 
 impl Deployment {
@@ -117,7 +107,8 @@ impl Deployment {
             sources.refuse_unknown_profiles()?;
         }
         let folder = SiteFolder::open(global)?;
-        let context = Context::outside_phase(global, &folder)?;
+        let mut context = Context::outside_phase(global, &folder)?;
+        context.options.check = self.plan;
         if service_names::declared(&folder.site, context.stage.name, "stacks")
             .contains(&sources.name)
         {
@@ -142,10 +133,10 @@ impl Deployment {
         crate::swarm::claim::complete(&context)?;
         credentials::label(&context, &mut stack.desired.services, &logins, !self.plan);
         let account = Account::default();
-        let work = self.in_swarm(&context, stack, &logins, &account, &mut report);
+        let work = self.in_swarm(&context, stack, logins, &account, &mut report);
         let outcome = session::run_part(work, || account.words());
-        if self.json {
-            report.steps = self.reveal.steps(report.steps);
+        if self.options.json {
+            report.outcome.steps = self.options.reveal.steps(report.outcome.steps);
             output::json("deployment", &report)?;
         }
         outcome
@@ -172,106 +163,102 @@ impl Deployment {
         &self,
         context: &Context<'_>,
         stack: Stack,
-        logins: &BTreeMap<String, DockerCredentials>,
+        credentials: BTreeMap<String, DockerCredentials>,
         account: &Account,
         report: &mut Report,
     ) -> Result<()> {
         let mirrored = volumes::mirrored(context, &stack.external_volumes)?;
         let mut desired = stack.desired;
         let owners = match mirrored.is_empty() {
-            true => first_mount::Owners::new(),
+            true => Owners::new(),
             false => desired::owners(context)?,
         };
         first_mount::keep_owners(&mut desired, &owners);
         let cluster = Cluster::connect(&context.private, context.stage).await?;
-        let mut connected =
-            Connected::to_all(&cluster, "images there are pulled when a task starts").await;
-        let resolved = self
-            .resolve_image
-            .select(&desired.services, &mut connected)
-            .await?;
-        let mut pulled = Vec::new();
-        if !self.plan {
-            account.is(State::Pulling);
-            let services: Vec<&DesiredService> = resolved.iter().collect();
-            pulled = pulls::pull(&connected.service_engines(), &services, logins).await?;
-            crate::workloads::deployment::platforms::check(
-                &connected.engines,
-                &pulled,
-                context.stage.image.architecture(),
-            )
-            .await?;
-            account.is(State::Looking);
-        }
-        let images = pulls::survey(&mut connected, &resolved, &pulled).await?;
-        let external = &stack.external_volumes;
-        let actual = connected.actual(external.len() > mirrored.len()).await?;
-        volumes::refuse_missing(&mirrored, &actual)?;
-        let mut risks = local_data::of_images(&connected.engines, &desired.services).await;
-        for service in &desired.services {
-            risks.extend(local_data::of_stack(
-                service,
-                external,
-                &actual,
-                context.stage,
-            ));
-        }
-        report
-            .warnings
-            .extend(risks.iter().map(|risk| format!("warning: {risk}\n")));
-        local_data::warn(risks);
-        volumes::complete(&mut desired, &actual, desired::reach(context.stage));
-        let mut request = Request::everything();
-        if self.prune {
-            request = request.pruning();
-        }
-        let mut plan = plan::plan(&desired, &actual, &images, &request)
-            .map_err(|error| Usage(error.to_string()))?;
-        conflicts::mark(&mut plan, &desired, &actual);
-        let shown = report.plan.insert(self.reveal.plan(&plan));
-        if !self.json && (!self.quiet || plan.blocked().next().is_some()) {
-            show(shown)?;
-        }
-        carrying_out::refuse_blocked(&plan)?;
-        crate::workloads::https::checks::refuse_shared_names(&plan, &actual)?;
-        let updates = checkpoints::updates(&plan, &actual, &Default::default())?;
-        let first_mounts = first_mount::of(&plan, &actual, &owners);
-        if self.plan {
-            let snapshots = checkpoints::preview(context, &cluster, updates).await?;
-            let notes = first_mounts.iter().filter_map(|first| first.note());
-            notes.chain(snapshots).for_each(|note| output::say(&note));
-            return Ok(());
-        }
-        let taken = checkpoints::before(context, &cluster, updates, Some(&actual)).await?;
-        for first in first_mounts {
-            first.prepare(context, &cluster, &mut connected).await?;
-        }
-        let inputs = Inputs {
-            desired: &desired,
-            images: &images,
-            request: &request,
-            credentials: logins,
-            hosts: &connected.engines,
+        let mut files = Files {
+            deployment: self,
+            name: &report.stack,
+            external: &stack.external_volumes,
+            mirrored,
+            owners,
         };
-        let done = &mut report.steps;
-        carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
-        let awaited = waiting::awaited(&plan, &actual);
-        let services = Vec::from_iter(awaited.iter().map(|(name, _)| name.clone()));
-        if self.waiting.detach {
-            if !awaited.is_empty() {
-                output::say(&format!(
-                    "not waiting; `hive stack ps {}` shows progress",
-                    report.stack
-                ));
-            }
-            return taken.settle(&cluster, services, Ok(())).await;
+        let mut run = Run {
+            context,
+            options: &self.options,
+            account,
+            cluster: &cluster,
+            connected: Connected::to_all(&cluster, "images there are pulled when a task starts")
+                .await,
+            wanted: Wanted {
+                services: Default::default(),
+                desired,
+                credentials,
+            },
+            outcome: &mut report.outcome,
+        };
+        run.deploy(&mut files).await
+    }
+}
+
+/// The part of a deployment that is particular to a stack's files.
+struct Files<'a> {
+    deployment: &'a Deployment,
+    name: &'a str,
+    /// The volumes that the files declare as external.
+    external: &'a BTreeSet<String>,
+    /// Those of them that the inventory mirrors.
+    mirrored: Vec<String>,
+    owners: Owners,
+}
+
+impl Source for Files<'_> {
+    async fn pull(&mut self, run: &mut Run<'_>) -> Result<Images> {
+        let (connected, wanted) = (&mut run.connected, &run.wanted);
+        let resolve = self.deployment.resolve_image;
+        let resolved = resolve.select(&wanted.desired.services, connected).await?;
+        let mut pulled = Vec::new();
+        if !self.deployment.plan {
+            run.account.is(State::Pulling);
+            let (engines, services) = (connected.service_engines(), Vec::from_iter(&resolved));
+            pulled = pulls::pull(&engines, &services, &wanted.credentials).await?;
+            let architecture = run.context.stage.image.architecture();
+            platforms::check(&connected.engines, &pulled, architecture).await?;
+            run.account.is(State::Looking);
         }
-        let swarm = &mut connected.swarm;
-        let timeout = self.waiting.timeout;
-        let new = waiting::new_services(&plan, &actual);
-        report.services = waiting::wait(swarm, &awaited, &new, timeout, account).await?;
-        let result = failure::judge(&cluster, &report.services).await;
-        taken.settle(&cluster, services, result).await
+        pulls::survey(connected, &resolved, &pulled).await
+    }
+
+    async fn request(&mut self, run: &mut Run<'_>) -> Result<(Actual, Request)> {
+        let actual = (run
+            .connected
+            .actual(self.external.len() > self.mirrored.len()))
+        .await?;
+        volumes::refuse_missing(&self.mirrored, &actual)?;
+        let desired = &mut run.wanted.desired;
+        volumes::complete(desired, &actual, desired::reach(run.context.stage));
+        volumes::refuse_unknown(desired, self.external, &actual)?;
+        let request = match self.deployment.prune {
+            true => Request::everything().pruning(),
+            false => Request::everything(),
+        };
+        Ok((actual, request))
+    }
+
+    fn show(&mut self, run: &Run<'_>, plan: &mut Plan) -> Result<Plan> {
+        conflicts::adapt_advice(plan);
+        let shown = run.options.reveal.plan(plan);
+        if !run.options.json && (!self.deployment.quiet || plan.blocked().next().is_some()) {
+            show(&shown)?;
+        }
+        Ok(shown)
+    }
+
+    fn owners(&self, _: &Run<'_>) -> Result<Owners> {
+        Ok(self.owners.clone())
+    }
+
+    fn task_list(&self) -> String {
+        format!("hive stack ps {}", self.name)
     }
 }
 
@@ -281,7 +268,7 @@ fn map(sources: &Sources, key: &[u8]) -> Result<Stack> {
 }
 
 /// The logins that deploy-services uses.
-fn logins(context: &Context<'_>) -> Result<BTreeMap<String, DockerCredentials>> {
+pub(crate) fn logins(context: &Context<'_>) -> Result<BTreeMap<String, DockerCredentials>> {
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
     let hive = hive_wide::of(context, &evaluation)?;
     credentials::for_services(context, &evaluation, &hive.registry)

@@ -71,7 +71,7 @@ impl Removal {
         let images = Images::default();
         let mut plan = plan::plan(&nothing, &actual, &images, &request)
             .map_err(|error| Usage(error.to_string()))?;
-        conflicts::mark(&mut plan, &nothing, &actual);
+        conflicts::adapt_advice(&mut plan);
         report.plan = Some(plan.clone());
         if !self.json {
             output::data(&plan_text::text(&plan))?;

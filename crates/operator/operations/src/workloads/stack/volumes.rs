@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hive_access::local_data::Service;
 use hive_deploy::actual::Actual;
 use hive_deploy::desired::Desired;
 use hive_deploy::from_site::mirrored::{self, Reach};
@@ -47,6 +48,30 @@ pub fn refuse_missing(mirrored: &[String], actual: &Actual) -> Result<()> {
         missing.join(", ")
     );
     Err(CommandError::from(error).hint("run `hive apply` first"))
+}
+
+/// Refuses an external volume that does not exist, which Docker would create empty on each node.
+pub fn refuse_unknown(
+    desired: &Desired,
+    external: &BTreeSet<String>,
+    actual: &Actual,
+) -> Result<()> {
+    for service in desired.services.iter().map(|it| Service::of(&it.spec)) {
+        for mount in service.local(&BTreeSet::new()) {
+            let name = &mount.source;
+            if external.contains(name) && !actual.volumes.values().any(|own| own.contains_key(name))
+            {
+                let error = anyhow::anyhow!(
+                    "service {}: no host has the external volume {name}; nothing was deployed",
+                    service.name
+                );
+                return Err(CommandError::from(error).hint(
+                    "correct the name, omit `external`, or define the volume in the inventory and run `hive apply`",
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -346,7 +346,10 @@ pub(super) fn apply_defaults(
             false => UpdateOrder::StartFirst,
         };
     let update = service.update.get_or_insert_default();
-    update.failure_action.get_or_insert(FailureAction::Rollback);
+    // The failed version may have migrated the data.
+    if !has_own_data {
+        update.failure_action.get_or_insert(FailureAction::Rollback);
+    }
     let order = *update.order.get_or_insert(order);
     service
         .rollback

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use anyhow::anyhow;
 use hive_deploy::plan::{Action, Change, Kind, Plan, Step};
-use hive_deploy::{logins, split_image};
+use hive_deploy::{DATA_HOST, logins, split_image};
 use hive_volumes::plan::{self as volumes, Line};
 
 use super::plan_text;
@@ -18,7 +18,7 @@ use crate::output;
 use crate::swarm::claim::locked;
 use crate::swarm::confirmation;
 
-/// The approval of the running command. Like the claim, it is not in `Context`, which other programs construct.
+/// The approval of the running command.
 static CURRENT: Mutex<Option<(Approval, Unexpected)>> = Mutex::new(None);
 
 /// What happens when a change is needed that the plan did not show.
@@ -169,6 +169,8 @@ impl Approval {
         let covers = |change: &Change| match change.path.strip_prefix("labels.") {
             _ if expected.contains(&comparable(change)) => true,
             Some(logins::LABEL) => is_creation(step) && self.sets_up_hosts,
+            // The new hosts are candidates too.
+            None if change.path == DATA_HOST => is_creation(step) && self.adds_hosts,
             None if change.path == "image" && self.uses_copies => {
                 is_unresolved || expected.iter().any(|shown| shown.path == "image")
             }
