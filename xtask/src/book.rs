@@ -9,7 +9,7 @@ const MDBOOK_VERSION: &str = "0.5";
 
 /// Builds `target/book`.
 pub fn build() -> Result {
-    crate::results::Results::load().save()?;
+    crate::results::Results::load()?.save()?;
     let (source, book) = (target().join("book-source"), target().join("book"));
     let mdbook = mdbook()?;
     stage(&source)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::cases::Resume;
 use crate::step::{self, Parts, Result, program, root};
 use crate::suites::{self, Suite};
 use crate::test;
@@ -36,7 +37,7 @@ pub fn run(base: Option<&str>, only_list: bool) -> Result {
     let mut parts = Parts::default();
     for (suite, _) in affected {
         parts.run(&format!("suite {}", suite.name), || {
-            test::e2e(suite.name, "")
+            test::e2e(suite.name, "", Resume::Since(None))
         });
     }
     parts.finish()

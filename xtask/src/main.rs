@@ -7,6 +7,7 @@ mod arrows;
 mod bench;
 mod book;
 mod build;
+mod cases;
 mod changed;
 mod check;
 mod debian;
@@ -29,6 +30,7 @@ mod test;
 use std::process::ExitCode;
 
 use architecture::Architecture;
+use cases::Resume;
 
 const USAGE: &str = "\
 cargo xtask demo            install what is missing, build, bake the sample site and boot its three hosts
@@ -40,6 +42,7 @@ cargo xtask build           target/release/hive, with the programs of the node i
 cargo xtask dist [amd64|arm64]  build a Debian package, a tarball and a container image in target/dist
 cargo xtask e2e             list the suites of slow tests
 cargo xtask e2e SUITE [FILTER]  run a suite, or its tests whose names contain FILTER
+cargo xtask e2e --all [COMMIT]  run all cases except soak that have not passed with this code, or since COMMIT
 cargo xtask e2e --changed [--list] [COMMIT]  run or list the suites that cover the changes since COMMIT or the upstream branch
 cargo xtask soak [FILTER]   run long simulations, repeated reboots and power cuts
 cargo xtask docs            write the command reference, and build the manual in target/book
@@ -80,14 +83,17 @@ fn main() -> ExitCode {
             print!("{}", suites::list());
             Ok(())
         }
+        ["e2e", "--all", since @ ..] if since.len() < 2 => test::all(since.first().copied()),
         ["e2e", "--changed", "--list", base @ ..] if base.len() < 2 => {
             changed::run(base.first().copied(), true)
         }
         ["e2e", "--changed", base @ ..] if base.len() < 2 => {
             changed::run(base.first().copied(), false)
         }
-        ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, ""),
-        ["e2e", suite, filter] | [suite @ "soak", filter] => test::e2e(suite, filter),
+        ["e2e", suite] | [suite @ "soak"] => test::e2e(suite, "", Resume::Never),
+        ["e2e", suite, filter] | [suite @ "soak", filter] => {
+            test::e2e(suite, filter, Resume::Never)
+        }
         ["docs"] => docs::run().and_then(|()| book::build()),
         ["docs", "--no-build"] => book::build(),
         ["bench", "backup"] => bench::backup::run(),

@@ -29,6 +29,8 @@ pub struct Skip {
 pub struct Outcome {
     passed: usize,
     failed: usize,
+    /// The cases that were not repeated, since their pass is recorded.
+    recorded: usize,
     skips: BTreeSet<Skip>,
     /// Tests marked `#[ignore = "suite NAME"]`.
     deferred: BTreeSet<Skip>,
@@ -87,16 +89,37 @@ impl Outcome {
         passed + failed
     }
 
-    /// The number of tests and cases that did not run, except those left to a suite.
-    pub fn skipped(&self) -> usize {
-        self.skips.len()
+    /// Counts cases whose recorded pass stands for this run.
+    pub fn add_recorded(&mut self, count: usize) {
+        self.recorded += count;
     }
 
-    /// Prints every skipped test with its reason, then the totals.
+    /// Counts a case that ended before it printed a result.
+    pub fn add_killed(&mut self) {
+        self.failed += 1;
+    }
+
+    /// Adds the totals of another thread.
+    pub fn extend(&mut self, other: Self) {
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.recorded += other.recorded;
+        self.skips.extend(other.skips);
+        self.deferred.extend(other.deferred);
+    }
+
+    /// Prints the tests that lacked a prerequisite, then the totals.
     pub fn print(&self) {
         println!();
-        for Skip { test, reason } in self.deferred.iter().chain(&self.skips) {
+        for Skip { test, reason } in &self.skips {
             println!("SKIPPED {test}: {reason}");
+        }
+        if !self.deferred.is_empty() {
+            let count = self.deferred.len();
+            println!("{count} slow tests belong to the suites that `cargo xtask e2e` lists");
+        }
+        if self.recorded > 0 {
+            println!("{} cases had already passed", self.recorded);
         }
         let skipped = self.skips.len() + self.deferred.len();
         println!(
@@ -107,7 +130,7 @@ impl Outcome {
 
     /// Fails if no test ran or, in CI, if a skip is not on the allowlist.
     pub fn check(&self, in_ci: bool) -> Result {
-        if self.passed + self.failed == 0 {
+        if self.passed + self.failed + self.recorded == 0 {
             return Err(
                 "no test ran: the filter matches nothing, or all tests were skipped".into(),
             );

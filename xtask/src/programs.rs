@@ -31,6 +31,12 @@ pub fn built(build: &mut Command) -> Result<Vec<Program>> {
     Ok(told.lines().filter_map(program).collect())
 }
 
+/// The program with this [`Program::name`].
+pub fn find<'a>(programs: &'a [Program], name: &str) -> Result<&'a Program> {
+    let found = programs.iter().find(|program| program.name() == name);
+    found.ok_or_else(|| format!("cargo built no test program `{name}`"))
+}
+
 fn program(line: &str) -> Option<Program> {
     let message: Value = serde_json::from_str(line).ok()?;
     if message["profile"]["test"] != true {
@@ -133,8 +139,8 @@ impl Program {
     }
 }
 
-/// Runs a command, showing and collecting its standard output and standard error.
-pub fn tee(mut command: Command) -> io::Result<(ExitStatus, String)> {
+/// Runs a command, showing, logging and collecting its standard output and standard error.
+pub fn tee(mut command: Command, mut log: impl io::Write) -> io::Result<(ExitStatus, String)> {
     eprintln!("$ {}", step::shown(&command));
     let (reader, mut writer) = io::pipe()?;
     command
@@ -154,6 +160,7 @@ pub fn tee(mut command: Command) -> io::Result<(ExitStatus, String)> {
             break;
         }
         println!("{line}");
+        writeln!(log, "{line}")?;
         output.extend([&line, "\n"]);
     }
     let status = status
@@ -162,7 +169,8 @@ pub fn tee(mut command: Command) -> io::Result<(ExitStatus, String)> {
     Ok((status?, output))
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+/// Locks it, also after another thread has panicked.
+pub fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

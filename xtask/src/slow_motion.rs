@@ -7,8 +7,8 @@ use std::process::Command;
 use std::thread::available_parallelism;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::step::Result;
-use crate::test::UNTIL;
+use crate::cases::UNTIL;
+use crate::step::{self, Result};
 
 /// Processors that keep three emulated hosts in time. With one each, docker does not always write to its Raft in time.
 pub const CLUSTER_CORES: f64 = 6.0;
@@ -41,18 +41,7 @@ fn parse_cores(value: &str) -> Result<f64> {
 
 /// Through faketime(1), whose clock begins at the real time and then goes at this speed.
 fn slowed(command: &Command, speed: f64, until: Option<SystemTime>) -> Command {
-    let mut slow = Command::new("faketime");
-    slow.args(["-f", &format!("+0 x{speed:.3}")]);
-    slow.arg(command.get_program()).args(command.get_args());
-    if let Some(folder) = command.get_current_dir() {
-        slow.current_dir(folder);
-    }
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => slow.env(name, value),
-            None => slow.env_remove(name),
-        };
-    }
+    let mut slow = step::wrapped("faketime", &["-f", &format!("+0 x{speed:.3}")], command);
     if let Some(until) = until {
         let there = shown_at(until, SystemTime::now(), speed);
         slow.env(UNTIL, there.as_secs().to_string());

@@ -48,6 +48,25 @@ pub fn program(name: impl AsRef<OsStr>, args: &[&str]) -> Command {
     command
 }
 
+/// `command`, started through a program with these options.
+pub fn wrapped(program: &str, options: &[&str], command: &Command) -> Command {
+    let mut wrapper = Command::new(program);
+    wrapper
+        .args(options)
+        .arg(command.get_program())
+        .args(command.get_args());
+    if let Some(directory) = command.get_current_dir() {
+        wrapper.current_dir(directory);
+    }
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => wrapper.env(name, value),
+            None => wrapper.env_remove(name),
+        };
+    }
+    wrapper
+}
+
 /// A command as one could paste it.
 pub fn shown(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
@@ -113,10 +132,20 @@ impl Parts {
         eprintln!("\n== {name}");
         let since = Instant::now();
         let result = part();
+        self.add(name, since.elapsed(), result);
+    }
+
+    /// Adds a part that has ended.
+    pub fn add(&mut self, name: &str, duration: Duration, result: Result) {
         if let Err(error) = &result {
             eprintln!("{name}: {error}");
         }
-        self.0.push((name.to_owned(), since.elapsed(), result));
+        self.0.push((name.to_owned(), duration, result));
+    }
+
+    /// Adds the parts of another thread.
+    pub fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
     }
 
     /// The report: a line each, and an error when one failed.

@@ -142,8 +142,8 @@ impl Suite {
 
     /// Its duration for a list.
     pub fn duration(&self) -> String {
-        Results::load()
-            .minutes(self)
+        (Results::load().ok())
+            .and_then(|results| results.minutes(self))
             .map_or_else(|| "-".into(), |minutes| format!("{minutes} min"))
     }
 }

@@ -1,18 +1,16 @@
 //! `cargo xtask test`, `e2e` and `soak`: build the test programs, run a selection, report.
 
 use std::collections::BTreeSet;
-use std::process::ExitStatus;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{env, panic, thread};
 
 use crate::architecture::Architecture;
 use crate::build::NodeBinaries;
+use crate::cases::{Resume, Runner};
 use crate::outcome::Outcome;
-use crate::programs::{self, Program};
-use crate::results::{self, Run};
+use crate::programs::{self, Program, find};
 use crate::slow_motion::CLUSTER_CORES;
 use crate::step::{self, Parts, Result, cargo};
-use crate::suites::{self, Selection};
+use crate::suites::{self, SUITES, Selection};
 use crate::{build, debian, dist, engine, slow_motion};
 
 /// Packages whose tests start Docker engines or fill disks take longest, so they start first.
@@ -26,8 +24,8 @@ const CPU_BOUND: [&str; 2] = ["membership integration", "site integration"];
 
 const SMALLEST_CLI_TEST: &str = "cli network";
 
-/// The variable with an optional deadline (Unix time). Volume test cases that might not finish by then are skipped.
-pub const UNTIL: &str = "HIVE_UNTIL";
+/// The suite that `--all` leaves out.
+pub const SOAK: &str = "soak";
 
 /// Runs all tests that need no VM, one bake and one boot.
 pub fn run() -> Result {
@@ -39,11 +37,20 @@ pub fn run() -> Result {
             programs::run(others, AT_ONCE, outcome)
         });
         thread::scope(|scope| {
-            let boot = scope.spawn(|| execute(programs, &suites::FIRST_BOOT, ""));
+            let boot = scope.spawn(|| {
+                let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
+                let result =
+                    unrecorded(programs, "").run(&[suites::FIRST_BOOT], &mut parts, &mut outcome);
+                (parts, outcome, result)
+            });
             parts.run("CPU-bound tests", || programs::run(cpu_bound, 1, outcome));
             parts.run("doctests", || doctests(node));
-            parts.run("waiting for bake and boot", || join(boot)?.record(outcome));
-        });
+            let (boot_parts, boot_outcome, result) =
+                boot.join().unwrap_or_else(|it| panic::resume_unwind(it));
+            parts.extend(boot_parts);
+            outcome.extend(boot_outcome);
+            result
+        })
     })
 }
 
@@ -54,11 +61,34 @@ pub fn without_machines() -> Result {
             programs::run(unit(programs), AT_ONCE, outcome)
         });
         parts.run("doctests", || doctests(node));
+        Ok(())
     })
 }
 
+/// Runs every suite except `soak`, without the cases that have passed with this code or since the commit `since`.
+pub fn all(since: Option<&str>) -> Result {
+    if let Some(commit) = since {
+        step::read(&mut step::program(
+            "git",
+            &[
+                "rev-parse",
+                "--verify",
+                "--end-of-options",
+                &format!("{commit}^{{commit}}"),
+            ],
+        ))?;
+    }
+    let mut parts = Parts::default();
+    for suite in SUITES.iter().filter(|suite| suite.name != SOAK) {
+        parts.run(&format!("suite {}", suite.name), || {
+            e2e(suite.name, "", Resume::Since(since))
+        });
+    }
+    parts.finish()
+}
+
 /// Runs the tests of a suite whose names contain `filter`.
-pub fn e2e(suite: &str, filter: &str) -> Result {
+pub fn e2e(suite: &str, filter: &str, resume: Resume<'_>) -> Result {
     let suite = suites::named(suite)?;
     debian::install(&[suite.packages])?;
     if suite.name == "packages" {
@@ -70,53 +100,41 @@ pub fn e2e(suite: &str, filter: &str) -> Result {
     if ["failover", "docker"].contains(&suite.name) && debian::is_root()? {
         engine::install_others()?;
     }
-    let commit = results::commit().filter(|_| filter.is_empty());
-    let mut run = None;
-    let result = run_and_measure(suite.tests, filter, &mut run);
-    if let Some((run, commit)) = run.zip(commit) {
-        let has_passed = result.is_ok();
-        results::record(suite, Run { has_passed, ..run }, commit)?;
-    }
-    result
-}
-
-/// Runs the selected tests whose names contain `filter`.
-pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
-    run_and_measure(selections, filter, &mut None)
-}
-
-/// Sets `run` unless the build fails.
-fn run_and_measure(selections: &[Selection], filter: &str, run: &mut Option<Run>) -> Result {
-    let needed = Vec::from_iter(selections.iter().map(|tests| tests.program));
-    with_programs(&needed, |parts, outcome, programs, _| {
-        let start = Instant::now();
-        let is_empty = |tests| names(programs, tests, filter).is_ok_and(|names| names.is_empty());
-        for group in selections.chunk_by(|tests, _| tests.overlaps_next) {
-            thread::scope(|scope| {
-                let running: Vec<_> = group
-                    .iter()
-                    .filter(|tests| !is_empty(tests))
-                    .map(|tests| (tests, scope.spawn(|| execute(programs, tests, filter))))
-                    .collect();
-                for (index, (tests, thread)) in running.into_iter().enumerate() {
-                    let prefix = if index == 0 { "" } else { "waiting for " };
-                    let title = format!("{prefix}{} {}", tests.program, tests.filter);
-                    parts.run(&title, || join(thread)?.record(outcome));
-                }
-            });
-        }
-        *run = Some(Run {
-            has_passed: false,
-            skipped: outcome.skipped(),
-            duration: start.elapsed(),
-        });
+    with_programs(&needed(suite.tests), |parts, outcome, programs, _| {
+        let runner = Runner {
+            programs,
+            suite: Some(suite.name),
+            filter,
+            resume,
+        };
+        runner.run(suite.tests, parts, outcome)
     })
+}
+
+/// Runs the selected tests whose names contain `filter`, and records no result.
+pub fn run_selections(selections: &[Selection], filter: &str) -> Result {
+    with_programs(&needed(selections), |parts, outcome, programs, _| {
+        unrecorded(programs, filter).run(selections, parts, outcome)
+    })
+}
+
+fn unrecorded<'a>(programs: &'a [Program], filter: &'a str) -> Runner<'a> {
+    Runner {
+        programs,
+        suite: None,
+        filter,
+        resume: Resume::Never,
+    }
+}
+
+fn needed(selections: &[Selection]) -> Vec<&str> {
+    selections.iter().map(|tests| tests.program).collect()
 }
 
 /// Installs the prerequisites, builds the `needed` test programs, passes them to `run` and prints the summary.
 fn with_programs(
     needed: &[&str],
-    run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &NodeBinaries),
+    run: impl FnOnce(&mut Parts, &mut Outcome, &[Program], &NodeBinaries) -> Result,
 ) -> Result {
     install()?;
     let (mut parts, mut outcome) = (Parts::default(), Outcome::default());
@@ -129,10 +147,10 @@ fn with_programs(
         products = Some((built(&node, needed)?, node));
         Ok(())
     });
-    if let Some((programs, node)) = products {
-        run(&mut parts, &mut outcome, &programs, &node);
-    }
-    let result = parts.finish();
+    let result = products.map_or(Ok(()), |(programs, node)| {
+        run(&mut parts, &mut outcome, &programs, &node)
+    });
+    let result = result.and(parts.finish());
     outcome.print();
     result.and(outcome.check(env::var_os("CI").is_some()))
 }
@@ -176,80 +194,10 @@ fn unit(programs: &[Program]) -> Vec<&Program> {
     quick
 }
 
-fn join<T>(thread: thread::ScopedJoinHandle<T>) -> T {
-    thread.join().unwrap_or_else(|e| panic::resume_unwind(e))
-}
-
 fn doctests(node: &NodeBinaries) -> Result {
     let mut docs = cargo(&["test", "--workspace", "--locked", "--doc", "--quiet"]);
     // With other node binaries the CLI would be rebuilt.
     step::run(docs.envs(node.clone()))
-}
-
-fn find<'a>(programs: &'a [Program], name: &str) -> Result<&'a Program> {
-    let found = programs.iter().find(|program| program.name() == name);
-    found.ok_or_else(|| format!("cargo built no test program `{name}`"))
-}
-
-/// The names of the selected tests that contain `filter`. A selection that is itself empty is an error.
-fn names(programs: &[Program], tests: &Selection, filter: &str) -> Result<Vec<String>> {
-    let mut list = find(programs, tests.program)?.command();
-    let list = step::read(list.args(["--list", tests.filter]))?;
-    let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
-    let mut names: Vec<String> = names.map(str::to_owned).collect();
-    if names.is_empty() {
-        return Err(format!(
-            "no test of `{}` matches `{}`",
-            tests.program, tests.filter
-        ));
-    }
-    let is_excluded = |name: &str| tests.excluded.iter().any(|it| name.starts_with(it));
-    names.retain(|name| name.contains(filter) && !is_excluded(name));
-    Ok(names)
-}
-
-/// Runs tests one at a time, because emulated hosts starve each other, and shows their output.
-fn execute(programs: &[Program], tests: &Selection, filter: &str) -> Result<Finished> {
-    let mut command = find(programs, tests.program)?.command();
-    command.args([
-        "--nocapture",
-        "--test-threads=1",
-        "--include-ignored",
-        "--exact",
-    ]);
-    command.args(names(programs, tests, filter)?);
-    let defaults = tests.environment.iter().copied();
-    command.envs(defaults.filter(|(name, _)| env::var_os(name).is_none()));
-    if let Some(cores) = tests.cores {
-        command = slow_motion::fitting(command, cores, until()?)?;
-    }
-    let (status, output) =
-        programs::tee(command).map_err(|e| format!("running {}: {e}", tests.program))?;
-    Ok(Finished {
-        program: tests.program,
-        status,
-        output,
-    })
-}
-
-/// A test program that has exited.
-struct Finished {
-    program: &'static str,
-    status: ExitStatus,
-    output: String,
-}
-
-impl Finished {
-    fn record(self, outcome: &mut Outcome) -> Result {
-        match (
-            self.status.success(),
-            outcome.add(self.program, &self.output),
-        ) {
-            (false, _) => Err(format!("tests failed ({})", self.status)),
-            (true, 0) => Err("all tests were skipped".into()),
-            (true, _) => Ok(()),
-        }
-    }
 }
 
 /// Runs the three-host benchmark with this name. The measured code runs on the hosts, so the debug CLI is enough.
@@ -285,9 +233,7 @@ pub fn failover_benchmark() -> Result {
         overlaps_next: false,
         environment: &[("HIVE_BOXES", "O3,O4,hived,link,O5,O6,follower,leader")],
     };
-    with_programs(&[faults.program], |parts, outcome, programs, _| {
-        parts.run("faults", || execute(programs, &faults, "")?.record(outcome));
-    })?;
+    run_selections(&[faults], "")?;
     if env::var_os("HIVE_BASELINE").is_some() {
         let power_failures = Selection {
             filter: "postgresql::",
@@ -299,14 +245,4 @@ pub fn failover_benchmark() -> Result {
     }
     println!("For a baseline, set HIVE_BASELINE to the absolute path of an older hive.");
     Ok(())
-}
-
-fn until() -> Result<Option<SystemTime>> {
-    let Ok(text) = env::var(UNTIL) else {
-        return Ok(None);
-    };
-    let seconds = text
-        .parse()
-        .map_err(|e| format!("{UNTIL} is {text:?}, not a Unix time: {e}"))?;
-    Ok(Some(UNIX_EPOCH + Duration::from_secs(seconds)))
 }

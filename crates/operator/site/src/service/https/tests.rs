@@ -380,7 +380,10 @@ fn updates_start_first_unless_two_tasks_cannot_coexist() {
         );
         assert_eq!(
             (update.failure_action, rollback.order),
-            ((!keys.contains("volumes")).then_some(FailureAction::Rollback), update.order)
+            (
+                (!keys.contains("volumes")).then_some(FailureAction::Rollback),
+                update.order
+            )
         );
     }
 }
