@@ -38,7 +38,7 @@ Exit codes:
 
 /// Build self-clustering Docker Swarm hosts and deploy services to them.
 #[derive(Debug, Parser)]
-#[command(name = "hive", version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIVE_COMMIT"), ")"), before_help = QUICK_START, after_help = AFTER_HELP, propagate_version = false)]
+#[command(name = "hive", version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIVE_COMMIT"), ")"), before_help = QUICK_START, after_help = AFTER_HELP, propagate_version = false, arg = crate::help::all())]
 pub struct Args {
     /// What all commands take.
     #[command(flatten)]

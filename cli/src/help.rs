@@ -1,6 +1,6 @@
-//! Groups the subcommands in `hive --help`, which clap would print as one list.
+//! `hive --help` shows the common subcommands, and `hive --help-all` all of them in groups.
 
-use clap::{Command, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 
 use crate::command_line::Args;
 use crate::policy::Subcommand;
@@ -39,13 +39,26 @@ const GROUPS: [(&str, &str); 9] = [
 
 const OTHER: &str = "Other commands";
 
+/// What a new user needs, in the order of first use.
+const COMMON: &str = "init check plan apply status secret deploy ps logs exec forward rollback backup \
+    test upgrade bake flash ssh ui doctor";
+const ALL: &str = "help-all";
+
 /// Parses the command line; prints help or a usage error and exits where clap would.
 pub fn parse() -> (Args, Subcommand) {
-    let mut command = grouped(Args::command());
+    let mut command = match std::env::args_os().any(|it| it.to_str() == Some(&format!("--{ALL}"))) {
+        true => grouped(Args::command()),
+        false => short(Args::command()),
+    };
     let matches = command.get_matches_mut();
     let args =
         Args::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     (args, Subcommand::of(&matches))
+}
+
+/// The option that prints the whole help.
+pub fn all() -> Arg {
+    Arg::new(ALL).long(ALL).action(ArgAction::Help).hide(true)
 }
 
 /// Each heading with its subcommands.
@@ -60,6 +73,19 @@ pub fn groups(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
     }));
     groups.push((OTHER, rest));
     groups
+}
+
+fn short(root: Command) -> Command {
+    let common = COMMON
+        .split(' ')
+        .filter_map(|name| root.find_subcommand(name));
+    let commands = section("Common commands", common);
+    root.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} hive [-s STAGE] COMMAND\n\n{commands}\
+         Start with `hive init mysite`, then run `hive apply` in that directory.\n\
+         `hive COMMAND --help` describes a command.\n\
+         `hive --{ALL}` lists all commands, the global options and the exit codes."
+    ))
 }
 
 fn grouped(root: Command) -> Command {
@@ -89,6 +115,17 @@ fn section<'a>(heading: &'static str, members: impl Iterator<Item = &'a Command>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_short_help_fits_a_screen() {
+        let help = short(Args::command()).render_long_help().to_string();
+        assert!(help.lines().count() <= 36, "{help}");
+        for name in COMMON.split(' ') {
+            assert!(help.contains(&format!("\n  {name} ")), "{name}\n{help}");
+        }
+        let all = grouped(Args::command()).try_get_matches_from(["hive", "--help-all"]);
+        assert!(all.unwrap_err().to_string().contains("Exit codes"));
+    }
 
     #[test]
     fn every_visible_subcommand_is_listed_once() {
