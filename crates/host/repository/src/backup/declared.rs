@@ -57,7 +57,8 @@ pub fn gather(host: &Host) -> Stage {
     stage
 }
 
-fn load(host: &Host, stage: &Stage) -> Volumes {
+/// The records, or without quorum those that were read last.
+pub fn load(host: &Host, stage: &Stage) -> Volumes {
     let cached = files::read(&host.path(CACHE))
         .ok()
         .flatten()

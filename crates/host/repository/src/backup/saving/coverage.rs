@@ -11,7 +11,7 @@ use crate::backup::job::{self, Source};
 use crate::backup::restoring::place;
 use crate::backup::services::{Services, Swarm};
 use crate::backup::storage::offsite;
-use crate::backup::{sets, volume};
+use crate::backup::{declared, sets, volume};
 use crate::config::{Config, Policy, validate_volume};
 use crate::error::Result;
 use crate::files;
@@ -55,10 +55,11 @@ impl Survey {
 pub fn refresh(host: &Host, stage: &Stage) -> Result {
     let (before, config) = (Survey::load(&host.root), host.stored_config()?);
     let mut survey = before.clone();
-    if stage.is_complete() {
-        survey.mirrored.clear();
+    let reported = volume::names(stage);
+    if stage.is_complete() && !survey.mirrored.is_subset(&reported) {
+        forget_removed(&mut survey.mirrored, stage, &declared::load(host, stage));
     }
-    survey.mirrored.extend(volume::names(stage));
+    survey.mirrored.extend(reported);
     if let Ok(services) = Swarm::connect(host, stage).and_then(|swarm| swarm.services()) {
         survey.without_script = without_script(&config, &services, &survey.mirrored);
         survey.sets = sets::of(&services, &survey.mirrored);
@@ -81,6 +82,18 @@ pub fn refresh(host: &Host, stage: &Stage) -> Result {
         true => Ok(()),
         false => files::write(&host.path(SURVEY), 0o600, &serde_json::to_vec(&survey)?),
     }
+}
+
+/// A host that has just booted reports no volume yet, so one that has a record stays until a host reports its removal.
+fn forget_removed(mirrored: &mut BTreeSet<String>, stage: &Stage, records: &declared::Volumes) {
+    let reports = || {
+        let reports = stage.reports();
+        reports.filter_map(|(_, report)| report.status.as_ref()?.volumes.as_ref())
+    };
+    mirrored.retain(|name| {
+        let mut volumes = reports().filter_map(|report| report.volumes.get(name));
+        records.contains_key(name) && !volumes.any(|volume| volume.removing)
+    });
 }
 
 /// Stores which backups may not fit, since hived's status must not wait for the backup directory.
@@ -140,4 +153,23 @@ pub fn notices(root: &Path, config: &Config) -> Vec<String> {
         notices.push("failed backups and other problems send no alert; set hive_alerts".into());
     }
     notices
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_that_no_host_reports_yet_stays_while_it_has_a_record() {
+        let record =
+            r#"{"data": {"size": 1, "group": "g", "pool": "p", "members": [], "replicas": []}}"#;
+        let mut mirrored = BTreeSet::from(["data", "removed"].map(String::from));
+        let booting = Stage(Vec::new(), BTreeMap::new());
+        forget_removed(
+            &mut mirrored,
+            &booting,
+            &serde_json::from_str(record).unwrap(),
+        );
+        assert_eq!(Vec::from_iter(mirrored), ["data"]);
+    }
 }
