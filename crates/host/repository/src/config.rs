@@ -15,7 +15,7 @@ use crate::host::{CONFIG, below};
 const VERSION: u32 = 1;
 const POLICY: &str = "/var/lib/hive/repository/policy-v1.json";
 /// hive-builder's retention for its built-in backups.
-const DEFAULT_KEEP_DAYS: u32 = 3;
+pub const DEFAULT_KEEP_DAYS: u32 = 3;
 /// Leaves space in a 255-byte file name for the prefix, the timestamp and temporary suffixes.
 const MAX_NAME_BYTES: usize = 200;
 
@@ -76,6 +76,9 @@ pub struct Policy {
     /// Whether volumes are saved as complete archives instead of restic snapshots.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub volume_archives: bool,
+    /// Whether the site has set [`Config::volume_keep_days`] to its default, so that no older backup is kept.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub exact_days: bool,
 }
 
 impl Policy {

@@ -346,7 +346,7 @@ impl World {
         let months = files.chunk_by(|a, b| month(a) == month(b)).rev();
         let kept: Vec<&String> = match rule {
             Rule::Unlimited => Vec::new(),
-            Rule::Days(count) => days
+            Rule::Days(count) | Rule::DaysAndSurplus(count) => days
                 .into_iter()
                 .take(count as usize + 1)
                 .flatten()

@@ -68,7 +68,8 @@ impl Store {
             .filter(is_backup)
             .map(|name| self.file_size(name))
             .sum();
-        let spare = catalog.spare(&self.keep);
+        let (mut spare, surplus) = (catalog.spare(&self.keep), catalog.surplus(&self.rules));
+        spare.sort_by_key(|file| !surplus.contains(file));
         let keep = &BTreeSet::from_iter(catalog.all()) - &BTreeSet::from_iter(&spare);
         let mut reclaimable = spare.iter().map(|name| self.file_size(name)).sum();
         for repository in Repository::all(self)? {

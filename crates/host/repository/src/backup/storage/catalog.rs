@@ -209,9 +209,16 @@ impl Catalog {
         let others = rules.iter().filter(|(script, _)| script.name != REGISTRY);
         let retained = others.flat_map(|(script, rule)| match rule {
             Rule::Unlimited => self.retained(script, Rule::Days(7)),
-            rule => self.retained(script, *rule),
+            rule => self.retained(script, rule.promised()),
         });
         retained.collect()
+    }
+
+    /// The files that are kept only as space allows.
+    pub fn surplus(&self, rules: &[(Script, Rule)]) -> BTreeSet<String> {
+        let rules = rules.iter().filter(|(_, rule)| rule.promised() != *rule);
+        let files = rules.flat_map(|(script, rule)| self.expired(script, rule.promised()));
+        files.collect()
     }
 
     /// Whether removing `file` cuts a retention short.
@@ -219,7 +226,7 @@ impl Catalog {
         rules.iter().any(|(script, rule)| {
             *rule != Rule::Unlimited
                 && time_of(script, file).is_some()
-                && !self.expired(script, *rule).contains(file)
+                && !self.expired(script, rule.promised()).contains(file)
         })
     }
 }

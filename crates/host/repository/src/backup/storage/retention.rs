@@ -7,7 +7,16 @@ use jiff::ToSpan as _;
 use jiff::civil::DateTime;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Script;
+use crate::config::{DEFAULT_KEEP_DAYS, Policy, Script};
+
+/// What volumes keep by default besides their days, as space allows.
+const SURPLUS: Retention = Retention {
+    last: 0,
+    hourly: 0,
+    daily: 7,
+    weekly: 4,
+    monthly: 0,
+};
 
 /// `hive_backup_keep`. A backup is kept if any of these selects it. Periods without a backup do not count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,18 +34,32 @@ pub struct Retention {
 pub enum Rule {
     /// All backups of the last day, and of this many before it.
     Days(u32),
+    /// The same, and [`SURPLUS`] until its space is needed.
+    DaysAndSurplus(u32),
     Counts(Retention),
     /// Until their space is needed.
     Unlimited,
 }
 
 impl Rule {
-    pub fn of(script: &Script, counts: Option<Retention>) -> Self {
-        match (counts, script.keep_days) {
-            (Some(counts), _) if script.name.starts_with("volume@") => Self::Counts(counts),
+    pub fn of(script: &Script, policy: &Policy) -> Self {
+        let is_volume = script.name.starts_with("volume@");
+        match (policy.retention, script.keep_days) {
+            (Some(counts), _) if is_volume => Self::Counts(counts),
+            (None, Some(days @ DEFAULT_KEEP_DAYS)) if is_volume && !policy.exact_days => {
+                Self::DaysAndSurplus(days)
+            }
             (_, Some(days)) => Self::Days(days),
             (Some(counts), None) => Self::Counts(counts),
             (None, None) => Self::Unlimited,
+        }
+    }
+
+    /// The part whose loss is reported.
+    pub fn promised(self) -> Self {
+        match self {
+            Self::DaysAndSurplus(days) => Self::Days(days),
+            other => other,
         }
     }
 
@@ -66,6 +89,9 @@ impl Rule {
                 let expired = ends(day).nth((days as usize).saturating_add(1));
                 (expired.map_or(0, |index| index + 1)..times.len()).collect()
             }
+            Self::DaysAndSurplus(days) => {
+                &Self::Days(days).select(times) | &Self::Counts(SURPLUS).select(times)
+            }
             Self::Counts(counts) => {
                 let hour = |time: &DateTime| time.date().at(time.hour(), 0, 0, 0);
                 let week = |time: &DateTime| {
@@ -87,6 +113,24 @@ impl Rule {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn volumes_keep_a_week_and_four_weekly_backups_unless_the_site_sets_the_days() {
+        let script = Script {
+            name: "volume@data".into(),
+            keep_days: Some(DEFAULT_KEEP_DAYS),
+            ..Script::default()
+        };
+        let start = DateTime::constant(2026, 1, 1, 1, 0, 0, 0);
+        let times = Vec::from_iter(start.series(1.day()).take(31));
+        let days = |rule: Rule| Vec::from_iter(rule.select(&times).into_iter().map(|it| it + 1));
+        let mut policy = Policy::default();
+        let rule = Rule::of(&script, &policy);
+        assert_eq!(days(rule), [11, 18, 25, 26, 27, 28, 29, 30, 31]);
+        assert_eq!(days(rule.promised()), [28, 29, 30, 31]);
+        policy.exact_days = true;
+        assert_eq!(days(Rule::of(&script, &policy)), [28, 29, 30, 31]);
+    }
 
     #[test]
     fn a_year_of_backups_is_thinned_out() {

@@ -17,7 +17,7 @@ use super::retention::Rule;
 use crate::backup::job::{self, Job};
 use crate::backup::restoring::journal::Journal;
 use crate::backup::shell::stream::{self, Sink};
-use crate::backup::{Retention, state};
+use crate::backup::state;
 use crate::config::{Policy, Script};
 use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, PARTIAL_SUFFIX, Partial};
@@ -38,7 +38,7 @@ pub struct Store {
     /// Files that are not removed to make space, besides the latest and newest ones, and the IDs of snapshots that have
     /// no record yet.
     pub keep: BTreeSet<String>,
-    retention: Option<Retention>,
+    policy: Policy,
     /// The configured backups.
     pub rules: Vec<(Script, Rule)>,
     /// The path of the [`History`].
@@ -105,7 +105,7 @@ impl Store {
         let policy = Policy::load(&host.root)?;
         let megabytes = policy.max_megabytes;
         let jobs = host.config().map(|config| job::all(&host.root, &config));
-        let rule = |job: Job| (job.script.clone(), Rule::of(&job.script, policy.retention));
+        let rule = |job: Job| (job.script.clone(), Rule::of(&job.script, &policy));
         Ok(Self {
             rules: jobs.into_iter().flatten().map(rule).collect(),
             history: History::path(&host.root),
@@ -116,7 +116,7 @@ impl Store {
                 .chain(state::last_complete_files(&host.root))
                 .collect(),
             directory,
-            retention: policy.retention,
+            policy,
         })
     }
 
@@ -328,12 +328,12 @@ impl Store {
 
     /// Removes the files that the retention does not keep.
     pub fn expire(&self, script: &Script) -> Result {
-        let (catalog, rule) = (self.catalog()?, Rule::of(script, self.retention));
+        let (catalog, rule) = (self.catalog()?, Rule::of(script, &self.policy));
         for file in catalog.expired(script, rule) {
             self.remove(&file)?;
         }
         History::update(&self.history, |history| {
-            history.expire(&catalog, script, rule)
+            history.expire(&catalog, script, rule.promised())
         })
     }
 
@@ -440,7 +440,7 @@ mod tests {
             shares_var: false,
             max_bytes,
             keep: BTreeSet::new(),
-            retention: None,
+            policy: Policy::default(),
             rules: Vec::new(),
             history: directory.join("history.json"),
         }
