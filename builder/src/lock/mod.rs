@@ -78,6 +78,13 @@ impl Document {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e).with_context(|| format!("reading {}", path.display())),
         };
+        if let Some(index) = text.lines().position(|line| line.starts_with("<<<<<<<")) {
+            bail!(
+                "{} has a merge conflict at line {}; resolve it by keeping one side, then run `hive lock`",
+                path.display(),
+                index + 1
+            );
+        }
         #[derive(Deserialize)]
         struct Head {
             version: u32,
@@ -312,7 +319,7 @@ fn joined(versions: &BTreeSet<String>) -> String {
 
 fn broken(path: &Path) -> String {
     format!(
-        "{} is not a valid lock file; restore it from version control, or remove it and run `hive lock`",
+        "{} is not a valid lock file; correct it, or restore it from version control",
         path.display()
     )
 }
@@ -420,8 +427,13 @@ mod tests {
     #[test]
     fn a_broken_lock_names_the_way_back() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(LOCK_FILE), "version = 1\n<<<<<<< HEAD\n").unwrap();
-        let error = format!("{:#}", Lock::load(dir.path()).unwrap_err());
-        assert!(error.contains("restore it from version control"), "{error}");
+        for (line, advice) in [
+            ("[[", "restore it from version control"),
+            ("<<<<<<< HEAD", "conflict at line 2; resolve it"),
+        ] {
+            fs::write(dir.path().join(LOCK_FILE), format!("version = 1\n{line}\n")).unwrap();
+            let error = format!("{:#}", Lock::load(dir.path()).unwrap_err());
+            assert!(error.contains(advice), "{error}");
+        }
     }
 }
