@@ -261,6 +261,8 @@ impl Test {
                 .map_or_else(|| Ok(copy.hive()), absolute)?,
             cache: global.cache.as_ref().map(absolute).transpose()?,
             verbose: real.is_true("verbose"),
+            keeps_logs: self.keep
+                || !(self.restore || hive_runner::copy::is_restored(&copy.root())),
         };
         let cuts = Vec::from_iter(self.cut.iter().map(|cut| Cut::from(cut.as_str())));
         match recovery {

@@ -47,6 +47,8 @@ pub struct Run<'a> {
     pub cache: Option<PathBuf>,
     /// Whether to show all output as it is written.
     pub verbose: bool,
+    /// Whether the results outlast the run.
+    pub keeps_logs: bool,
 }
 
 impl Run<'_> {
@@ -194,8 +196,10 @@ impl Run<'_> {
                     .skip(hidden)
                     .for_each(|line| output::say(&format!("   | {line}")));
             }
-            diagnostics::save(&self.copy.context(), self.stage, &directory).await;
-            output::say(&format!("Logs: {}", directory.display()));
+            if self.keeps_logs {
+                diagnostics::save(&self.copy.context(), self.stage, &directory).await;
+                output::say(&format!("Logs: {}", directory.display()));
+            }
         }
         Ok(case.outcome == Outcome::Passed)
     }
