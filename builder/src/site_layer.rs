@@ -120,7 +120,7 @@ pub(crate) mod tests {
     pub(crate) const KEY: &str =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
 
-    /// A stage of three hosts that uses every setting.
+    /// A stage that uses every setting.
     pub(crate) fn full() -> HostSettings {
         HostSettings {
             timezone: Some("Asia/Tokyo".into()),
@@ -141,10 +141,6 @@ pub(crate) mod tests {
             registry_mirrors: vec!["https://mirror.example.com".into()],
             docker0: Some("172.31.254.129/25".into()),
             admin_keys: vec![KEY.into()],
-            servers: vec![
-                ("p-hive0.example.com".into(), "192.168.0.4".parse().unwrap()),
-                ("p-hive1.example.com".into(), "fd00::5".parse().unwrap()),
-            ],
         }
     }
 
@@ -178,7 +174,6 @@ pub(crate) mod tests {
 644 hive/admin
 644 hive/authority.pem
 644 hive/firewall.d/10-ssh.nft
-644 hive/firewall.d/20-peers.nft
 644 hive/seed-key.pub
 644 hive/site
 644 hosts

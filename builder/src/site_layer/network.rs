@@ -1,27 +1,20 @@
-//! Who is who, and who may come in: hosts file, sshd's port, rules of the packet filter.
+//! Who may log in: sshd's port and its firewall rules. The stage's hosts are in the seed, so that adding one changes no image.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use hive_inventory::seed::is_host_name;
 use hive_inventory::settings::HostSettings;
 
 use super::{LayerFile, SettingError};
 
 /// sshd's port when the site names none, or no sources.
 const SSH_PORT: u16 = 22;
+const LOCALHOST: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
 
 /// Files about the network.
 pub fn render(settings: &HostSettings) -> Result<Vec<LayerFile>, SettingError> {
-    let mut files = vec![LayerFile::text("hosts", hosts(settings)?)];
-    if !settings.servers.is_empty() {
-        files.push(LayerFile::text(
-            "hive/firewall.d/20-peers.nft",
-            peers(settings),
-        ));
-    }
+    let mut files = vec![LayerFile::text("hosts", LOCALHOST)];
     if !settings.ssh_source_ips.is_empty() {
         // As ever with hive: a port of its own counts only together with sources.
         let port = settings.sshd_port.unwrap_or(SSH_PORT);
@@ -42,37 +35,6 @@ pub fn render(settings: &HostSettings) -> Result<Vec<LayerFile>, SettingError> {
         ));
     }
     Ok(files)
-}
-
-fn hosts(settings: &HostSettings) -> Result<String, SettingError> {
-    let mut text = String::from("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n");
-    for (name, address) in &settings.servers {
-        if !is_host_name(name) {
-            return Err(SettingError::new(
-                "the stage's servers",
-                format!("{name:?} is not a host name"),
-                "correct `name` or `custom_hostname`",
-            ));
-        }
-        let _ = writeln!(text, "{address} {name}");
-    }
-    Ok(text)
-}
-
-fn peers(settings: &HostSettings) -> String {
-    let addresses: BTreeSet<IpAddr> = settings.servers.iter().map(|(_, a)| *a).collect();
-    let set = |name: &str, wanted: fn(&IpAddr) -> bool| {
-        let list: Vec<String> = addresses
-            .iter()
-            .filter(|a| wanted(a))
-            .map(IpAddr::to_string)
-            .collect();
-        match list.is_empty() {
-            true => String::new(),
-            false => format!("add element inet hive {name} {{ {} }}\n", list.join(", ")),
-        }
-    };
-    set("peers4", IpAddr::is_ipv4) + &set("peers6", IpAddr::is_ipv6)
 }
 
 /// One rule a source, each with its own limit, so that one address that knocks without end locks nobody else out.
@@ -121,25 +83,12 @@ mod tests {
     fn the_network_reads_like_this() {
         let of = |path| content(&full(), path).unwrap();
         assert_eq!(
-            of("hosts"),
-            "\
-127.0.0.1 localhost
-::1 localhost ip6-localhost ip6-loopback
-192.168.0.4 p-hive0.example.com
-fd00::5 p-hive1.example.com
-"
-        );
-        assert_eq!(
             of("hive/firewall.d/10-ssh.nft"),
             "\
 add rule inet hive containers tcp dport 2222 drop
 add rule inet hive ssh ip saddr 198.51.100.7 tcp dport 2222 limit rate 5/second burst 20 packets accept
 add rule inet hive ssh ip6 saddr 2001:db8::/32 tcp dport 2222 limit rate 5/second burst 20 packets accept
 "
-        );
-        assert_eq!(
-            of("hive/firewall.d/20-peers.nft"),
-            "add element inet hive peers4 { 192.168.0.4 }\nadd element inet hive peers6 { fd00::5 }\n"
         );
         assert_eq!(of("ssh/sshd_config.d/05-site.conf"), "Port 2222\n");
     }
@@ -179,12 +128,5 @@ add rule inet hive ssh ip6 saddr 2001:db8::/32 tcp dport 2222 limit rate 5/secon
                 "{source:?}"
             );
         }
-    }
-
-    #[test]
-    fn a_server_with_an_impossible_name_is_refused() {
-        let mut settings = full();
-        settings.servers[0].0 = "p_hive 0".into();
-        assert!(error(&settings).contains("\"p_hive 0\" is not a host name"));
     }
 }

@@ -28,8 +28,6 @@ pub struct HostSettings {
     pub docker0: Option<String>,
     /// Public ssh keys that may log in as the admin user.
     pub admin_keys: Vec<String>,
-    /// Every server of the stage: full name and private address.
-    pub servers: Vec<(String, std::net::IpAddr)>,
 }
 
 /// A person with an account on every host.

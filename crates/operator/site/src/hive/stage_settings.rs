@@ -46,10 +46,6 @@ pub(crate) fn settle(
     }
     let mut settings = variables.read(stage.provider, report);
     settings.docker0 = stage.internal.map(|internal| internal.docker0_bip());
-    let servers = stage.hosts.iter();
-    settings.servers = servers
-        .map(|h| (h.name.clone(), h.private_ip.into()))
-        .collect();
     stage.settings = settings;
     for host in &mut stage.hosts {
         // One has to found the swarm.
