@@ -16,6 +16,9 @@ const FULL: u64 = 80;
 /// Per cent of `/var` from which on a host is not ready: a manager of a swarm that can't write loses its part in it.
 const TOO_FULL: u64 = 95;
 
+/// The uptime in seconds until which Docker may still be starting. Restarting it then would only delay the boot.
+const DOCKER_START: f64 = 300.0;
+
 /// Everything that was looked at in one round.
 #[derive(Debug, Clone)]
 pub struct Observed {
@@ -72,7 +75,10 @@ pub fn assess(seen: &Observed, view: &View, ready_since: Option<f64>) -> Assessm
         }
     };
     if let Err(cause) = &seen.docker {
-        waiting.push(cause.clone());
+        waiting.push(match ready_since.is_none() && seen.uptime < DOCKER_START {
+            true => "Docker has not started yet; `journalctl -u docker` shows its progress".into(),
+            false => cause.clone(),
+        });
     }
     if let Some(fault) = boot.as_ref().and_then(|b| drbd_fault(&b.image.drbd, seen)) {
         waiting.push(fault);
@@ -261,6 +267,17 @@ mod tests {
         assert!(!later.status.ready && !later.good_boot);
         assert_eq!(later.status.ready_after_seconds, Some(12.0));
         assert_eq!(later.status.docker, None);
+    }
+
+    #[test]
+    fn docker_is_called_unresponsive_only_once_it_has_had_time_to_start() {
+        let mut seen = well();
+        seen.docker = Err("Docker is not responding".into());
+        assert!(waits(&seen).starts_with("Docker has not started yet"));
+        let after_ready = assess(&seen, &outside(), Some(12.0)).status;
+        assert_eq!(after_ready.waiting_for, ["Docker is not responding"]);
+        seen.uptime = DOCKER_START;
+        assert_eq!(waits(&seen), "Docker is not responding");
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn overview(
     if !vips.is_empty() {
         text.push_str(&format!("\n{vips}"));
     }
-    let reports = reports::of_statuses(hosts, stage);
+    let reports = reports::without_membership(reports::of_statuses(hosts, stage));
     let volumes = volumes::text(&volumes::volumes(&reports, None));
     if !volumes.is_empty() {
         text.push_str(&format!("\n{volumes}"));

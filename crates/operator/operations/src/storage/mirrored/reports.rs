@@ -26,6 +26,15 @@ pub(super) fn received(reports: &Reports) -> impl Iterator<Item = (&String, &Vol
     (reports.iter()).filter_map(|(host, report)| Some((host, report.as_ref().ok()?)))
 }
 
+/// Leaves out that a host is not in the swarm. Its status says that too, and is newer: after a boot, the report has the
+/// message until its next pass.
+pub fn without_membership(mut reports: Reports) -> Reports {
+    for report in reports.values_mut().flatten() {
+        (report.faults).retain(|fault| fault != "this host is not in the site's swarm yet");
+    }
+    reports
+}
+
 /// Asks the hives of a stage.
 #[derive(Debug)]
 pub struct Asker {
