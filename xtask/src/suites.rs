@@ -176,6 +176,8 @@ pub const SUITES: &[Suite] = &[
             "crates/operator/operations/src/workloads/images", "cli/tests/roles"]),
     suite("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
         all("cli roles").only("apply::"),
+        all("appliance cli_workflows").only("removal::"),
+        all("appliance cli_workflows").only("zones::"),
         all("tests upgrade").only("apply::"),
     ])
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",

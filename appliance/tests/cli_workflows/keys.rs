@@ -4,11 +4,12 @@ use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
-use hive_inventory::seed::{Seed, SignedSeed};
+use hive_inventory::seed::{Identity, Seed, SignedSeed};
 use hive_testkit::{missing, skip};
 use serde_json::{Value, json};
 
 use crate::stage::Stage;
+use crate::team::desk::{Team, assert_has};
 
 const ALL_PORTS: &str = "2376 2378 10053";
 const REGISTRY: &str = "p-hive2.test:5000";
@@ -44,6 +45,43 @@ fn old_keys_are_refused_and_new_ones_work() {
     ca_with_dependents(&stage);
     drbd_secret(&stage);
     replaced_and_removed_hosts(&stage);
+}
+
+#[test]
+#[ignore = "suite keys"]
+fn the_keys_on_install_media_stop_working_once_the_hosts_are_set_up() {
+    let Some(team) = Team::without_services("number_of_managers: 1") else {
+        return;
+    };
+    let stage = &team.stage;
+    let identity = |text: &str| Seed::from_json(text).unwrap().identity.unwrap();
+    let accepts = |identity: &Identity| {
+        fs::write(stage.path("try.crt"), &identity.certificate).unwrap();
+        fs::write(stage.path("try.key"), &identity.key).unwrap();
+        stage.wait_until(0, "test -n \"$(ss -Hltn sport = 2378)\"");
+        let request = "curl -sk -m 30 --cert try.crt --key try.key https://p-hive0.test:2378/_ping";
+        stage.output(1, request).status.success()
+    };
+    let installed = fs::read_to_string(stage.path("p-hive1/media.json")).unwrap();
+    assert!(!accepts(&identity(&installed)));
+    team.ok("alice", "hive apply --yes; hive plan");
+
+    // New media have the current keys, until the next run. That also completes an interrupted rotation.
+    let signed = team.ok("alice", "hive seed p-hive1 --stdout");
+    let media = identity(&serde_json::from_str::<SignedSeed>(&signed).unwrap().seed);
+    assert!(accepts(&media));
+    const PLANNED: &str = "replace the keys of p-hive1, so that";
+    assert_has(&team.run("alice", "hive plan").1, &[PLANNED]);
+    let mut interrupted = team.start_until("alice", "exec hive setup-hosts", "using the new key");
+    interrupted.kill().unwrap();
+    interrupted.wait().unwrap();
+    assert_has(&team.ok("alice", "hive apply --yes"), &[PLANNED]);
+    assert!(!accepts(&media));
+    let again = team.ok("alice", "hive plan; hive keys list; hive setup-hosts");
+    assert!(
+        !again.contains("revoking") && !again.contains("unfinished"),
+        "{again}"
+    );
 }
 
 /// Saves a host's certificate and key as `name.crt` and `name.key`, the way an older image writes them.
@@ -114,8 +152,10 @@ fn outdated_checkout(stage: &Stage) {
     };
     stage.hive("setup-hosts");
     edit("s/number_of_hosts: 3/number_of_hosts: 2/");
+    refused("would move to p-hive1");
+    edit("s/number_of_hosts: 2/&, repository_host: p-hive1/");
     refused("lacks p-hive2.test, which is still running");
-    edit("s/number_of_hosts: 2/number_of_hosts: 3/");
+    edit("s/number_of_hosts: 2, repository_host: p-hive1/number_of_hosts: 3/");
 
     // Another checkout renews a certificate.
     save_directory(stage);
@@ -375,7 +415,7 @@ fn replaced_and_removed_hosts(stage: &Stage) {
     );
 
     let tokens = stage.sh(0, TOKENS);
-    stage.sh(0, "docker service rm logger; sed -i 's/number_of_hosts: 3/number_of_hosts: 2/' inventory/hive.yml");
+    stage.sh(0, "docker service rm logger; sed -i 's/number_of_hosts: 3/number_of_hosts: 2, repository_host: p-hive1/' inventory/hive.yml");
     stage.sh(2, "systemctl stop hived");
     stage.sh(0, "docker node rm --force p-hive2");
     stage.hive("setup-hosts");

@@ -139,6 +139,7 @@ impl Stage {
         let boot = json!({"version": 2, "image": image, "disk": root.join("disk"), "slot": "", "seed_source": "disk", "first_boot": false, "notices": []});
         for (path, content) in [
             ("seed.json", signed.seed.as_str()),
+            ("media.json", signed.seed.as_str()),
             ("boot.json", &boot.to_string()),
             ("etc/hive/admin", "admin\n"),
             ("etc/hive/seed-key.pub", &self.read("seed-key.pub")),

@@ -46,6 +46,8 @@ impl SeededIso {
             path.parent().context("it is not a file name")?,
             ".hive-iso-",
         )?;
+        // An interrupted run leaves the directory behind.
+        std::fs::write(scratch.path().join(".gitignore"), "*\n")?;
         let temporary = scratch.path().join("iso");
         let file = File::options()
             .read(true)

@@ -21,8 +21,8 @@ use crate::output;
      deploy-services, initialize-services. The run stops at the first failure, but if some \
      services fail to start, the others are still initialized. Progress is \
      stored in the stage's start_phase variable, which advances only after a complete phase (not \
-     with -C, -H, -l or -T). The site is checked first, and a warning names each skipped phase whose inputs \
-     changed. `hive apply` runs exactly the phases that an edit needs."
+     with -C, -H, -l or -T). The site is checked first. Without -S, the command fails if it would skip a phase \
+     whose inputs changed. `hive apply` runs exactly the phases that an edit needs."
 )]
 pub struct All {
     /// Start at this phase [default: where the last run stopped]
@@ -60,7 +60,8 @@ impl All {
             }
             (None, None) => PHASES[0].to_owned(),
         };
-        sequence::run_from(global, &folder, &first, self.timeout)?;
+        let named = self.start_phase.is_some();
+        sequence::run_from(global, &folder, (&first, named), self.timeout)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -6,6 +6,7 @@ use hive_operations::invocation::args::Global;
 use hive_operations::provisioning::infrastructure::published_ports;
 use hive_operations::provisioning::machines::machine::How;
 use hive_operations::provisioning::machines::{accelerator, chosen, wait_until_ready};
+use hive_operations::repository::endings;
 use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::workflow::phases::Context;
 use hive_providers::qemu::{Qemu, stopping};
@@ -71,6 +72,12 @@ impl Run {
                 logins::save(&context, stage, &admin)?;
             }
             return Ok(stopped);
+        }
+        if self.fresh && stage.provider.is_local() {
+            let site = Context::outside_phase(global, &folder)?;
+            if let Some(loss) = endings::of_erasing(&site, &self.hosts) {
+                output::say(&loss);
+            }
         }
         let how = How {
             fresh: self.fresh,

@@ -21,7 +21,8 @@ use crate::{output, seed_target};
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "A seed gives a machine its identity: name, addresses, certificate, keys and \
-     peers. It contains private keys, so protect any media that holds it. Without a target, \
+     peers. It contains private keys, which `hive apply` replaces once all hosts are up, so write the seed \
+     again for each installation. A file in a Git repository is added to .gitignore. Without a target, \
      seeds are written to .hive/STAGE/seeds.\n\nIf a drive has several seeds, each machine uses \
      the one that matches its hardware (`machines` in the inventory), or the one chosen in the \
      boot menu. Existing seeds on the target are erased; nothing else on it changes."
@@ -86,11 +87,23 @@ impl Seed {
         } else {
             Machines::OfProvider
         };
-        let seeder = Seeder::open(&context, stage, machines)?;
+        let seeder = Seeder::for_installation(&context, stage, machines)?;
         logins::save(&context, stage, &seeder.admin)?;
+        let stdout = std::fs::canonicalize("/proc/self/fd/1").ok();
+        let redirected = stdout.filter(|path| self.stdout && path.is_file());
+        let files = [&self.into, &self.disk, &self.ova, &redirected];
+        for file in files.into_iter().flatten() {
+            hive_seeds::git::hide(&folder.root, file)?;
+        }
+        // `hive run` gives the local VMs their seeds itself.
+        let is_exported = self.has_medium() || !stage.provider.is_local();
         let mut texts = Vec::new();
         for host in hosts {
-            texts.push((host, seeder.text(host)?));
+            let text = match is_exported {
+                true => seeder.export(host)?,
+                false => seeder.text(host)?,
+            };
+            texts.push((host, text));
         }
         if self.stdout {
             output::data(

@@ -168,7 +168,7 @@ pub fn a_quota_error_names_the_next_step(site: &Site<'_>) {
 
 pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
     site.ok("build-infra");
-    site.stage(3, "");
+    site.stage(3, "repository_host: p-hive0");
     assert_contains(
         &site.ok("build-infra -l p-hive1"),
         "only after `hive setup-hosts`",
@@ -186,7 +186,13 @@ pub fn hosts_are_replaced_added_and_removed(site: &Site<'_>) {
     );
     assert_contains(&after[1].user_data, "existingswarm");
 
-    site.ok("build-infra -D --yes --discard-replicas -l p-hive0");
+    const LOSS: &str = "ONLY COPY of the stage's backups, on p-hive0";
+    assert!(!(site.ok("build-infra -D -C --discard-replicas -l p-hive1")).contains(LOSS));
+    assert_contains(&site.ok("build-infra -D -C"), LOSS);
+    assert_contains(
+        &site.ok("build-infra -D --yes --discard-replicas -l p-hive0"),
+        LOSS,
+    );
     assert_eq!(
         (site.counts()["instance"], site.counts()["address"]),
         (1, 2)

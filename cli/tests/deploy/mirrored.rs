@@ -176,6 +176,8 @@ fn used_and_removed(operator: &Operator) {
     assert!(text.contains("volumes./db.driver: drbd"), "{text}");
     let again = operator.passes(&["deploy-services", "-l", "gamma", "--detach"]);
     assert_eq!(out(&again), "1 service unchanged\n");
+    operator.record_snapshot("hive-update-1", "db");
+    operator.record_snapshot("hive-update-2", "gone");
     let before = operator.configs();
     let used = operator.hive(&["build-volumes", "-D", "-l", "db", "--yes"]);
     assert_eq!(used.status.code(), Some(1), "{}", err(&used));
@@ -192,8 +194,16 @@ fn used_and_removed(operator: &Operator) {
     assert_eq!(operator.configs(), before, "nobody confirmed");
     let removed = operator.hive(&["build-volumes", "-D", "-l", "db", "--yes", "--timeout", "3"]);
     assert_eq!(removed.status.code(), Some(1), "{}", err(&removed));
-    let told = "- volume db: removed with all its data\n";
+    let told = "- volume db: removed with all its data\n\
+        - remove config hive.checkpoint.hive-update-1, the record of a snapshot\n";
     assert_eq!(out(&removed), told);
+    let records = || {
+        let names = operator.configs().into_keys();
+        Vec::from_iter(names.filter(|name| name.starts_with("hive.checkpoint.")))
+    };
+    assert_eq!(records(), ["hive.checkpoint.hive-update-2"]);
+    operator.passes(&["build-volumes", "-D", "-l", "gone", "--yes"]);
+    assert_eq!(records(), [""; 0]);
     assert!(
         err(&removed).contains("db on p-hive0: no status"),
         "{}",

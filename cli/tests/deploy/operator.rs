@@ -302,6 +302,25 @@ impl Operator {
         self.runtime.block_on(docker.delete_config(name)).unwrap();
     }
 
+    /// Records a snapshot of a volume, as a deployment does.
+    pub fn record_snapshot(&self, id: &str, volume: &str) {
+        let record = serde_json::json!({
+            "version": 1, "number": 1, "time": 0, "cause": "update", "name": "app", "services": {}, "updates": {},
+            "volumes": {volume: {"hosts": [], "bytes": 0}},
+        });
+        let (name, file) = (format!("hive.checkpoint.{id}"), self.path("record.json"));
+        fs::write(&file, record.to_string()).unwrap();
+        let label = "--label=hive.checkpoint=finished";
+        self.passes(&[
+            "docker",
+            "config",
+            "create",
+            label,
+            &name,
+            file.to_str().unwrap(),
+        ]);
+    }
+
     /// What somebody does without hive.
     pub fn volume_by_hand(&self, host: usize, name: &str) {
         let docker = self.swarm.machines[host].as_ref().unwrap().docker();

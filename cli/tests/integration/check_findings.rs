@@ -258,15 +258,12 @@ fn settings_are_checked_where_they_are_written() {
         ),
         (
             alerts("mail: {server: 'smtp://a:465', from: a@b, to: a@b}"),
-            "warning:3:smtps://",
+            "",
         ),
-        (
-            "hive_alerts: https://hooks.slack.com/services/A".into(),
-            "warning:1:format: slack",
-        ),
+        ("hive_alerts: https://hooks.slack.com/services/A".into(), ""),
         (
             "hive_alerts: {webhook: 'https://discord.com/api/webhooks/1/a', format: slack}".into(),
-            "warning:1:/slack",
+            "",
         ),
         (
             "hive_backup_volumes:\n- db_data".into(),

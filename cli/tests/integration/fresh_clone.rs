@@ -11,7 +11,7 @@ fn site() -> Site {
     let site = Site::empty();
     site.write(
         "inventory/hive.yml",
-        "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: prepared, cidr: 192.0.2.0/24, number_of_hosts: 3, separate_repository: false}\n",
+        "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: prepared, cidr: 192.0.2.0/24, owns_cidr: true, number_of_hosts: 3, separate_repository: false}\n",
     );
     site.services("secrets: {api_key: {external: true}}\nservices:\n  web: {image: nginx, secrets: [api_key]}\n");
     site

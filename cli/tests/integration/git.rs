@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::site::{Site, assert_has};
 
-fn shell(site: &Site, command: &str) -> String {
+pub fn shell(site: &Site, command: &str) -> String {
     let output = Command::new("sh")
         .args(["-c", command])
         .current_dir(site.path(""))

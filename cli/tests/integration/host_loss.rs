@@ -33,8 +33,9 @@ fn check(stage: &str, services: &str, expected: &[&str]) -> String {
 #[test]
 fn one_manager_is_reported_if_a_service_is_meant_to_move() {
     let (db, one) = ("db: {IMAGE, DATA}", "the swarm has only one manager");
+    let separate = &format!("{SERVERS}, separate_repository: true");
     let output = check(
-        SERVERS,
+        separate,
         db,
         &["only one manager, p-hive0 or p-hive1; if that host fails"],
     );
@@ -46,9 +47,9 @@ fn one_manager_is_reported_if_a_service_is_meant_to_move() {
         ],
     );
     check(&format!("{SERVERS}, separate_repository: false"), db, &[]);
-    check(SERVERS, "web: {IMAGE}", &[]);
+    check(separate, "web: {IMAGE}", &[]);
     check(
-        SERVERS,
+        separate,
         "db: {IMAGE, DATA, labels: {HIVE_FAILOVER: 'false'}}",
         &[],
     );

@@ -22,6 +22,7 @@ mod plan;
 mod preflight;
 mod reference;
 mod rented_servers;
+mod safe_defaults;
 mod secret;
 mod seed;
 mod single_node;

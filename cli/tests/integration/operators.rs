@@ -9,7 +9,8 @@ const SECOND: &str =
 
 fn site(operators: &str) -> Site {
     let site = Site::empty();
-    let stage = "provider: prepared, cidr: 10.9.0.0/24, number_of_hosts: 3";
+    let stage =
+        "provider: prepared, cidr: 10.9.0.0/24, number_of_hosts: 3, separate_repository: true";
     site.write(
         "inventory/hive.yml",
         &format!("plugin: hive_inventory\nname: example\nstages:\n  private: {{{stage}, operators: {{{operators}}}}}\n"),

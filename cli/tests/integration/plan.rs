@@ -69,7 +69,7 @@ fn a_conflict_stops_apply_until_the_advised_command_is_run() {
 }
 
 #[test]
-fn all_warns_of_skipped_phases_whose_inputs_changed() {
+fn all_skips_a_phase_whose_inputs_changed_only_if_told_to() {
     let site = Site::sample();
     site.services("services:\n  web: {image: nginx}\n");
     // These phases have nothing to do, and need no host for it.
@@ -78,13 +78,21 @@ fn all_warns_of_skipped_phases_whose_inputs_changed() {
     }
     site.hive(&["set", "start_phase", "initialize-services"]);
     site.services("# A comment is no change.\nservices:\n  web: {image: nginx}\n");
-    assert!(!site.hive(&["all"]).contains("warning"));
+    assert_has(&site.hive(&["all"]), &["exit 0"]);
     site.services("services:\n  web: {image: {packages: [busybox]}, volumes: [{source: data, target: /d, type: volume, driver: local}]}\n");
     assert_has(
         &site.hive(&["all"]),
         &[
+            "exit 1",
+            "inputs changed: build-images (web), build-volumes (volume data)",
+            "`hive -s private all -S build-images`; to skip them, add `-S initialize-services`",
+        ],
+    );
+    assert_has(
+        &site.hive(&["all", "-S", "initialize-services"]),
+        &[
             "exit 0",
-            "warning: skipping build-images, although its inputs changed (web); run `hive -s private apply`",
+            "warning: skipping build-images, although its inputs changed (web)",
             "warning: skipping build-volumes, although its inputs changed (volume data)",
         ],
     );
@@ -103,8 +111,9 @@ esac
 fn a_seed_that_differs_from_the_inventory_is_listed() {
     let site = Site::empty();
     let define = |keys: &str| {
-        let stage =
-            format!("provider: prepared, cidr: 192.0.2.0/24, separate_repository: false, {keys}");
+        let stage = format!(
+            "provider: prepared, cidr: 192.0.2.0/24, owns_cidr: true, separate_repository: false, {keys}"
+        );
         site.write(
             "inventory/hive.yml",
             &format!("plugin: hive_inventory\nname: example\nstages: {{private: {{{stage}}}}}"),

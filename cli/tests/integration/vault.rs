@@ -120,8 +120,8 @@ fn errors_do_not_quote_a_decrypted_value_or_a_stored_credential() {
 /// A site with two stages and these files. A file that starts with `#!` or is named `executable` may be run.
 fn site_with(files: &[(&str, &str)]) -> Site {
     let site = Site::empty();
-    let inventory = "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: prepared, cidr: 192.0.2.0/24}\n  \
-        production: {provider: prepared, cidr: 198.51.100.0/24}";
+    let inventory = "plugin: hive_inventory\nname: example\nstages:\n  private: {provider: prepared, cidr: 192.0.2.0/24, owns_cidr: true}\n  \
+        production: {provider: prepared, cidr: 198.51.100.0/24, owns_cidr: true}";
     for (name, text) in [("inventory/hive.yml", inventory)].iter().chain(files) {
         fs::create_dir_all(site.path(name).parent().unwrap()).unwrap();
         fs::write(site.path(name), text).unwrap();

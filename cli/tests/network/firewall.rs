@@ -74,10 +74,10 @@ fn the_setting_opens_host_ports_and_restricts_published_ports() {
     let from_peer = "80 5000 8080 10050 10514 61001";
     let restricted = "{published_ports: below-10000, allow: [{ports: [8080, 61000-61009], from: [198.51.100.0/24, 'fd00::/8']}]}";
     for (setting, expected) in [
-        ("{}", [from_peer, "80 8080 61001", "80 8080 61001", ""]),
+        ("{}", [from_peer, "80 8080", "80 8080", ""]),
         (
-            "{published_ports: below-10000}",
-            [from_peer, "80 8080", "80 8080", ""],
+            "{published_ports: public}",
+            [from_peer, "80 8080 61001", "80 8080 61001", ""],
         ),
         (restricted, [from_peer, "80 8080 61001", "80", ""]),
         (

@@ -202,8 +202,8 @@ fn edits(stage: &Stage) {
     edit(stage, "MODE: first", "MODE: second");
     assert!(
         stage
-            .hive(0, &["all"])
-            .contains("skipping deploy-services, although its inputs changed (service web)")
+            .hive(1, &["all"])
+            .contains("inputs changed: deploy-services (service web)")
     );
     assert!(!converge(stage, &["update service web"]).contains("initialize"));
     assert_eq!(

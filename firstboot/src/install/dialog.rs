@@ -231,7 +231,7 @@ impl<'a> Dialog<'a> {
 
     pub fn wants_reinstall(&mut self, disk: &str) -> bool {
         let prompt = format!(
-            "hive is already installed on {disk} and boots in {} s\nto install again, type `reinstall` and Enter; for a shell, type `rescue`",
+            "hive is already installed on {disk} and boots in {} s\nto install again, type `reinstall` and Enter; for a shell, type `rescue`\nreinstalling erases local volumes and, on the repository host, all backups and images",
             REINSTALL.as_secs()
         );
         let since = Instant::now();

@@ -134,6 +134,11 @@ fn only_planned_and_missing_images_are_built() {
     site.ok("hive apply --yes");
     let tasks = site.tasks("db");
 
+    // A pipeline's clone has no record of a build.
+    site.ok("rm .hive/private/phase-inputs.json");
+    let plan = site.team.run("alice", "hive plan").1;
+    assert!(!plan.contains("container image"), "{plan}");
+
     site.ok("rm -r ~/.cache/hive/steps; sed -i s/2d/3d/ inventory/services.yml");
     assert_has(&site.ok("hive apply --yes"), &["push image_web"]);
     site.ok("hive plan");

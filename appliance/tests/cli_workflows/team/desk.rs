@@ -29,6 +29,7 @@ stages:
     provider: prepared
     cidr: 10.77.0.0/24
     number_of_hosts: 3
+    separate_repository: true
     number_of_managers: 1
     keep_running_tag: [web]
 ";

@@ -4,7 +4,7 @@ use crate::inputs::{isolated, write};
 
 const INVENTORY: &str = "plugin: hive_inventory
 name: example
-stages: {private: {provider: prepared, cidr: 192.0.2.0/24}}
+stages: {private: {provider: prepared, cidr: 192.0.2.0/24, owns_cidr: true}}
 image:
   mirror: {url: 'http://127.0.0.1:8000/debian', updates: false}
   security_mirror: http://127.0.0.1:8000/security

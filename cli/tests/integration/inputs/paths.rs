@@ -6,7 +6,7 @@ use crate::inputs::site::Site;
 use crate::inputs::write;
 
 const INVENTORY: &str = "plugin: hive_inventory\nname: example\n\
-    stages: {private: {provider: prepared, cidr: 192.0.2.0/24, number_of_hosts: 1, separate_repository: false}}";
+    stages: {private: {provider: prepared, cidr: 192.0.2.0/24, owns_cidr: true, number_of_hosts: 1, separate_repository: false}}";
 
 #[test]
 fn ssh_reads_the_paths_back_or_the_directory_is_refused() {

@@ -8,4 +8,4 @@ mod document;
 mod image;
 mod ova;
 use crate::site;
-mod support;
+pub mod support;

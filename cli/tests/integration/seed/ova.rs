@@ -46,7 +46,11 @@ fn the_appliance_gets_a_seed_disk_that_importers_accept() {
     assert_has(&create(), &["exit 1", "hive bake --format ova"]);
     site.write(".hive/private/images/hive.ova", "truncated");
     assert_has(&create(), &["exit 1", "copying"]);
-    assert_eq!(fs::read_dir(site.path("out")).unwrap().count(), 0);
+    let files = fs::read_dir(site.path("out")).unwrap().flatten();
+    assert_eq!(
+        Vec::from_iter(files.map(|it| it.file_name())),
+        [".gitignore"]
+    );
 
     site.write(
         "baked/hive.ovf",

@@ -115,14 +115,7 @@ pub(crate) const SERVICE: [Ignored; 59] = [
 pub(crate) const TOP: [Ignored; 1] = [ignored("models", "")];
 
 /// Of the long form of ports.
-pub(crate) const PORT: [Ignored; 3] = [
-    ignored("app_protocol", ""),
-    ignored(
-        "host_ip",
-        "the port is published on all addresses of all hosts",
-    ),
-    ignored("name", ""),
-];
+pub(crate) const PORT: [Ignored; 2] = [ignored("app_protocol", ""), ignored("name", "")];
 
 /// Of a service's networks.
 pub(crate) const ATTACHMENT: [Ignored; 7] = [

@@ -57,6 +57,7 @@ pub(crate) fn permit(context: &ContextFolder) -> Result<()> {
     if !are_missing(context) {
         return Ok(());
     }
+    crate::git::require_ignored(&context.path(""))?;
     require_new_stage(context)?;
     write(&context.path(UNSHARED), 0o600, b"")
 }

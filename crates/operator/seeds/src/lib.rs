@@ -2,7 +2,9 @@
 //! [`seed_target`] writes them to images and drives. [`shared_state`] shares the keys among the [`roster`].
 
 pub mod admin_key;
+pub mod exposure;
 pub mod first_keys;
+pub mod git;
 pub mod growth;
 pub mod host_key;
 pub mod known_swarm;

@@ -35,6 +35,8 @@ use std::sync::Arc;
 pub use extensions::read_definition;
 pub use hive::addresses;
 pub use hive::cloud::{CloudSettings, is_ssh_destination};
+pub use hive::decisions::Undecided;
+pub use hive::firewall::Closed;
 pub use hive::hardware::Hardware;
 pub use hive::host::{Host, Role};
 pub use hive::internal::{self, InternalNetworks};

@@ -1,7 +1,6 @@
 //! Removes the ports that must not be published: those bound to one address, and the one behind the HTTPS proxy.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use hive_site::stacks::Stack;
 use hive_site::yaml::report::Report;
@@ -9,6 +8,7 @@ use hive_site::yaml::tree::{Entry, Node, Value};
 
 use super::{append, text};
 use crate::load::{items, take};
+pub(super) use crate::service::port::is_any;
 
 /// The well-known ports of protocols other than plain HTTP, such as SSH, mail, DNS, TLS, LDAP and databases.
 pub(super) const NOT_HTTP: [u16; 27] = [
@@ -48,12 +48,6 @@ pub(super) fn rewrite(service: &mut Entry, stack: &Stack, report: &mut Report<'_
         }
     }
     http_port
-}
-
-/// Whether a port that is bound to `address` is reachable at every address.
-pub(super) fn is_any(address: &str) -> bool {
-    let parsed = address.trim_matches(['[', ']']).parse::<IpAddr>();
-    address.is_empty() || parsed.is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// The first port that may speak HTTP. It warns unless that is the only one, or the health check uses it too.

@@ -5,7 +5,7 @@ mod deploy;
 mod environment;
 mod health;
 mod mount;
-mod port;
+pub(crate) mod port;
 mod validate;
 
 use bollard::models::{

@@ -1,5 +1,6 @@
 //! `ports:` of a service, short and long.
 
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use bollard::models::{
@@ -9,10 +10,11 @@ use bollard::models::{
 
 use crate::fields::Fields;
 use crate::ignored;
+use hive_site::service::ADDRESS_HELP;
 use hive_site::yaml::report::{Place, Report};
 use hive_site::yaml::tree::{Node, Value};
 
-const KNOWN: [&str; 4] = ["target", "published", "protocol", "mode"];
+const KNOWN: [&str; 5] = ["target", "published", "protocol", "mode", "host_ip"];
 const PROTOCOLS: [(&str, Protocol); 3] = [
     ("tcp", Protocol::TCP),
     ("udp", Protocol::UDP),
@@ -109,6 +111,8 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Vec<EndpointPortCon
     let Some(fields) = Fields::of(node, &what, &KNOWN, &ignored::PORT, report) else {
         return Vec::new();
     };
+    let address = fields.text("host_ip", report);
+    refuse_address(address.as_deref(), node.place, report);
     let number = |text: &str| text.parse::<u16>().ok().filter(|number| *number != 0);
     let shall = "a port: 1 to 65535";
     if fields.get("target").is_none() {
@@ -198,12 +202,22 @@ fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<EndpointPortCo
             }
         }
     };
-    if let Some(address) = address {
-        report.warn(
-            node.place,
-            format!("the address {address} has no effect: the port is published on all addresses of all hosts"),
-            "",
-        );
-    }
+    refuse_address(address, node.place, report);
     ports
+}
+
+/// Swarm would publish the port on all addresses.
+fn refuse_address(address: Option<&str>, place: Place, report: &mut Report<'_>) {
+    if let Some(address) = address.filter(|address| !is_any(address)) {
+        let message = format!(
+            "this port is bound to {address}, but Swarm publishes a port on all addresses of all hosts"
+        );
+        report.error(place, message, ADDRESS_HELP);
+    }
+}
+
+/// Whether a port that is bound to `address` is reachable at every address.
+pub(crate) fn is_any(address: &str) -> bool {
+    let parsed = address.trim_matches(['[', ']']).parse::<IpAddr>();
+    address.is_empty() || parsed.is_ok_and(|ip| ip.is_unspecified())
 }

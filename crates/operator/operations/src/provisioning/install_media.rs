@@ -74,8 +74,8 @@ pub fn seeded_iso(
     hosts: &[&Host],
 ) -> Result<SeededIso> {
     let context = folder.context().made()?;
-    let seeder = Seeder::open(&context, stage, Machines::OfProvider)?;
-    let seed = |host: &&Host| Ok(Document::of(&host.name, seeder.text(host)?.as_bytes()));
+    let seeder = Seeder::for_installation(&context, stage, Machines::OfProvider)?;
+    let seed = |host: &&Host| Ok(Document::of(&host.name, seeder.export(host)?.as_bytes()));
     let documents = hosts.iter().map(seed).collect::<Result<Vec<_>>>()?;
 
     let iso = bake_all(global, folder, stage, &seeder, MediaFormat::Iso)?;
@@ -86,7 +86,7 @@ pub fn seeded_iso(
 /// Bakes the network boot installer and returns its path.
 pub fn boot_file(global: &Global, folder: &SiteFolder, stage: &Stage) -> Result<PathBuf> {
     let context = folder.context().made()?;
-    let seeder = Seeder::open(&context, stage, Machines::OfProvider)?;
+    let seeder = Seeder::for_installation(&context, stage, Machines::OfProvider)?;
     Ok(bake_all(global, folder, stage, &seeder, MediaFormat::Pxe)?.path)
 }
 
@@ -167,7 +167,7 @@ pub fn claim(drive: &Drive, yes: bool) -> Result<File> {
 pub fn report(destination: &Path, stage: &Stage, hosts: &[&Host]) {
     let names: Vec<&str> = hosts.iter().map(|host| host.short_name()).collect();
     output::say(&format!(
-        "{} installs {} and holds their private keys.\nBoot each machine from it. When the machine powers off, remove the media and power it on.\nThen run `hive -s {stage} apply`, which waits for the swarm.",
+        "{} installs {} and holds their private keys.\nBoot each machine from it. When the machine powers off, remove the media and power it on.\nThen run `hive -s {stage} apply`, which waits for the swarm and replaces these keys.",
         destination.display(),
         names.join(", "),
         stage = stage.name

@@ -156,6 +156,8 @@ pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
     }
     config.validate()?;
     let policy = super::policy::read(context.stage, &variables, &config)?;
+    super::restic::refuse_port_in_path(context, &variables, config.restic.as_ref())?;
+    super::policy::refuse_misspelled_volume(&variables, &config, &policy, services)?;
     super::kit::excluded(&variables, &context.folder.root)?;
     Ok(Desired {
         config,
@@ -167,6 +169,9 @@ pub fn of(context: &Context<'_>, services: &Services) -> Result<Desired> {
 /// Sends the configuration. A stage that has only ever used the defaults needs no connection.
 pub fn deploy(context: &Context<'_>, desired: &Desired, services: &Services) -> Result<()> {
     let Desired { config, policy, .. } = desired;
+    for line in super::endings::of_change(context, desired, services) {
+        output::say(&line);
+    }
     alerts::deploy(context, desired.alerts.as_ref())?;
     let (path, policy_path) = (
         context.private.path(DEPLOYED),
@@ -193,7 +198,7 @@ pub fn deploy(context: &Context<'_>, desired: &Desired, services: &Services) -> 
 /// The settings that differ from those that the hosts last accepted. No value is included, since some are passwords.
 pub fn differences(context: &Context<'_>, desired: &Desired) -> Result<Vec<&'static str>> {
     let (old, new) = (deployed(context)?.unwrap_or_default(), &desired.config);
-    let policy: Policy = stored(context, DEPLOYED_POLICY)?.unwrap_or_default();
+    let policy = deployed_policy(context)?;
     let parts = [
         (old.scripts != new.scripts, "backup_scripts"),
         (old.volumes != new.volumes, "hive_backup_volumes"),
@@ -237,6 +242,11 @@ fn stored<T: DeserializeOwned>(context: &Context<'_>, name: &str) -> Result<Opti
 /// The configuration of the last deployment.
 pub(super) fn deployed(context: &Context<'_>) -> Result<Option<Config>> {
     stored(context, DEPLOYED)
+}
+
+/// The policy of the last deployment.
+pub(super) fn deployed_policy(context: &Context<'_>) -> Result<Policy> {
+    Ok(stored(context, DEPLOYED_POLICY)?.unwrap_or_default())
 }
 
 /// Sends the configuration of the last deployment again.

@@ -2,6 +2,7 @@
 
 pub mod alerts;
 pub mod config;
+pub mod endings;
 pub mod kit;
 mod mapping;
 pub(crate) mod policy;

@@ -4,12 +4,14 @@ use std::iter::successors;
 
 use hive_access::jobs::{Schedule, ScheduleError};
 use hive_repository::backup::Retention;
-use hive_repository::config::{Config, Policy};
+use hive_repository::config::{Config, DEFAULT_KEEP_DAYS, Policy};
 use hive_site::Stage;
 use hive_site::service::model::{Services, VolumeKind};
+use hive_site::yaml::spelling::nearest;
 use jiff::Timestamp;
 
 use super::config::{Desired, setting};
+use super::endings::saves;
 use super::{mapping, own_repository};
 use crate::error::Result;
 use crate::site::hive_variables::Variables;
@@ -53,7 +55,34 @@ pub(super) fn read(stage: &Stage, variables: &Variables<'_>, config: &Config) ->
         let cause = format!("it replaces `{VOLUME_DAYS}`; remove one of them");
         return Err(variables.invalid(KEEP, &[], &cause));
     }
+    policy.exact_days =
+        config.volume_keep_days == DEFAULT_KEEP_DAYS && variables.value(VOLUME_DAYS)?.is_some();
     Ok(policy)
+}
+
+/// Refuses a name in `hive_backup_volumes` that resembles a mirrored volume without a backup. Any other unknown name may
+/// be that of a volume in another stage.
+pub(super) fn refuse_misspelled_volume(
+    variables: &Variables<'_>,
+    config: &Config,
+    policy: &Policy,
+    services: &Services,
+) -> Result<()> {
+    let unsaved = services.volumes.iter().filter(|(name, volume)| {
+        matches!(volume.kind, VolumeKind::Drbd { .. })
+            && !saves(config, policy, name)
+            && !policy.ignored.contains(*name)
+    });
+    let listed = config.volumes.iter();
+    for name in listed.filter(|name| !services.volumes.contains_key(*name)) {
+        if let Some(meant) = nearest(name, unsaved.clone().map(|(name, _)| name.as_str())) {
+            let cause = format!(
+                "`{name}` is not a volume, and `{meant}` would have no backup; correct the name, or list `{meant}` in `hive_backup_ignore`"
+            );
+            return Err(variables.invalid("hive_backup_volumes", &[name], &cause));
+        }
+    }
+    Ok(())
 }
 
 /// The message and the next step if the schedule runs in every minute of only some hours or days.
@@ -123,10 +152,7 @@ pub fn space_warning(
             format!("half of /var on a disk of {} GiB", disk?),
         ),
     };
-    let is_saved = |name: &String| match policy.all_volumes.unwrap_or(config.volumes.is_empty()) {
-        true => !policy.ignored.contains(name),
-        false => config.volumes.contains(name),
-    };
+    let is_saved = |name: &String| saves(config, policy, name);
     let sizes = services
         .volumes
         .iter()

@@ -5,6 +5,7 @@ use hive_repository::config::Restic;
 use super::mapping;
 use crate::error::Result;
 use crate::site::hive_variables::Variables;
+use crate::site::phase_context::Context;
 
 /// The variable's name.
 pub const NAME: &str = "hive_backup_restic";
@@ -150,6 +151,31 @@ pub(super) fn read(variables: &Variables<'_>) -> Result<Option<Restic>> {
         }
     }
     Ok(Some(restic))
+}
+
+/// Refuses `sftp:HOST:2222/PATH`, in which restic takes the number for a directory, unless the stage already uses it.
+pub(super) fn refuse_port_in_path(
+    context: &Context<'_>,
+    variables: &Variables<'_>,
+    restic: Option<&Restic>,
+) -> Result<()> {
+    let Some((address, ("sftp", location))) =
+        restic.map(|restic| (&restic.repository, split(&restic.repository)))
+    else {
+        return Ok(());
+    };
+    let path = (location.split_once(':')).filter(|_| !location.starts_with("//"));
+    let first = path.and_then(|(_, path)| path.split('/').next());
+    if first.is_none_or(|first| first.parse::<u16>().is_err()) {
+        return Ok(());
+    }
+    let deployed = super::config::deployed(context).ok().flatten();
+    let deployed = deployed.and_then(|config| config.restic);
+    if deployed.is_some_and(|deployed| deployed.repository == *address) {
+        return Ok(());
+    }
+    let cause = "`repository` has a number after the host, which restic takes for a directory; write sftp://USER@HOST:PORT//PATH for a port, or sftp:USER@HOST:./PATH for such a directory";
+    Err(variables.invalid(NAME, &["repository"], cause))
 }
 
 /// The keys of values that are probably not as intended, each with the cause and the next step.

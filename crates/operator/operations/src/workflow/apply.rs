@@ -148,6 +148,9 @@ impl Apply<'_> {
         self.phase(Phase::BuildImages, builds, |context| {
             roles::build::planned(context, &plan.rebuilt())
         })?;
+        if !builds {
+            super::image_inputs::store(&Context::outside_phase(self.global, self.folder)?)?;
+        }
         let needs = |kinds: &[Kind]| !facts.swarm_compared || plan.has(kinds);
         self.phase(
             Phase::BuildVolumes,

@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod check;
+mod image_inputs;
 pub mod image_updates;
 pub mod new_site;
 pub mod phase_inputs;

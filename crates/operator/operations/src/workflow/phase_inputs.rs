@@ -26,6 +26,7 @@ use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::SiteFolder;
 use crate::site::vault::SUPPLIED;
 use crate::site::{outside, secrets};
+use crate::workflow::setup::zone_labels;
 use crate::workloads::desired::{self, Purpose};
 use crate::workloads::{images, roles};
 
@@ -36,7 +37,7 @@ const MAX_HASHED: u64 = 1 << 20;
 pub const BUNDLE: &str = "imported bundle";
 
 /// The inputs of one phase: a digest for each named part.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Inputs(BTreeMap<String, String>);
 
 impl Inputs {
@@ -133,6 +134,10 @@ impl Inputs {
     fn add_host_settings(&mut self, context: &Context<'_>) -> Result<()> {
         let stage = context.stage;
         self.add("hosts", (&stage.subnets, stage.hosts()));
+        let zones = zone_labels::wanted(stage);
+        if !zones.is_empty() {
+            self.add(zone_labels::INPUT, zones);
+        }
         let revisions = stage
             .hosts()
             .iter()

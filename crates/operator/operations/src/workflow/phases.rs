@@ -82,6 +82,9 @@ pub fn run_in(
         // The phase has succeeded, so it did not need what cannot be evaluated.
         if let Ok(inputs) = inputs {
             inputs.record(&context.private, name)?;
+            if name == Phase::BuildImages {
+                super::image_inputs::store(&context)?;
+            }
         }
     }
     // A deployment may write hive.lock.

@@ -1,5 +1,7 @@
 //! Runs the phases in order, for `hive all`.
 
+use anyhow::anyhow;
+
 use crate::Phase;
 use crate::error::{CommandError, Interrupted, Result};
 use crate::invocation::args::Global;
@@ -14,11 +16,35 @@ use crate::workloads::deployment::waiting::NotStarted;
 use crate::workloads::deployment::{networks, services};
 use crate::workloads::roles;
 
-/// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start.
-pub fn run_from(global: &Global, folder: &SiteFolder, first: &str, timeout: u64) -> Result<()> {
+/// Runs the phases from `first` on, until one fails. Services get `timeout` seconds to start. Unless the operator has
+/// `named` that phase, it refuses to skip an edit.
+pub fn run_from(
+    global: &Global,
+    folder: &SiteFolder,
+    (first, named): (&str, bool),
+    timeout: u64,
+) -> Result<()> {
     let (skipped, remaining) = Phase::ALL.split_at(index(first)?);
     check::require(global, first)?;
-    warn_of_changes(global, folder, skipped);
+    let changes = changes(global, folder, skipped);
+    if let Some((earliest, _)) = changes.first().filter(|_| !named) {
+        let lines = changes
+            .iter()
+            .map(|(phase, parts)| format!("{phase} ({parts})"));
+        let error = anyhow!(
+            "resuming at {first} would skip phases whose inputs changed: {}; nothing was changed",
+            Vec::from_iter(lines).join(", ")
+        );
+        return Err(CommandError::from(error).hint(format!(
+            "run `hive -s {0} apply` or `hive -s {0} all -S {earliest}`; to skip them, add `-S {first}`",
+            folder.variables.stage()
+        )));
+    }
+    for (phase, parts) in changes {
+        output::warn(&format!(
+            "skipping {phase}, although its inputs changed ({parts})"
+        ));
+    }
     for &phase in remaining {
         let work = |context: &Context<'_>| match phase {
             Phase::BuildInfra => infrastructure::build(context),
@@ -58,23 +84,17 @@ pub(super) fn initialize_started(
     Ok(())
 }
 
-/// Warns of each skipped phase whose inputs changed since it last ran.
-fn warn_of_changes(global: &Global, folder: &SiteFolder, skipped: &[Phase]) {
-    for &phase in skipped {
-        let Some(old) = Inputs::recorded(&folder.context(), phase) else {
-            continue;
-        };
-        let changed = match Inputs::current(global, folder, phase) {
+/// The phases whose inputs changed since they last ran, each with the changed parts.
+fn changes(global: &Global, folder: &SiteFolder, phases: &[Phase]) -> Vec<(Phase, String)> {
+    let change = |&phase: &Phase| {
+        let old = Inputs::recorded(&folder.context(), phase)?;
+        let parts = match Inputs::current(global, folder, phase) {
             Ok(new) => new.changed_since(&old).join(", "),
             Err(_) => "they now have errors; see `hive check`".to_owned(),
         };
-        if !changed.is_empty() {
-            output::warn(&format!(
-                "skipping {phase}, although its inputs changed ({changed}); run `hive -s {0} apply` or `hive -s {0} all -S {phase}`",
-                folder.variables.stage()
-            ));
-        }
-    }
+        (!parts.is_empty()).then_some((phase, parts))
+    };
+    phases.iter().filter_map(change).collect()
 }
 
 /// Initializes the services that run. The run is limited, so the stage still resumes at `deploy-services`.

@@ -221,7 +221,7 @@ impl<'a> Cloud<'a> {
         let limit = self.api.seed_limit();
         instances(changes)
             .map(|name| {
-                let seed = seeder.text(self.spec.machine(name)?.host)?;
+                let seed = seeder.export(self.spec.machine(name)?.host)?;
                 if seed.len() > limit {
                     let error = anyhow!(
                         "the seed of {name} has {} bytes, but user data is limited to {limit}",

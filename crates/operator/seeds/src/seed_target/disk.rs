@@ -29,8 +29,8 @@ fn create(path: &Path, documents: &[Document]) -> anyhow::Result<()> {
         path.symlink_metadata().is_err(),
         "it already exists; remove it first"
     );
-    let directory = std::path::absolute(path)?.with_file_name(".");
-    let raw = NamedTempFile::new_in(&directory)?;
+    let scratch = crate::git::scratch_beside(path)?;
+    let raw = NamedTempFile::new_in(&scratch)?;
     seed_volume::write(raw.as_file(), None)?;
     seed_volume::replace_seeds(raw.as_file(), 0, SEED_SIZE, documents)?;
     let Some(format) = format else {
@@ -38,7 +38,6 @@ fn create(path: &Path, documents: &[Document]) -> anyhow::Result<()> {
         return Ok(());
     };
     // A VMDK records its own file name, so the temporary file has the final one.
-    let scratch = tempfile::tempdir_in(&directory)?;
     let name = path.file_name().unwrap_or_default();
     let converted = tempfile::Builder::new()
         .prefix(name)

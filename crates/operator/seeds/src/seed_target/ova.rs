@@ -33,10 +33,7 @@ fn scratch(path: &Path, appliance: &Path) -> anyhow::Result<tempfile::TempDir> {
         appliance.exists(),
         "the stage has no OVA; run `hive bake --format ova`"
     );
-    let directory = std::path::absolute(path)?.with_file_name(".");
-    Ok(tempfile::Builder::new()
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir_in(directory)?)
+    Ok(crate::git::scratch_beside(path)?)
 }
 
 fn assemble(path: &Path, appliance: &Path, raw: &Path) -> anyhow::Result<()> {

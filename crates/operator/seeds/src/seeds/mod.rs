@@ -9,14 +9,14 @@ mod network;
 pub mod network_check;
 mod policy;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use hive_inventory::seed::{KnownSwarm, SignedSeed};
 use hive_inventory::wireguard::Step;
 use hive_site::{Host, Provider, Stage};
 
 use crate::admin_key::AdminKey;
 use crate::context_folder::ContextFolder;
-use crate::error::Result;
+use crate::error::{CommandError, Result};
 use crate::site_keys::SiteKeys;
 use crate::{host_key, known_swarm};
 use document::HostKeys;
@@ -60,6 +60,28 @@ impl<'a> Seeder<'a> {
                 false => known_swarm::load(context)?,
             },
         })
+    }
+
+    /// [`Self::open`] for the seeds with which hosts are installed.
+    ///
+    /// # Errors
+    /// The stage has yet to state something that these seeds would settle.
+    pub fn for_installation(
+        context: &'a ContextFolder,
+        stage: &'a Stage,
+        machines: Machines,
+    ) -> Result<Self> {
+        match stage.undecided.first() {
+            Some(open) => Err(CommandError::from(anyhow!(open.message.clone())).hint(&open.help)),
+            None => Self::open(context, stage, machines),
+        }
+    }
+
+    /// [`Self::text`] for install media or user data. `hive setup-hosts` replaces its keys once all hosts are up.
+    pub fn export(&self, host: &Host) -> Result<String> {
+        let text = self.text(host)?;
+        crate::exposure::note(self.context, host)?;
+        Ok(text)
     }
 
     /// Writes seeds for a stage that is turning WireGuard on or off.

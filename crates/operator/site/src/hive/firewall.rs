@@ -1,11 +1,14 @@
 //! Reads the `firewall` section.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use hive_inventory::firewall::{Firewall, PublishedPorts, Rule};
 use ipnet::IpNet;
 
+use super::provider::Provider;
 use super::sealed::choice;
+use super::stage::Stage;
+use crate::service::port_numbers::AUTOMATIC;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::tree::{Entry, Node, Value};
@@ -16,6 +19,53 @@ const POLICIES: &[(&str, PublishedPorts)] = &[
     ("below-10000", PublishedPorts::Below10000),
     ("private", PublishedPorts::Private),
 ];
+
+/// hive-builder's convention: published ports from here on are for use inside the stage.
+const FIRST_PRIVATE_PORT: u16 = 10000;
+/// The source of the connections that QEMU forwards from the loopback address of the operator's machine.
+const FORWARDER: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 2);
+
+/// The policy of a stage that states none. A cloud's own firewall has that policy, and the site may have opened ports there.
+pub(super) fn set_default(firewall: &mut Firewall, provider: Provider) {
+    if !provider.is_cloud() {
+        firewall.published_ports = PublishedPorts::Below10000;
+    }
+    if provider == Provider::Vagrant {
+        firewall.private.push(IpAddr::V4(FORWARDER).into());
+    }
+}
+
+/// Why a port that a service publishes under a number of its choice is closed to other networks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Closed {
+    /// The stage's settings or its cloud close it.
+    Stated,
+    /// Only the default closes it. On these machines it was open up to release 0.5.0, and is with hive-builder.
+    ByDefault,
+}
+
+impl Stage {
+    /// Whether it may close a port [by default](Closed::ByDefault).
+    pub fn has_default_ports(&self) -> bool {
+        self.provider.may_be_metal() && !self.states_published_ports
+    }
+
+    /// `None` if the port is open, if a rule of `firewall.allow` names it, or if it is an automatic one.
+    pub fn closes_port(&self, port: u16, protocol: &str) -> Option<Closed> {
+        let firewall = &self.options.firewall;
+        let is_closed = match firewall.published_ports {
+            PublishedPorts::Private => true,
+            PublishedPorts::Public if !self.provider.is_cloud() => false,
+            _ => port >= FIRST_PRIVATE_PORT,
+        };
+        let cause = match self.has_default_ports() {
+            true => Closed::ByDefault,
+            false => Closed::Stated,
+        };
+        (is_closed && !AUTOMATIC.contains(&port) && !firewall.names(port, protocol))
+            .then_some(cause)
+    }
+}
 
 /// Applies the section of one level, if it has one.
 pub(super) fn overlay(firewall: &mut Firewall, level: &Fields<'_>, report: &mut Report<'_>) {

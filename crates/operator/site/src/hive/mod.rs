@@ -8,6 +8,7 @@
 //! | [`cloud`] | the keys that only clouds have |
 //! | `hardware` | which machine is which host |
 //! | `links`, `public_addresses` | options of interfaces; stages outside a private network |
+//! | [`decisions`] | what a stage has to state, since no default is safe |
 //! | `witness` | the node that only votes |
 //! | [`internal`] | how `internal_cidr` is shared out |
 //! | `stage_settings`, `templated` | what of a stage depends on variables, and is a template itself |
@@ -17,9 +18,10 @@ pub mod addresses;
 mod architecture;
 mod attributes;
 pub mod cloud;
+pub mod decisions;
 pub mod definition;
 mod encryption;
-mod firewall;
+pub mod firewall;
 pub mod hardware;
 pub mod host;
 mod host_options;

@@ -1,13 +1,13 @@
 //! Stages whose hosts share no private network, such as rented servers.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use hive_inventory::options::{Failover, HostOptions};
 use ipnet::Ipv4Net;
 
+use super::decisions::Undecided;
 use super::stage::Stage;
-use crate::yaml::fields::Fields;
-use crate::yaml::report::Report;
 
 /// RFC 1918, and the shared, loopback, link-local and benchmarking ranges.
 const PRIVATE: [(u8, u8, u8); 7] = [
@@ -35,51 +35,63 @@ fn has_public_path(addresses: &[Ipv4Addr]) -> bool {
 
 /// The defaults of a stage without `cidr`. Earlier releases required that key, so no existing stage changes.
 pub(super) fn set_defaults(options: &mut HostOptions, addresses: &[Ipv4Addr]) {
-    options.firewall.peers_only = true;
+    trust_only_hosts(options);
     options.failover.get_or_insert(Failover::Slow);
     options.network.wireguard = has_public_path(addresses);
-    // The image must not depend on the list more than it has to.
-    let private = addresses
+    // Docker's address pools are larger than these networks, and another host in one of them leaves the image as it is.
+    let networks = addresses
         .iter()
-        .filter(|address| is_private((**address).into()));
-    options
-        .network
-        .reserved
-        .extend(private.map(Ipv4Addr::to_string));
+        .map(|address| Ipv4Net::new_assert(*address, 16).trunc());
+    let private = BTreeSet::from_iter(networks.filter(|network| is_private(*network)));
+    let reserved = &mut options.network.reserved;
+    reserved.extend(private.iter().map(Ipv4Net::to_string));
 }
 
-/// Warns of what third parties could reach or read.
-pub(super) fn check(fields: &Fields<'_>, stage: &Stage, report: &mut Report<'_>) {
-    let is_owned = fields.flag("owns_cidr", report) == Some(true);
-    if !stage.provider.may_be_metal() {
-        return;
+/// Treats the other machines in the hosts' networks like any client.
+pub(super) fn trust_only_hosts(options: &mut HostOptions) {
+    options.firewall.peers_only = true;
+    options.firewall.private.clear();
+}
+
+/// What third parties could reach or read, unless the stage has accepted it. Turning WireGuard on takes a new image, so it
+/// cannot become the default of a stage that may be running.
+pub(super) fn undecided(
+    stage: &Stage,
+    owns_cidr: Option<bool>,
+    states_encryption: bool,
+) -> Option<Undecided> {
+    if !stage.provider.may_be_metal() || !stage.has_cidr {
+        return None;
     }
-    match (fields.entry("cidr"), fields.entry("owns_cidr")) {
-        (None, Some(entry)) => report.warn(entry.place, "`owns_cidr` has no effect without `cidr`", "remove it"),
-        (Some(entry), _) if !is_owned && !is_private(stage.cidr) => report.warn(
-            entry.node.place,
-            format!("`cidr` {} is not a private range: all of it reaches every published port whatever `firewall` says, and the hosts' subnets reach their metrics", stage.cidr),
-            "remove `cidr` and list the hosts in `ip_address_list`, or add `owns_cidr: true` if the whole range is yours",
-        ),
-        _ => {}
-    }
+    let (name, cidr) = (stage.name, stage.cidr);
     let addresses = Vec::from_iter(stage.hosts.iter().map(|host| host.private_ip));
-    let is_in_own_network =
-        is_owned && addresses.iter().all(|address| stage.cidr.contains(address));
-    if has_public_path(&addresses) && !stage.options.network.wireguard && !is_in_own_network {
-        report.warn(
-            fields
-                .entry("ip_address_list")
-                .map_or(fields.place, |entry| entry.place),
-            "mirrored volumes and overlay networks are sent in clear text between public addresses",
-            "set `encryption: {network: true}` in the stage",
-        );
+    if owns_cidr.is_none() && !is_private(cidr) {
+        let encryption = match has_public_path(&addresses) && !states_encryption {
+            true => " and `encryption: {network: true}`",
+            false => "",
+        };
+        return Some(Undecided {
+            message: format!(
+                "`cidr` {cidr} of stage {name} is not a private range, and every machine in it would be trusted"
+            ),
+            help: format!(
+                "add `owns_cidr: false`{encryption} to the stage, or `owns_cidr: true` if the whole range is yours"
+            ),
+        });
     }
+    let is_in_own_network =
+        owns_cidr == Some(true) && addresses.iter().all(|address| cidr.contains(address));
+    (has_public_path(&addresses) && !is_in_own_network && !states_encryption).then(|| Undecided {
+        message: format!(
+            "the mirrored volumes and overlay networks of stage {name} would be sent in clear text between public addresses"
+        ),
+        help: "add `encryption: {network: true}` to the stage, or `encryption: {network: false}` if nobody else can read that traffic".into(),
+    })
 }
 
 impl Stage {
     /// Whether the definition has `cidr`. If not, each host is a subnet of its own.
     pub fn has_cidr(&self) -> bool {
-        !self.options.firewall.peers_only
+        self.has_cidr
     }
 }

@@ -140,6 +140,11 @@ pub struct Stage {
     pub(crate) witness: Option<usize>,
     /// Whether `repository_host` is set.
     pub(crate) names_repository: bool,
+    pub(super) has_cidr: bool,
+    /// Whether `firewall.published_ports` is set.
+    pub(super) states_published_ports: bool,
+    /// What the stage has to state before hosts are installed or the site is applied.
+    pub undecided: Vec<super::decisions::Undecided>,
     pub(super) links: super::links::Links,
     /// `drbd.replace_after`: how long a host may be down before its replicas are replaced.
     pub replace_after: Option<std::time::Duration>,

@@ -6,6 +6,7 @@ use ipnet::Ipv4Net;
 
 use super::attributes;
 use super::cloud::CloudSettings;
+use super::decisions;
 use super::hardware::{self, Hardware};
 use super::host::Host;
 use super::kickstart;
@@ -116,6 +117,16 @@ pub(crate) fn read(
     if let Some(layout) = layout.as_ref().filter(|_| !has_cidr) {
         public_addresses::set_defaults(&mut options, &layout.addresses);
     }
+    let owns_cidr = fields.flag("owns_cidr", report);
+    match fields.entry("owns_cidr").filter(|_| may_be_metal) {
+        Some(entry) if !has_cidr => report.warn(
+            entry.place,
+            "`owns_cidr` has no effect without `cidr`",
+            "remove it",
+        ),
+        Some(_) if owns_cidr == Some(false) => public_addresses::trust_only_hosts(&mut options),
+        _ => {}
+    }
     let operators = super::operators::read(&fields, report);
     let keep_running_tag = super::operators::service_names(&fields, "keep_running_tag", report);
     let replace_after = super::host_options::replace_after([around.top, &fields], report);
@@ -129,6 +140,10 @@ pub(crate) fn read(
     let provider = provider?;
     let levels = [around.top, &fields];
     super::encryption::read(levels, provider, &mut options, &mut image, report);
+    let states_published_ports = decisions::states(levels, "firewall", "published_ports");
+    if !states_published_ports {
+        super::firewall::set_default(&mut options.firewall, provider);
+    }
     if let Some(architecture) = architecture {
         architecture.check(provider, &image, &drbd, &options, report);
     }
@@ -211,7 +226,7 @@ pub(crate) fn read(
         mirrored_disk_encrypted: mirrored_disk_encrypted.unwrap_or(false),
         has_locale: stage_settings::has_locale([around.top, &fields]),
     };
-    let stage = Stage {
+    let mut stage = Stage {
         name,
         site: around.site.to_owned(),
         provider,
@@ -247,6 +262,9 @@ pub(crate) fn read(
         retired,
         witness: layout.witness,
         names_repository: fields.entry("repository_host").is_some(),
+        has_cidr,
+        states_published_ports,
+        undecided: Vec::new(),
         links,
         replace_after,
         verify,
@@ -254,7 +272,10 @@ pub(crate) fn read(
         keep_running_tag,
         installs,
     };
-    public_addresses::check(&fields, &stage, report);
+    // Errors in these flags have been reported above.
+    let has_errors = report.errors() > 0;
+    let is_on = |key: &&str| !has_errors && fields.flag(key, report) == Some(true);
+    stage.undecided = decisions::undecided(levels, &stage, owns_cidr, is_on);
     Some((stage, waiting))
 }
 

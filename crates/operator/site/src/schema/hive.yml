@@ -20,7 +20,7 @@ stages:
 stage:
   provider: ["'qemu' or 'vagrant' or 'aws' or 'azure' or 'gcp' or 'openstack' or 'prepared' or 'kickstart'", Required. Where the machines run]
   cidr: [string, "IPv4 network of the stage, which its hosts trust; required unless a prepared or kickstart stage has `ip_address_list`"]
-  owns_cidr: [boolean, "Confirms that all of a public `cidr` is yours (prepared, kickstart)"]
+  owns_cidr: [boolean, "Whether all machines in `cidr` are trusted; required for a public range (prepared, kickstart)"]
   separate_repository: [boolean, "Keep the repository host, which runs the registry, out of the swarm; default true"]
   number_of_hosts: [integer, "Includes the repository host; default 4 if that is separate, else 3"]
   repository_host: [string, "The host that runs the registry and keeps backups and logs; default the last"]
@@ -177,7 +177,7 @@ drbd:
   verify: [string, "When scheduled verifies run: a daily window in UTC such as 22:00-04:00, `never`, or the default `anytime`"]
 
 firewall:
-  published_ports: ["'public' or 'private' or 'below-10000'", Which published ports are reachable from outside the stage]
+  published_ports: ["'public' or 'private' or 'below-10000'", Which published ports are reachable from outside the stage; default `below-10000`]
   allow: [list of firewall_rule, Ports to open]
   container_ports: [string or list of string, Additional ports of the hosts that containers may reach]
 

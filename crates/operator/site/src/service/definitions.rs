@@ -50,9 +50,6 @@ impl<'t> Definitions<'t> {
             Some(entry) => values::stages(&entry.node, "available_on", report),
             None => StageName::ALL.to_vec(),
         };
-        if fields.entry("stacks").or(fields.entry("volumes")).is_none() {
-            fields.required("services", "{web: {image: nginx}}", report);
-        }
         crate::stacks::refuse_unexpanded(tree, report);
         for (key, list) in [
             ("services", &mut self.services),

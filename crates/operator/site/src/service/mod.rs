@@ -43,6 +43,7 @@ mod names;
 mod networks;
 mod placement;
 pub mod port_numbers;
+pub use ports::ADDRESS_HELP;
 mod ports;
 mod published;
 pub(crate) mod quantity;

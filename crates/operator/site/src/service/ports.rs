@@ -9,6 +9,8 @@ use crate::yaml::tree::{Node, Value};
 
 const KEYS: &[&str] = &["published_port", "target_port", "protocol", "mode"];
 const EXAMPLE: &str = "write `8080:80`, `8080:80/udp`, or `80` to have a port chosen";
+/// The next step for a port that is bound to one address.
+pub const ADDRESS_HELP: &str = "remove the port: other services and a `domain` do not need it, and `hive forward` opens it on your machine; to make it public, remove the address";
 const PROTOCOLS: &[(&str, Protocol)] = &[
     ("tcp", Protocol::Tcp),
     ("udp", Protocol::Udp),
@@ -101,8 +103,10 @@ fn short(node: &Node, report: &mut Report<'_>) -> Option<Wanted> {
     if numbers.matches(':').count() > 1 {
         report.error(
             node.place,
-            format!("`{text}` in `ports` has an address, but Swarm publishes a port on all addresses"),
-            "remove the port if only other services or a `domain` use it; to make it public, remove the address",
+            format!(
+                "`{text}` in `ports` has an address, but Swarm publishes a port on all addresses"
+            ),
+            ADDRESS_HELP,
         );
         return None;
     }

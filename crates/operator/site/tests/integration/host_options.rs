@@ -39,7 +39,7 @@ fn a_stage_overrides_the_top_level_key_by_key() {
     assert!(!firewall.names(53, "tcp") && !firewall.names(1, "tcp"));
     assert_eq!(
         read("", "").unwrap().firewall.published_ports,
-        PublishedPorts::Public
+        PublishedPorts::Below10000
     );
 }
 

@@ -62,9 +62,6 @@ fn risks_are_warnings_and_contradictions_are_errors() {
             true,
             "unrelated subnets, remove `cidr`",
         ),
-        ("cidr: 192.0.0.0/4", true, "not a private range"),
-        ("cidr: 192.0.0.0/4", true, "clear text"),
-        ("encryption: {network: false}", true, "clear text"),
         (
             "witness: hive1, retired_hosts: [hive0]",
             true,

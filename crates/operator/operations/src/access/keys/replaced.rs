@@ -1,9 +1,11 @@
-//! The part of `setup-hosts` that revokes what replaced and removed machines hold.
+//! The part of `setup-hosts` that revokes the keys on install media, in user data, and on replaced and removed machines.
 
 use std::collections::BTreeSet;
 use std::fs;
 
+use hive_seeds::exposure;
 use hive_seeds::rotation::{Key, Rotation};
+use hive_site::Host;
 use hive_upgrade::client::in_parallel;
 
 use super::fleet::Fleet;
@@ -28,7 +30,16 @@ pub fn note_removal(private: &ContextFolder, host: &str) -> Result<()> {
     swarm::schedule_join_tokens(private)
 }
 
-/// Gives new keys to hosts that were reinstalled. Returns whether it did. All hosts must be up and have current seeds.
+/// The hosts whose keys [`revoke`] replaces because install media or user data have them.
+pub fn exposed<'a>(context: &Context<'a>) -> Result<Vec<&'a Host>> {
+    match super::has_stand_ins(context) {
+        true => Ok(Vec::new()),
+        false => exposure::hosts(&context.private, context.stage),
+    }
+}
+
+/// Gives new keys to hosts that were installed or reinstalled. Returns whether it did. All hosts must be up and have
+/// current seeds.
 pub fn revoke(context: &Context<'_>) -> Result<bool> {
     if super::has_stand_ins(context) {
         return Ok(false);
@@ -45,7 +56,7 @@ pub fn revoke(context: &Context<'_>) -> Result<bool> {
         agent.key_state().or_else(|_| agent.key_state())
     });
     let states = states.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
-    let is_supported = states.iter().all(Option::is_some);
+    let exposed = exposed(context)?;
     let (mut keys, mut records) = (BTreeSet::new(), Vec::new());
     for ((host, agent), state) in fleet.hosts.iter().zip(states) {
         let Some(state) = state else { continue };
@@ -59,18 +70,23 @@ pub fn revoke(context: &Context<'_>) -> Result<bool> {
         }
         let path = private.host(host.short_name()).join(MACHINE_ID);
         if fs::read_to_string(&path).is_ok_and(|known| known != state.machine_id) {
-            if !is_supported {
-                output::warn(&format!(
-                    "the old disk of {} has valid keys until all hosts are upgraded and `hive setup-hosts` runs again",
-                    host.name
-                ));
-                continue;
-            }
             output::say(&format!(
                 "{} was reinstalled; revoking the keys on its old disk",
                 host.name
             ));
             keys.insert(Key::Host(host.short_name().to_owned()));
+        }
+        if exposed.iter().any(|other| other.name == host.name) {
+            let key = Key::Host(host.short_name().to_owned());
+            // If the rotation is interrupted, the next run continues it.
+            if Rotation::load(private, &key)?.is_none() {
+                exposure::note(private, host)?;
+            }
+            output::say(&format!(
+                "{}: revoking the keys on its install media or in its user data",
+                host.name
+            ));
+            keys.insert(key);
         }
         records.push((path, state.machine_id));
     }

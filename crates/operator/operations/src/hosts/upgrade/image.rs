@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
+use bollard::query_parameters::ListServicesOptions;
 use hive_builder::bake::Format;
 use hive_builder::bake::record::Record;
 use hive_builder::cache::sha256_file;
@@ -20,8 +21,11 @@ use super::rollout::{Options, Rollout};
 use crate::error::{CommandError, Result};
 use crate::invocation::args::Global;
 use crate::output;
+use crate::site::phase_context::Context;
 use crate::site::site_folder::SiteFolder;
 use crate::site_keys::SiteKeys;
+use crate::swarm::manager::Manager;
+use crate::workloads::deployment::closed_ports;
 
 /// Seconds that a new image gets to rejoin the swarm.
 pub const BOOT_TIMEOUT: u64 = 600;
@@ -87,6 +91,7 @@ pub fn run_with(
         return Ok(());
     }
     if let Some((image, contents)) = &baked {
+        require_port_decisions(&rollout.context)?;
         let docker = review(&mut rollout, image, contents)?;
         if let Some(change) = docker.filter(|_| !allow_docker_upgrade) {
             let stage = rollout.context.stage.name;
@@ -107,6 +112,22 @@ pub fn run_with(
         rollout.run(boot_timeout)?;
     }
     Ok(())
+}
+
+/// The new image must not close a port of a running service by default. That may be one of a stack that was deployed by hand.
+fn require_port_decisions(context: &Context<'_>) -> Result<()> {
+    if !context.stage.has_default_ports() {
+        return Ok(());
+    }
+    let services = Manager::new(&context.private, context.stage)?.block_on(async |link| {
+        let services = link
+            .docker()
+            .list_services(None::<ListServicesOptions>)
+            .await;
+        Ok(services.context("listing the services")?)
+    })?;
+    let specs = services.iter().flat_map(|service| &service.spec);
+    closed_ports::require_decision(specs, context.stage)
 }
 
 fn baked(directory: &Path, architecture: Architecture) -> anyhow::Result<(Image, Contents)> {

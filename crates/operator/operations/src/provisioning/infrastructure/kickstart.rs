@@ -45,6 +45,9 @@ pub fn build(context: &Context<'_>, yes: bool) -> Result<()> {
         return Ok(());
     }
     let device = drive.map(|drive| claim(&drive, yes)).transpose()?;
+    if device.is_none() {
+        hive_seeds::git::hide(&context.folder.root, &path)?;
+    }
     let iso = install_media::seeded_iso(context.global, context.folder, stage, &hosts)?;
     match &device {
         Some(device) => iso.write_drive(device, &Reporter::new()),

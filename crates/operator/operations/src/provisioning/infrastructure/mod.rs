@@ -12,7 +12,7 @@ use hive_site::{Host, Provider};
 
 use crate::error::Result;
 use crate::provisioning::{cloud, machines};
-
+use crate::repository::endings;
 use crate::site::phase_context::{Context, not_here};
 use crate::swarm::confirmation;
 use crate::workloads::desired;
@@ -63,11 +63,16 @@ fn drive(context: &Context<'_>, provider: &dyn hive_providers::Provider, yes: bo
         output::say("No changes.");
         return Ok(());
     }
+    let backups = match goal(context) {
+        Goal::Destroyed => endings::of_erasing(context, &context.options.limit),
+        _ => None,
+    };
+    let backups = backups.map(|line| line + "\n").unwrap_or_default();
     if check {
-        return output::data(&plan.to_string());
+        return output::data(&format!("{plan}{backups}"));
     }
     let consequence = format!(
-        "{plan}All data on the deleted hosts of {} will be lost.",
+        "{plan}{backups}All data on the deleted hosts of {} will be lost.",
         stage.site
     );
     confirmation::ask(&consequence, stage.name.name(), yes)?;

@@ -2,6 +2,7 @@
 
 pub(crate) mod nfs;
 mod removal;
+mod snapshot_records;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

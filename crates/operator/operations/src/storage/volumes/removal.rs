@@ -1,6 +1,6 @@
 //! Removing volumes: first a look at everything that uses them, then a question, then all hosts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::anyhow;
 use bollard::query_parameters::RemoveVolumeOptions;
@@ -9,8 +9,8 @@ use hive_deploy::desired::VolumeSource;
 use hive_volumes::plan;
 use hive_volumes::record::document::CONFIG_PREFIX;
 
-use super::How;
 use super::nfs::Share;
+use super::{How, snapshot_records};
 use crate::error::{CommandError, Result, Usage};
 use crate::output;
 use crate::site::phase_context::Context;
@@ -42,7 +42,7 @@ pub async fn remove<'s>(
         .volumes
         .iter()
         .any(|volume| volume.source != VolumeSource::Elsewhere && asked.contains(&volume.name));
-    let unseen = has_plain && !connected.is_whole();
+    let unseen = (has_plain || !there.is_empty()) && !connected.is_whole();
     let mut used = Vec::new();
     for (host, name) in &there {
         let services = there::services(&actual, name);
@@ -68,7 +68,9 @@ pub async fn remove<'s>(
     let volumes = mirrored_volumes(wanted, &actual, &asked);
     let mut mirrored =
         Mirrored::removal(context, &mut connected, &actual, volumes, &how.lost).await?;
-    if there.is_empty() && shares.is_empty() && mirrored.plan.lines.is_empty() {
+    let records = snapshot_records::of(&actual, &asked);
+    if there.is_empty() && shares.is_empty() && mirrored.plan.lines.is_empty() && records.is_empty()
+    {
         output::say("None of these volumes exists on a reachable host: nothing to do.");
         return all_seen(unseen).map(|()| shares);
     }
@@ -79,6 +81,11 @@ pub async fn remove<'s>(
         output::data(&format!("- delete {}{}\n", export.server, export.device()))?;
     }
     output::data(&mirrored.plan.to_string())?;
+    for name in &records {
+        output::data(&format!(
+            "- remove config {name}, the record of a snapshot\n"
+        ))?;
+    }
     if context.options.check {
         return Ok(&[]);
     }
@@ -90,6 +97,8 @@ pub async fn remove<'s>(
     let yes = how.yes;
     let confirmed = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
     confirmed.await??;
+    // First, since a repeated command no longer knows a volume that is gone.
+    snapshot_records::remove(&mut connected, &records).await?;
     remove_plain(&connected, &there, account).await?;
     mirrored.write(&mut connected, account).await?;
     if how.waiting.detach {
@@ -114,14 +123,17 @@ fn all_seen(unseen: bool) -> Result<()> {
     }
 }
 
-/// The names that were asked for: all of the files, or those of `-l`, which a record makes known, too.
+/// The names that were asked for: all of the files, or those of `-l`, which may have left the files.
 fn asked(context: &Context<'_>, wanted: &Wanted, actual: &Actual) -> Result<BTreeSet<String>> {
     let defined = wanted.services.volumes.keys();
     let limit = &context.options.limit;
     if limit.is_empty() {
         return Ok(defined.cloned().collect());
     }
-    let known: BTreeSet<&str> = defined
+    let saved = snapshot_records::volumes(actual);
+    let on_hosts = actual.volumes.values().flat_map(BTreeMap::keys);
+    let known: BTreeSet<&str> = (defined.chain(&saved))
+        .chain(on_hosts.filter(|name| limit.contains(name)))
         .map(String::as_str)
         .chain(recorded(actual))
         .collect();
@@ -146,20 +158,23 @@ fn recorded(actual: &Actual) -> impl Iterator<Item = &str> {
 /// Those of docker's drivers, by host.
 fn plain(wanted: &Wanted, actual: &Actual, asked: &BTreeSet<String>) -> Vec<(String, String)> {
     let mut there = Vec::new();
-    let volumes = wanted.desired.volumes.iter();
-    for volume in volumes.filter(|volume| asked.contains(&volume.name)) {
-        if volume.source == VolumeSource::Elsewhere {
-            output::warn(&format!(
-                "keeping volume {}, which this command did not create",
-                volume.name
-            ));
-            continue;
+    for name in asked {
+        let defined = wanted.desired.volumes.iter().find(|it| it.name == *name);
+        match defined {
+            Some(volume) if volume.source == VolumeSource::Elsewhere => {
+                output::warn(&format!(
+                    "keeping volume {name}, which this command did not create"
+                ));
+                continue;
+            }
+            Some(_) => {}
+            None if wanted.services.volumes.contains_key(name) => continue,
+            None if recorded(actual).any(|other| other == name) => continue,
+            // It has left the files.
+            None => {}
         }
-        let hosts = actual
-            .volumes
-            .iter()
-            .filter(|(_, has)| has.contains_key(&volume.name));
-        there.extend(hosts.map(|(host, _)| (host.clone(), volume.name.clone())));
+        let hosts = (actual.volumes.iter()).filter(|(_, has)| has.contains_key(name));
+        there.extend(hosts.map(|(host, _)| (host.clone(), name.clone())));
     }
     there
 }

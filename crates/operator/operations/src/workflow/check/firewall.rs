@@ -55,7 +55,7 @@ impl Stage<'_> {
             findings.push(Finding::warning(message).help(help(80)));
         }
         if services.contains_key(SERVICE)
-            && !stage.has_cidr()
+            && firewall.peers_only
             && reach(firewall, 443) == Reach::Nobody
         {
             let message = "the firewall blocks port 443, so no client reaches a `domain`";

@@ -16,6 +16,7 @@ use crate::provisioning::machines;
 use crate::site_status::verdict::wanted_managers;
 use crate::storage::mirrored::reports::Reports;
 use crate::storage::mirrored::{sets as declared, wanted};
+use crate::workflow::setup::zone_labels;
 
 type Hosts = BTreeSet<String>;
 
@@ -55,8 +56,13 @@ fn key(constraint: &str) -> (&str, bool) {
 /// Whether a host satisfies a constraint, or could. An operator may add any label that hive does not set.
 fn may_satisfy(stage: &hive_site::Stage, host: &Host, constraint: &str) -> bool {
     let name = key(constraint).0;
-    let is_group =
-        |label: &str| (stage.hosts().iter()).any(|it| stage.node_labels(it).contains(&label));
+    let is_group = |label: &str| {
+        let has = |it: &Host| {
+            stage.node_labels(it).contains(&label)
+                || label == zone_labels::LABEL && it.zone.is_some()
+        };
+        stage.hosts().iter().any(has)
+    };
     let lower = name.to_ascii_lowercase();
     if lower.starts_with("node.labels.") && !is_group(&name["node.labels.".len()..])
         || lower.starts_with("engine.labels.")
@@ -76,7 +82,9 @@ fn may_satisfy(stage: &hive_site::Stage, host: &Host, constraint: &str) -> bool 
         _ => &["worker"],
     };
     let labels = stage.node_labels(host).into_iter();
-    let labels = BTreeMap::from_iter(labels.map(|label| (label.to_owned(), "true".to_owned())));
+    let labels = labels.map(|label| (label.to_owned(), "true".to_owned()));
+    let zone = (host.zone.clone()).map(|zone| (zone_labels::LABEL.to_owned(), zone));
+    let labels = BTreeMap::from_iter(labels.chain(zone));
     roles.iter().any(|role| {
         let node = Node {
             host: host.short_name().to_owned(),

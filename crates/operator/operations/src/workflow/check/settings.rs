@@ -1,7 +1,6 @@
 //! Checks settings that parse, but that fail on the hosts or do not have the intended effect.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use hive_repository::alerts::{Format, Settings};
 use hive_site::service::model::{Services, VolumeKind};
 use hive_site::yaml::spelling;
 
@@ -74,7 +73,7 @@ fn rsa_bits(key: &str) -> Option<usize> {
     Some((field.len() - first) * 8 - field[first].leading_zeros() as usize)
 }
 
-/// Checks backups and alerts.
+/// Checks backups.
 pub fn repository(
     context: &Context<'_>,
     variables: &Variables<'_>,
@@ -149,66 +148,5 @@ pub fn repository(
             &spelling::advice(name, &known),
         );
     }
-    for (key, cause, help) in desired.alerts.iter().flat_map(alerts) {
-        warn(
-            "hive_alerts",
-            &Vec::from_iter(key.split('.')),
-            format!("`{key}` of `hive_alerts` {cause}"),
-            help,
-        );
-    }
     findings
-}
-
-/// The key, the cause and the next step of each warning.
-fn alerts(settings: &Settings) -> Vec<(&'static str, &'static str, &'static str)> {
-    /// The host and port, and the path.
-    fn split(url: &str) -> (&str, &str) {
-        let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        (
-            authority.rsplit('@').next().unwrap_or(authority),
-            path.split('?').next().unwrap_or(path),
-        )
-    }
-    let mut warnings = Vec::new();
-    if let Some(mail) = &settings.mail {
-        match (
-            mail.server.starts_with("smtps:"),
-            split(&mail.server).0.rsplit(':').next(),
-        ) {
-            (false, Some("465")) => warnings.push((
-                "mail.server",
-                "has port 465, which expects TLS from the start",
-                "write smtps://",
-            )),
-            (true, Some("25" | "587")) => warnings.push((
-                "mail.server",
-                "has smtps:// with a port that expects STARTTLS",
-                "write smtp://",
-            )),
-            _ => {}
-        }
-    }
-    let is_slack = settings.format == Format::Slack;
-    match settings.webhook.as_deref().map(split) {
-        Some(("hooks.slack.com", path)) if path.starts_with("services/") && !is_slack => {
-            warnings.push((
-                "webhook",
-                "is a Slack URL, and Slack rejects other formats",
-                "write a mapping with `webhook: URL` and `format: slack`",
-            ));
-        }
-        Some(("discord.com" | "discordapp.com", path))
-            if !is_slack || !path.ends_with("/slack") =>
-        {
-            warnings.push((
-                "webhook",
-                "is a Discord URL, and Discord rejects this format",
-                "append /slack to the URL, and set `format: slack`",
-            ));
-        }
-        _ => {}
-    }
-    warnings
 }

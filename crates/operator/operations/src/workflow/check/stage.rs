@@ -23,6 +23,7 @@ use crate::site::hive_variables::Variables;
 use crate::site::outside;
 use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::{self, SiteFolder};
+use crate::workloads::deployment::closed_ports;
 use crate::workloads::desired::{self, Purpose, contents};
 use crate::workloads::https;
 use crate::workloads::{roles, zabbix};
@@ -111,11 +112,26 @@ impl Checker {
         }]
     }
 
+    /// Records a finding at the stage's definition.
+    fn add_at_stage(&mut self, stage: &hive_site::Stage, finding: Finding) {
+        let mut definitions = (self.sources.iter()).filter(|it| it.text.contains("hive_inventory"));
+        let name = stage.name.name();
+        let place = definitions.find_map(|file| Some((&file.path, line_of(&file.text, name)?)));
+        self.findings.push(match place {
+            Some((path, line)) => finding.at(path, line),
+            None => finding,
+        });
+    }
+
     fn stage(&mut self, global: &Global, folder: &SiteFolder, scope: Scope) -> Result<()> {
         let context = |phase| Context::for_phase(global, folder, phase, Options::default());
         let (setup, deploy) = (context(Phase::SetupHosts)?, context(DEPLOY)?);
         self.findings
             .extend(super::networks::check(setup.stage, &self.sources));
+        for open in &setup.stage.undecided {
+            let finding = Finding::error(&open.message).help(&open.help);
+            self.add_at_stage(setup.stage, finding.stops(INITIALIZE));
+        }
         let first = self.findings.len();
         if setup.stage.provider.is_cloud() {
             self.run(Some(Phase::BuildInfra), cloud(&context(Phase::BuildInfra)?));
@@ -222,6 +238,12 @@ impl Checker {
             self.findings
                 .extend(findings.into_iter().map(|finding| finding.at(path, *line)));
         }
+        let specs = wanted.desired.services.iter().map(|service| &service.spec);
+        if let Err(error) = closed_ports::require_decision(specs, context.stage) {
+            for finding in self.describe(&error) {
+                self.add_at_stage(context.stage, finding.stops(DEPLOY));
+            }
+        }
         if scope == Scope::Phases {
             return;
         }
@@ -250,17 +272,9 @@ impl Checker {
         let (placements, quorum) = stage.host_loss(&wanted.desired);
         self.findings
             .extend(placements.into_iter().filter(|_| is_placeable));
-        let mut definitions = self
-            .sources
-            .iter()
-            .filter(|file| file.text.contains("hive_inventory"));
-        let name = context.stage.name.name();
-        let place = definitions.find_map(|file| Some((&file.path, line_of(&file.text, name)?)));
-        let of_stage = quorum.into_iter().chain(stage.firewall());
-        self.findings.extend(of_stage.map(|finding| match place {
-            Some((path, line)) => finding.at(path, line),
-            None => finding,
-        }));
+        for finding in quorum.into_iter().chain(stage.firewall()) {
+            self.add_at_stage(context.stage, finding);
+        }
         self.findings.extend(stage.hidden_names(&wanted.desired));
         self.findings
             .extend(stage.external_networks(&wanted.desired));

@@ -270,6 +270,20 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
     } else {
         details.push("there is no record of the settings that were last applied".into());
     }
+    let has_keys = |host| Seeder::has_keys(&context.private, host);
+    if is_forming || missing.is_empty() && stage.hosts().iter().all(has_keys) {
+        let exposed = crate::access::keys::replaced::exposed(context)?;
+        let names = Vec::from_iter(exposed.into_iter().map(Host::short_name)).join(", ");
+        details.extend((!names.is_empty()).then(|| {
+            format!("replace the keys of {names}, so that those on install media and in user data stop working")
+        }));
+    }
+    if let Some((new, old)) = hive_seeds::growth::repository_move(&context.private, stage)? {
+        details.push(format!(
+            "! {} becomes the repository host, WITHOUT the backups, images and logs on {old}",
+            new.short_name()
+        ));
+    }
     let mut seeded = Vec::new();
     let mut keyless = Vec::from_iter(stage.hosts());
     keyless.retain(|host| !Seeder::has_keys(&context.private, host));

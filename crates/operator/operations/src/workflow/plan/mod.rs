@@ -155,7 +155,7 @@ impl Plan {
         const PHASE: Phase = Phase::BuildImages;
         let current = Inputs::current(context.global, context.folder, PHASE)?;
         let mut outdated: BTreeSet<String> = current
-            .changed_since(&Inputs::recorded(&context.private, PHASE).unwrap_or_default())
+            .changed_since(&super::image_inputs::last(context)?)
             .into_iter()
             .collect();
         outdated.retain(|name| current.has(name));

@@ -226,10 +226,9 @@ fn add_steps(
     plan.notes
         .extend(jobs::deployment::notes(&steps, &wanted.services)?);
     for left in steps.leftovers.iter().filter(|left| !is_listed(left.kind)) {
-        let remedy = if is_about_services {
-            "; --prune removes it"
-        } else {
-            ""
+        let remedy = match left.kind {
+            plan::Kind::Network => format!("; `hive docker network rm {}` removes it", left.name),
+            _ => "; --prune removes it".to_owned(),
         };
         plan.notes.push(format!(
             "{} {} is no longer in the inventory and is kept{remedy}",
@@ -298,7 +297,11 @@ fn add_mirrored(plan: &mut Plan, mirrored: &hive_volumes::plan::Plan, leftovers:
         plan.changes
             .push(Change::new(action, Kind::Volume, line.name.as_str()).with(detail));
     }
-    let kept = |name| format!("volume {name} is no longer in the inventory and is kept");
+    let kept = |name| {
+        format!(
+            "volume {name} is no longer in the inventory and is kept; `hive build-volumes -D -l {name}` deletes it"
+        )
+    };
     plan.notes.extend(leftovers.iter().map(kept));
 }
 
@@ -369,7 +372,12 @@ fn add_services(
                 Kind::BackupSettings,
                 context.stage.name.name(),
             )
-            .with(repository::policy::detailed(backup, &settings)),
+            .with(repository::policy::detailed(backup, &settings))
+            .with(repository::endings::of_change(
+                context,
+                &settings,
+                &wanted.services,
+            )),
         );
     }
     let needs = Needs::of(&Vec::from_iter(&wanted.desired.services));

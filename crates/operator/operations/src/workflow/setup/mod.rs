@@ -1,7 +1,9 @@
 //! The `setup-hosts` phase: waits until all hosts are ready and form one swarm, and delivers seeds and settings.
 
 mod clocks;
+pub(super) mod zone_labels;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use hive_upgrade::client::Reported;
@@ -41,6 +43,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
     let mut reported = Reported::default();
     let mut following = site_status::follow(&context.private, stage);
     let mut seeds = Delivery::default();
+    let mut first_seen = BTreeMap::new();
     loop {
         let hosts = following.hosts();
         if seeds.update(context, &hosts)? {
@@ -50,7 +53,7 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         }
         let mut missing = missing(context, &hosts);
         missing.extend_from_slice(&seeds.pending);
-        let lines = progress(&hosts, &missing, since.elapsed());
+        let lines = progress(&hosts, &missing, &mut first_seen, since.elapsed());
         for news in lines.iter().filter_map(|line| reported.filter(line)) {
             output::say(&news);
         }
@@ -64,6 +67,10 @@ pub fn wait(context: &Context<'_>, timeout: u64, json: bool) -> Result<()> {
         if missing.is_empty() {
             if context.options.limit.is_empty() {
                 site_status::remember_swarm(&context.private, stage, &hosts)?;
+            }
+            if context.options.is_whole() {
+                hive_seeds::growth::settle(&context.private, stage)?;
+                zone_labels::set(context)?;
             }
             clocks::set(context);
             cloud::remove_seeds(context, &hosts);
@@ -127,13 +134,18 @@ fn set_up_repository(context: &Context<'_>) -> Result<()> {
     Ok(())
 }
 
-/// One line per pending host. A normal boot passes through states that read like errors, so the
-/// details in `missing` appear only once it is late. Recovery advice waits for the timeout, except
-/// for a host that has been removed.
-fn progress(hosts: &[HostStatus], missing: &[String], elapsed: Duration) -> Vec<String> {
-    const NORMAL_BOOT: Duration = Duration::from_secs(120);
-    let is_late = elapsed > NORMAL_BOOT;
+/// One line per pending host. A normal boot passes through states that read like errors, so a line of `missing` appears
+/// only once it has lasted. `first_seen` has the time of each. Recovery advice waits for the timeout, except for a host
+/// that has been removed.
+fn progress(
+    hosts: &[HostStatus],
+    missing: &[String],
+    first_seen: &mut BTreeMap<String, Duration>,
+    elapsed: Duration,
+) -> Vec<String> {
+    const NORMAL_STEP: Duration = Duration::from_secs(120);
     let line = |line: &String| {
+        let is_late = elapsed - *first_seen.entry(line.clone()).or_insert(elapsed) > NORMAL_STEP;
         let needs_operator = line.contains("this node was removed from the swarm");
         if is_late && (needs_operator || !site_status::advises_recovery(line)) {
             return Some(line.clone());
@@ -175,9 +187,12 @@ mod tests {
             error: None,
         });
         let missing = ["a.example is not ready: Docker is not responding".to_owned()];
-        let after = |seconds| progress(&hosts, &missing, Duration::from_secs(seconds));
-        assert_eq!(after(30), ["waiting for a.example"]);
-        assert_eq!(after(300), missing);
+        let seen = &mut BTreeMap::new();
+        let mut after = |seconds| progress(&hosts, &missing, seen, Duration::from_secs(seconds));
+        // The machine took long to start, and Docker's turn has only begun.
+        assert_eq!(after(300), ["waiting for a.example"]);
+        assert_eq!(after(330), ["waiting for a.example"]);
+        assert_eq!(after(430), missing);
     }
 
     #[test]
@@ -189,7 +204,8 @@ mod tests {
         }];
         let shown = |why: &str| {
             let missing = [format!("a is not ready: {why}")];
-            progress(&hosts, &missing, Duration::from_secs(800)).concat()
+            let seen = &mut BTreeMap::from([(missing[0].clone(), Duration::ZERO)]);
+            progress(&hosts, &missing, seen, Duration::from_secs(800)).concat()
         };
         for why in [
             "the swarm has lost quorum. If they are permanently lost, `hive recover a`",

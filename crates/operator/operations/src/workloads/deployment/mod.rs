@@ -21,6 +21,7 @@ pub mod account;
 pub mod anonymous_volumes;
 pub(crate) mod approval;
 pub mod carrying_out;
+pub mod closed_ports;
 pub mod connected;
 pub mod failure;
 pub(crate) mod first_mount;

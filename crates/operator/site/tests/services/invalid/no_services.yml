@@ -1,3 +1,0 @@
-plugin: hive_services
-networks:
-  lan:
