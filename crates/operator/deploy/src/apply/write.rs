@@ -89,6 +89,10 @@ async fn service<M: Managers>(
 ) -> Result<Outcome, Cause> {
     let mut spec = step.target.spec.as_deref().cloned().unwrap_or_default();
     fill_in(swarm, &mut spec, ids).await?;
+    // dockerd crashes when it compares a task that has a placement with a service that has none.
+    if let Some(task) = &mut spec.task_template {
+        task.placement.get_or_insert_default();
+    }
     let image = spec.task_template.as_ref();
     let image = image.and_then(|task| task.container_spec.as_ref()?.image.as_deref());
     let credentials = logins::for_image(inputs.credentials, image.unwrap_or_default());
