@@ -24,6 +24,7 @@ pub mod account;
 pub mod anonymous_volumes;
 pub(crate) mod approval;
 pub mod carrying_out;
+pub mod closed_ports;
 pub mod connected;
 mod data_hosts;
 pub mod failure;

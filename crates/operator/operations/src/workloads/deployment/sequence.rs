@@ -17,7 +17,7 @@ use super::first_mount::{self, Owners};
 use super::reveal::Reveal;
 use super::safeguards::Obstacles;
 use super::waiting::{self, Waiting};
-use super::{approval, carrying_out, failure, plan_text, proxy_first};
+use super::{approval, carrying_out, closed_ports, failure, plan_text, proxy_first};
 use crate::error::{Result, Usage};
 use crate::output;
 use crate::site::phase_context::Context;
@@ -203,6 +203,7 @@ impl Run<'_> {
         } = &self.wanted;
         https::checks::refuse_shared_names(plan, actual)?;
         declared::refuse_unsupported(plan)?;
+        closed_ports::check(plan, actual, self.context.stage)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;
