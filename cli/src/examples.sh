@@ -6,6 +6,7 @@ hive apply                                 # show the plan, ask once, and apply 
 hive apply -s production --yes
 hive apply --upgrade                       # also install a changed host image
 hive secret set api_key < key.txt
+hive -s production secret edit .env
 hive operators sync                        # after editing `operators` in the inventory
 hive lock --update                         # select the newest packages
 hive audit -s production --lock-only --fixable

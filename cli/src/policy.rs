@@ -153,7 +153,13 @@ fn policy(command: &Command) -> (Need, Effect) {
         | C::Publish(_)
         | C::Proxy
         | C::Fault(_)
-        | C::Secret(Secret::Set { .. } | Secret::Rm { .. })
+        | C::Secret(
+            Secret::Set { .. }
+            | Secret::Edit { .. }
+            | Secret::Encrypt { .. }
+            | Secret::Rotate { .. }
+            | Secret::Rm { .. },
+        )
         | C::Keys(keys::Keys::List { .. })
         | C::Addons(Addons::Ls { .. })
         | C::Alerts(Alerts::Test)

@@ -175,7 +175,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/operator/roles", "crates/operator/templates", "crates/operator/operations/src/workloads/roles",
             "crates/operator/operations/src/workloads/images", "cli/tests/roles"]),
     suite("apply", "engines in namespaces, then one VM: `hive plan` and `hive apply` from empty and after each kind of edit", &[
-        all("cli roles").only("apply::"),
+        all("cli roles").only("apply::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
         all("tests upgrade").only("apply::"),
     ])
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",

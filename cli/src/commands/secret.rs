@@ -5,10 +5,13 @@ use std::process::ExitCode;
 
 use hive_operations::invocation::args::Global;
 use hive_operations::repository;
+use hive_operations::site::clear_text::{self, Converted};
+use hive_operations::site::encrypted::Store;
 use hive_operations::site::secrets::{self, Source};
 use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::swarm::confirmation;
 use hive_operations::workflow::phases::Context;
+use hive_operations::workloads::desired::generated;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 use crate::error::{CommandError, Result, Usage};
@@ -29,6 +32,32 @@ pub enum Secret {
         // Accepted only so that the parser's error does not repeat a value.
         #[arg(hide = true, allow_hyphen_values = true)]
         value: Vec<std::ffi::OsString>,
+    },
+    /// Change an encrypted file, such as .env, in your editor
+    #[command(
+        after_help = "Each stage has its own version of the file. The editor is $VISUAL, $EDITOR or vi."
+    )]
+    Edit {
+        /// Its path from the site directory [default: the only encrypted file]
+        file: Option<String>,
+    },
+    /// Move files with passwords into the encrypted store of every stage
+    #[command(
+        after_help = "Git no longer tracks the clear text. It is deleted below apps/, and elsewhere it stays for \
+         `docker compose`, but hive no longer reads it."
+    )]
+    Encrypt {
+        /// Paths from the site directory [default: the stacks' variable files with passwords, secrets and private keys]
+        #[arg(value_name = "FILE")]
+        files: Vec<String>,
+    },
+    /// Give a generated secret a new value
+    Rotate {
+        /// Name of the secret
+        name: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
     /// List the stored secrets, without their values
     #[command(visible_alias = "ls")]
@@ -75,12 +104,46 @@ impl Secret {
                 ));
                 repository::update_kit(&context);
             }
+            Self::Edit { file } => {
+                let editors = ["VISUAL", "EDITOR"].into_iter().flat_map(std::env::var);
+                let editor = editors.chain(["vi".into()]).find(|name| !name.is_empty());
+                let store = Store::of(&context.variables);
+                let (path, is_changed) =
+                    store.edit(file.as_deref(), &editor.unwrap_or_default())?;
+                let stage = context.stage.name;
+                if is_changed {
+                    output::say(&format!(
+                        "Stored {path} for stage {stage}. Commit it, and run `hive -s {stage} apply`."
+                    ));
+                    repository::update_kit(&context);
+                } else {
+                    output::say(&format!("{path} is unchanged."));
+                }
+            }
+            Self::Encrypt { files } => {
+                output::say(&conversion(&clear_text::encrypt(global, &folder, &files)?));
+                repository::update_kit(&context);
+            }
+            Self::Rotate { name, yes } => {
+                let consequence = format!(
+                    "{name} will get a new value. Data that was encrypted with the old one becomes unreadable, and a database keeps its old password until you change that."
+                );
+                generated::rotate(&context, &name, || {
+                    confirmation::ask(&consequence, &name, yes)
+                })?;
+                let stage = context.stage.name;
+                output::say(&format!(
+                    "Stored a new value of {name}. Commit it, and run `hive -s {stage} apply`."
+                ));
+                repository::update_kit(&context);
+            }
             Self::List { json: true } => output::json("secrets", &secrets::list(&context)?)?,
             Self::List { json: false } => {
                 let row = |entry: secrets::Entry| {
                     let source = match entry.source {
                         Source::Supplied => "supplied",
                         Source::Generated => "generated",
+                        Source::File => "file",
                     };
                     vec![entry.name, source.to_owned()]
                 };
@@ -98,6 +161,32 @@ impl Secret {
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+fn conversion(converted: &Converted) -> String {
+    if converted.files.is_empty() {
+        return "No stack has a file with a password in clear text.".into();
+    }
+    let stages = Vec::from_iter(converted.stages.iter().map(|stage| stage.name())).join(", ");
+    let mut lines = vec![format!(
+        "Encrypted {} for {stages}.",
+        converted.files.join(", ")
+    )];
+    if !converted.kept.is_empty() {
+        lines.push(format!(
+            "hive no longer reads {}; use `hive secret edit`.",
+            converted.kept.join(", ")
+        ));
+    }
+    if !converted.untracked.is_empty() {
+        lines.push(format!(
+            "Git's history still has {}. If it was pushed, change those passwords.",
+            converted.untracked.join(", ")
+        ));
+    }
+    lines
+        .push("Commit the changes, and keep `.hive/`, which has the keys, in a safe place.".into());
+    lines.join("\n")
 }
 
 /// Reads one line from the terminal without echoing it, and fails unless that is all of the input.

@@ -32,6 +32,7 @@ fn a_sites_services_are_deployed_and_stay_as_its_files_say() {
     mirrored::volumes(&operator);
     first_time(&operator);
     second_time(&operator);
+    missing_secret(&operator);
     drift(&operator);
     one_service_and_back(&operator);
     no_place(&operator);
@@ -145,6 +146,52 @@ fn second_time(operator: &Operator) {
     );
     assert_eq!(operator.versions(), versions, "nothing was written");
     assert_eq!(operator.files(), files, "nothing was written here");
+}
+
+/// A checkout that lacks the file of a generated secret changes nothing, however often it tries.
+fn missing_secret(operator: &Operator) {
+    let (versions, file) = (
+        operator.versions(),
+        operator.path("secrets/private/password"),
+    );
+    let read = || out(&operator.passes(&["exec", "alpha", "--", "cat", "/run/secrets/password"]));
+    let (value, stored) = (read(), fs::read(&file).unwrap());
+    fs::remove_file(&file).unwrap();
+    for command in [
+        &["deploy-services", "--plan"][..],
+        &["deploy-services"],
+        &["deploy-services"],
+    ] {
+        let refused = operator.hive(command);
+        let advice = "`hive -s private secret rotate password`";
+        assert!(
+            !refused.status.success() && err(&refused).contains(advice),
+            "{}",
+            err(&refused)
+        );
+    }
+    assert!(operator.versions() == versions && !file.exists());
+    fs::write(&file, stored).unwrap();
+    operator.is_unchanged();
+
+    fs::remove_file(&file).unwrap();
+    assert_eq!(
+        operator
+            .hive(&["secret", "rotate", "password"])
+            .status
+            .code(),
+        Some(2)
+    );
+    assert_eq!(
+        operator
+            .hive(&["secret", "rotate", "motd", "--yes"])
+            .status
+            .code(),
+        Some(2)
+    );
+    operator.passes(&["-s", "private", "secret", "rotate", "password", "--yes"]);
+    operator.passes(&["deploy-services"]);
+    assert_ne!(read(), value);
 }
 
 fn drift(operator: &Operator) {

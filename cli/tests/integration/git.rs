@@ -6,12 +6,17 @@ use std::process::Command;
 
 use crate::site::{Site, assert_has};
 
-fn shell(site: &Site, command: &str) -> String {
+pub fn shell(site: &Site, command: &str) -> String {
+    let programs = std::path::Path::new(env!("CARGO_BIN_EXE_hive")).with_file_name("");
     let output = Command::new("sh")
         .args(["-c", command])
         .current_dir(site.path(""))
         .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap())
+        .env(
+            "PATH",
+            format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()),
+        )
+        .env("HIVE_CACHE", site.path("cache"))
         .output()
         .unwrap();
     assert!(output.status.success(), "{command}: {output:?}");

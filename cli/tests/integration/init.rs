@@ -41,16 +41,16 @@ const SERVERS: &str = "192.168.10.11,192.168.10.12,192.168.10.13";
 const COMPOSE: &str = r#"services:
   web:
     image: registry.example.com/shop:1.4
-    ports: ["8080:3000", "443:3443", "2222:22", "127.0.0.1:9090:9090"]
+    ports: ["8080:3000", "443:443", "127.0.0.1:2222:22"]
     env_file: web.env
     cpu_shares: 512
     volumes:
       - ./uploads:/uploads
-      - ./conf:/etc/shop
+      - ./conf:/etc/shop:ro
       - ./logo.png:/logo.png
       - /etc/localtime:/etc/localtime:ro
       - /var/cache/shop
-  worker: {build: ./worker, restart: "no", volumes: ["./uploads:/uploads:ro"]}
+  worker: {build: ./worker, restart: always, volumes: ["./uploads:/uploads:ro"]}
   db:
     image: postgres:17
     ports: ["5432:5432"]
@@ -81,12 +81,12 @@ fn with_application() -> Site {
     site
 }
 
-fn init(site: &Site, options: &str) -> String {
+pub fn init(site: &Site, options: &str) -> String {
     site.hive(&Vec::from_iter(format!("init shop {options}").split(' ')))
 }
 
 #[track_caller]
-fn assert_strictly_valid(site: &Site, directory: &str) {
+pub fn assert_strictly_valid(site: &Site, directory: &str) {
     let output = site.hive_in(&site.path(directory), &["check", "--strict"]);
     assert!(output.starts_with("exit 0\n"), "{output}");
 }
@@ -109,19 +109,24 @@ fn the_operators_own_site_passes_the_strict_check() {
         } else {
             "--takeover"
         };
-        assert_has(&output, &["exit 0\n", install, "app/uploads is not copied"]);
+        assert_has(
+            &output,
+            &[
+                "exit 0\n",
+                install,
+                "./uploads: a mirrored volume of 10 GB; its content is not copied",
+            ],
+        );
         assert_strictly_valid(&site, "shop");
         let services = std::fs::read_to_string(site.path("shop/inventory/services.yml")).unwrap();
         assert_has(
             &services,
             &[
-                "./conf: files\n",
                 "./uploads: 10G\n",
                 "/srv/maria: 10G\n",
                 "\"web:/var/cache/shop\": 10G\n",
-                "ignore: [web.cpu_shares, worker.restart]\n",
+                "ignore: [web.cpu_shares]\n",
                 "http_port: 3000\n",
-                "ports: [\"2222:22\"]\n",
                 "hive forward shop_db 5432\n        ports: []\n",
                 "pg_dump -U \"postgres\" -Fc \"$POSTGRES_DB\"",
                 "mariadb-dump -u \"root\"",
@@ -191,10 +196,6 @@ fn bad_input_writes_nothing() {
         ("--compose shop", "has no compose.yaml"),
         ("--compose unset.yml", "unset.yml:2"),
         (
-            "--compose two.yml --domain example.com",
-            "`--service` with one of a, b",
-        ),
-        (
             "--compose two.yml --domain example.com --service c",
             "no service `c`",
         ),
@@ -218,7 +219,7 @@ fn bad_input_writes_nothing() {
 }
 
 /// Runs a shell command on a terminal, which gets `typed`.
-fn on_terminal(site: &Site, command: &str, typed: &str) -> String {
+pub fn on_terminal(site: &Site, command: &str, typed: &str) -> String {
     site.write("typed", typed);
     let output = std::process::Command::new("script")
         .args([

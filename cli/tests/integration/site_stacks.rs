@@ -61,6 +61,9 @@ fn compose_features_are_planned_without_a_warning() {
         environment: {A: 1, B: 2}, tty: true | services: {web: {environment: {B: 3}, secrets: [password]}} | A: 1 | B: 3 | tty | secrets.password
         | services: {web: {labels: {HIVE_VIP: 192.0.2.99}, jobs: {j: {command: x, schedule: '@daily'}}}} | HIVE_VIP | hive.job.j
         build: image | | build container image of s_web | image_s_web:latest
+        build: {context: ., dockerfile: image/Dockerfile, args: [A, UNSET], ssh: [x], pull: true} | ignore: web.build.ssh | build container image of s_web
+        build: {dockerfile_inline: FROM web, extra_hosts: ['a:192.0.2.1'], shm_size: 1m} | | build container image of s_web
+        environment: {R: '^(a)$'} | | environment.R: ^(a)$
         build: absent | | image: web
         | services: {web: {healthcheck: {test: x, start_period: 5m}}} | start_period: 300s | start_period: 86400s
         healthcheck: {test: x, start_period: 48h} | | start_period: 172800s
@@ -102,7 +105,13 @@ fn what_cannot_work_is_reported_with_its_replacement() {
         ports: [{target: 80, host_ip: 127.0.0.1}] | | is not published
         depends_on: [web] | | depend on each other
         depends_on: [extra] | | active profiles
-        build: {context: image, args: [A]} | | image: {build: app/image}
+        build: {context: image, ssh: [default]} | | add `web.build.ssh` to `ignore`
+        build: {context: image, target: run} | | has no stage `run`
+        build: {context: image, secrets: [absent]} | | is not defined
+        build: {context: image, traget: run} | | did you mean `target`
+        environment: {DB_PASSWORD: '${DB_PASSWORD:-changeme}'} | | has in clear text: DB_PASSWORD | !changeme
+        environment: {URL: 'pg://a:hunter2@db'} | | has in clear text: URL | !hunter2
+        | undecided: Why? | open question: Why?
         | services: {wbe: {replicas: 2}} | did you mean `web`
         | variables: {UNUSED: secret-value} | UNUSED | !secret-value
         ports: [3000, 9000] | services: {web: {domain: a.test, healthcheck: {}}} | port 3000 of service `web`, which is a guess | `http_port`

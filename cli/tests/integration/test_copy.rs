@@ -251,6 +251,20 @@ fn the_copy_gets_placeholders_for_supplied_secrets() {
 }
 
 #[test]
+fn the_copy_reads_encrypted_files_with_its_own_key() {
+    let site = Site::sample();
+    site.services("stacks: {s: {file: apps}}");
+    site.write(
+        "apps/compose.yml",
+        "services: {web: {image: web, env_file: .env}}",
+    );
+    site.write("apps/.env", "API_KEY=real");
+    assert_has(&site.hive(&["secret", "encrypt"]), &["exit 0", "apps/.env"]);
+    let output = run(&site, "hive plan --reveal || true", &["-v"]);
+    assert_has(&output, &["API_KEY: real"]);
+}
+
+#[test]
 fn one_host_stands_for_a_larger_stage() {
     let site = Site::sample();
     site.edit(

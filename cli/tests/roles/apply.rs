@@ -76,8 +76,7 @@ fn apply_redeploys_after_the_swarm_is_lost() {
     assert_eq!(changes(&stage, 0, &[]), [""; 0]);
 }
 
-fn start() -> Option<Stage> {
-    let stage = super::sites::start(SERVICES)?;
+pub fn add_host_programs(stage: &Stage) {
     for (name, script) in [
         ("hived", include_str!("hived.sh")),
         ("sudo", "#!/bin/sh\nshift\nexec \"$@\"\n"),
@@ -86,6 +85,11 @@ fn start() -> Option<Stage> {
         fs::write(&path, script).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
+}
+
+fn start() -> Option<Stage> {
+    let stage = super::sites::start(SERVICES)?;
+    add_host_programs(&stage);
     fs::remove_file(stage.path("inventory/host_vars/image_web.yml")).unwrap();
     stage.hive(0, &["set", "zabbix", "false"]);
     stage.write(

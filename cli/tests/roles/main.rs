@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod apply;
+mod init_and_apply;
 mod sites;
 mod stage;
 

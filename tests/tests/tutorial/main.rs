@@ -95,6 +95,8 @@ fn describe_and_flash(page: &mut Page) {
     page.run("hive set");
     page.also(EDITS);
     page.add_to("inventory/group_vars/production.yml");
+    page.substitute("hive secret set", "echo dummy | hive secret set");
+    page.run("hive secret set");
     page.run("hive check");
     // The test runs as root, on machines that may lack sudo.
     page.substitute("sudo chown", "chown");

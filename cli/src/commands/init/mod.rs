@@ -11,10 +11,11 @@ use std::process::ExitCode;
 use anyhow::Context;
 use hive_inventory::architecture::Architecture;
 use hive_operations::invocation::args::Global;
-use hive_operations::workflow::new_site::{Application, Request, Written};
+use hive_operations::workflow::check::Finding;
+use hive_operations::workflow::new_site::{Application, Request, Selection, Written, compose_file};
 use hive_site::sample;
 
-use crate::error::{CommandError, Result};
+use crate::error::{CommandError, Result, Usage};
 use crate::output;
 
 /// What lies in the site folder and not in version control: images, keys, machines.
@@ -25,7 +26,9 @@ const LISTED_FILES: usize = 12;
 /// Arguments.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Without options, it asks on a terminal, and otherwise writes a sample site: a `private` stage of three \
+    after_help = "In an application's directory, the site is written beside its Compose file, and nothing is copied. Variable \
+     files and secrets are encrypted. What the files do not say is asked on a terminal; otherwise it stays as an error of \
+     the site, and the exit status is 1. Without options or a terminal, it writes a sample site: a `private` stage of three \
      QEMU hosts, a service and a test. Existing files are never overwritten."
 )]
 pub struct Init {
@@ -35,13 +38,19 @@ pub struct Init {
     /// Add a `production` stage with these servers: one or three IPv4 addresses, comma-separated
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     servers: Vec<Ipv4Addr>,
-    /// Run the application of this Compose file, which is copied into the site
+    /// Run the application of this Compose file or directory; repeat it to merge files [default: the one in DIR]
     #[arg(long, value_name = "FILE")]
-    compose: Option<PathBuf>,
+    compose: Vec<PathBuf>,
+    /// Read its variables from this file; can be repeated [default: .env beside the Compose file]
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
+    /// Run the services of this profile too; can be repeated
+    #[arg(long, value_name = "NAME")]
+    profile: Vec<String>,
     /// Serve the application with HTTPS under this name
-    #[arg(long, value_name = "NAME", requires = "compose")]
+    #[arg(long, value_name = "NAME")]
     domain: Option<String>,
-    /// Give the domain to this service of the Compose file [default: the one that publishes a web port]
+    /// Give the domain to this service of the Compose file [default: the one that evidently serves it]
     #[arg(long, value_name = "NAME", requires = "domain")]
     service: Option<String>,
 }
@@ -67,11 +76,27 @@ impl Init {
                 "choose an empty directory (`hive init DIR`), or continue with this site: `hive apply`",
             ));
         }
-        let request = if self.compose.is_some() || !self.servers.is_empty() {
-            let read = |path: PathBuf| Application::read(&path, &dir);
+        let mut selection = Selection {
+            files: self.compose,
+            env_files: self.env_file,
+            profiles: self.profile,
+        };
+        let needs_file = self.domain.is_some()
+            || !selection.env_files.is_empty()
+            || !selection.profiles.is_empty();
+        let request = if needs_file || !selection.files.is_empty() || !self.servers.is_empty() {
+            if selection.files.is_empty() && compose_file(&dir).is_some() {
+                selection.files.push(dir.clone());
+            } else if selection.files.is_empty() && needs_file {
+                let error = Usage(format!("{} has no compose.yaml", dir.display()));
+                return Err(
+                    CommandError::from(error).hint("name the Compose file with `--compose`")
+                );
+            }
+            let read = || Application::read(&selection, &dir, &questions::choose);
             Some(Request {
                 addresses: self.servers,
-                application: self.compose.map(read).transpose()?,
+                application: (!selection.files.is_empty()).then(read).transpose()?,
                 domain: self.domain,
                 service: self.service,
             })
@@ -81,8 +106,11 @@ impl Init {
             None
         };
         if let Some(request) = request {
-            output::say(&summary(&dir, &request, &request.write(&dir)?));
-            return Ok(ExitCode::SUCCESS);
+            let written = request.write(&dir, &questions::choose)?;
+            output::say(&summary(&dir, &request, &written));
+            return Ok(ExitCode::from(u8::from(
+                written.findings.iter().any(Finding::is_error),
+            )));
         }
         for file in sample::FILES {
             write_new(&dir.join(file.path), &for_this_machine(file.text), 0o666)?;
@@ -150,21 +178,23 @@ fn summary(dir: &Path, request: &Request, written: &Written) -> String {
     if let more @ 1.. = files.len().saturating_sub(LISTED_FILES) {
         lines.push(format!("  and {more} more"));
     }
-    lines.extend(
-        written
-            .warnings
-            .iter()
-            .map(|warning| warning.to_string().trim_end().to_owned()),
-    );
-    lines.extend(written.existing_data.iter().map(|path| {
-        format!(
-            "The content of {} is not copied; load it into its volume with `hive volumes import`.",
-            path.display()
-        )
-    }));
-    lines.push("Review the volumes' sizes in inventory/services.yml. Next:".into());
+    for (topic, decisions) in &written.summary {
+        lines.push(format!("{topic:?}"));
+        lines.extend(decisions.iter().map(|line| format!("  {line}")));
+    }
+    let findings = written.findings.iter();
+    lines.extend(findings.map(|finding| finding.to_string().trim_end().to_owned()));
+    let has_errors = written.findings.iter().any(Finding::is_error);
+    lines.push(match has_errors {
+        true => "The site is written, but cannot be deployed until its errors are resolved. Next:"
+            .into(),
+        false => "To change a decision, edit inventory/services.yml. Next:".into(),
+    });
     lines.extend((dir != Path::new(".")).then(|| format!("  cd {}", dir.display())));
-    let mut steps = vec![("hive apply", "try it in local VMs (optional)")];
+    let mut steps = Vec::from_iter(
+        has_errors.then_some(("hive check", "after each edit of inventory/services.yml")),
+    );
+    steps.push(("hive apply", "try it in local VMs (optional)"));
     if !request.addresses.is_empty() {
         steps.push(match written.is_on_lan {
             true => (

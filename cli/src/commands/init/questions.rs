@@ -4,7 +4,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use hive_operations::workflow::new_site::{Application, Request, check_addresses};
+use hive_operations::workflow::new_site::{
+    Application, Question, Request, Selection, check_addresses, compose_file,
+};
 use rustix::process::{getpgrp, getpid};
 
 use crate::error::{Result, Usage};
@@ -49,10 +51,45 @@ fn addresses(text: &str) -> Result<Vec<Ipv4Addr>> {
     Ok(addresses)
 }
 
+/// Asks about the application. Without a terminal or a response, the question stays open.
+pub fn choose(question: &Question) -> Result<Option<String>> {
+    if !is_possible() {
+        return Ok(None);
+    }
+    let choices = match question.choices.is_empty() {
+        true => "a port number".to_owned(),
+        false => question.choices.join(", "),
+    };
+    let prompt = format!("{}? ({choices}; Enter to decide later)", question.text);
+    ask(&prompt, |text| match question.accepts(text) {
+        true => Ok(text.to_owned()),
+        false => Err(Usage(format!("expected {choices}")).into()),
+    })
+}
+
 /// `None` if the operator wants the sample site.
 pub fn request(site: &Path) -> Result<Option<Request>> {
-    let read = |path: &str| Application::read(Path::new(path), site);
-    let application = ask("Compose file (Enter for a sample service)", read)?;
+    let read = |path: &Path| {
+        let files = vec![path.to_owned()];
+        Application::read(
+            &Selection {
+                files,
+                ..Selection::default()
+            },
+            site,
+            &choose,
+        )
+    };
+    let found = compose_file(site);
+    let default = found
+        .as_ref()
+        .map_or("a sample service".into(), |file| file.display().to_string());
+    let application = match ask(&format!("Compose file (Enter for {default})"), |path| {
+        read(Path::new(path))
+    })? {
+        None if found.is_some() => Some(read(site)?),
+        named => named,
+    };
     let addresses = ask(
         "Addresses of one or three servers (Enter for local VMs only)",
         addresses,
@@ -60,26 +97,16 @@ pub fn request(site: &Path) -> Result<Option<Request>> {
     if application.is_none() && addresses.is_none() {
         return Ok(None);
     }
-    let mut request = Request {
-        addresses: addresses.unwrap_or_default(),
-        ..Request::default()
-    };
-    if let Some(application) = &application {
-        request.domain = ask("Domain for HTTPS (Enter for none)", |text| {
+    let domain = match application {
+        Some(_) => ask("Domain for HTTPS (Enter for none)", |text| {
             Ok(text.to_owned())
-        })?;
-        let candidates = application.web_services();
-        let question = format!("Service that gets it ({})", candidates.join(", "));
-        let choose = |name: &str| match candidates.contains(&name) {
-            true => Ok(name.to_owned()),
-            false => Err(Usage(format!("`{name}` is not one of these")).into()),
-        };
-        while request.domain.is_some() && candidates.len() > 1 && request.service.is_none() {
-            request.service = ask(&question, choose)?;
-        }
-    }
+        })?,
+        None => None,
+    };
     Ok(Some(Request {
+        addresses: addresses.unwrap_or_default(),
         application,
-        ..request
+        domain,
+        service: None,
     }))
 }

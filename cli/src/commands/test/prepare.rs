@@ -6,9 +6,9 @@ use hive_operations::invocation::args::Global;
 use hive_operations::invocation::variables::definition::{Definition, PHASES, Scope, TABLE};
 use hive_operations::invocation::variables::store::Store;
 use hive_operations::invocation::variables::{GLOBAL, Source, Variables};
-use hive_operations::site::secrets;
-use hive_operations::site::site_folder::SiteFolder;
+use hive_operations::site::site_folder::{self, SiteFolder};
 use hive_operations::site::vault::Vault;
+use hive_operations::site::{encrypted, secrets};
 use hive_operations::workflow::check;
 use hive_operations::workflow::phases::Context;
 use hive_runner::copy::{Settings, TestCopy};
@@ -56,6 +56,8 @@ pub fn copy(
         root_dir: Some(copy.root()),
         ..Global::default()
     };
+    encrypted::Store::of(source)
+        .copy_to(&encrypted::Store::of(&site_folder::variables(&global)?))?;
     let folder = SiteFolder::open(&global)?;
     secrets::supply_placeholders(&Context::outside_phase(&global, &folder)?, source.root())?;
     check::require(&global, PHASES[0])?;

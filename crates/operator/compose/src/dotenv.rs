@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use hive_site::yaml::report::Report;
 
 use crate::Surroundings;
-use crate::interpolation::substitute;
+use crate::interpolation::{escape_lone_dollars, substitute};
 
 /// The file that Docker Compose reads by default.
 pub(crate) const DEFAULT: &str = ".env";
@@ -117,19 +117,7 @@ fn quoted(text: &str, quote: char) -> Result<(String, &str), &'static str> {
 }
 
 fn expand(value: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Result<String, &'static str> {
-    // Here a dollar sign that starts no variable is literal.
-    let (mut template, mut characters) = (String::new(), value.chars().peekable());
-    while let Some(character) = characters.next() {
-        template.push(character);
-        let starts_name = |next: &char| next.is_ascii_alphabetic() || "_{".contains(*next);
-        if character == '$'
-            && (characters.next_if_eq(&'$').is_some()
-                || !characters.peek().is_some_and(starts_name))
-        {
-            template.push('$');
-        }
-    }
-    match substitute(&template, lookup, &mut BTreeSet::new(), 0) {
+    match substitute(&escape_lone_dollars(value), lookup, &mut BTreeSet::new(), 0) {
         Ok(value) if value.len() > MAX_VALUE_BYTES => Err("the value is larger than 1 MiB"),
         Ok(value) => Ok(value),
         Err(_) => Err(

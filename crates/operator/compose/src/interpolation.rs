@@ -30,11 +30,15 @@ pub(crate) fn interpolate(
     key: &str,
     node: &mut Node,
     lookup: &Lookup<'_>,
+    follows_compose: bool,
     report: &mut Report<'_>,
 ) {
     match &mut node.value {
         Value::Text(text) if text.contains('$') => {
             let mut unset = BTreeSet::new();
+            if follows_compose {
+                *text = escape_lone_dollars(text);
+            }
             match substitute(text, lookup, &mut unset, 0) {
                 Ok(substituted) => *text = substituted,
                 Err(error) => report.error(node.place, error.message, error.help),
@@ -49,18 +53,34 @@ pub(crate) fn interpolate(
         }
         Value::List(items) => {
             for item in items {
-                interpolate("", item, lookup, report);
+                interpolate("", item, lookup, follows_compose, report);
             }
         }
         Value::Map(entries) => {
             for entry in entries {
                 if NAMED.contains(&key) || !entry.key.starts_with("x-") {
-                    interpolate(&entry.key, &mut entry.node, lookup, report);
+                    interpolate(&entry.key, &mut entry.node, lookup, follows_compose, report);
                 }
             }
         }
         _ => {}
     }
+}
+
+/// Docker Compose keeps a dollar sign that starts no variable.
+pub(crate) fn escape_lone_dollars(text: &str) -> String {
+    let (mut escaped, mut characters) = (String::new(), text.chars().peekable());
+    while let Some(character) = characters.next() {
+        escaped.push(character);
+        let starts_name = |next: &char| next.is_ascii_alphabetic() || "_{".contains(*next);
+        if character == '$'
+            && (characters.next_if_eq(&'$').is_some()
+                || !characters.peek().is_some_and(starts_name))
+        {
+            escaped.push('$');
+        }
+    }
+    escaped
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -46,7 +46,7 @@ pub fn name_of(files: &[SourceFile], surroundings: &dyn Surroundings) -> Option<
     (0..files.len()).rev().find_map(|file| {
         let node = tree::read(files, file, false, &mut report)?;
         let mut name = node.get("name")?.node.clone();
-        interpolate("name", &mut name, &lookup, &mut report);
+        interpolate("name", &mut name, &lookup, false, &mut report);
         name.as_text().map(str::to_owned)
     })
 }

@@ -50,6 +50,16 @@ pub trait Surroundings: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The value that `hive secret set` stored under `name` for the stage.
+    fn secret(&self, _name: &str) -> io::Result<Vec<u8>> {
+        Err(io::Error::other("the stage's secrets are not available"))
+    }
+
+    /// Whether [`Self::read_file`] takes this file from the stage's encrypted store.
+    fn is_encrypted(&self, _path: &str) -> bool {
+        false
+    }
+
     /// The time.
     fn now(&self) -> SystemTime {
         SystemTime::now()

@@ -156,8 +156,14 @@ impl<'l> Loader<'l, '_> {
     }
 
     fn interpolate(&mut self, entry: &mut Entry, project: Project<'_>) {
-        if let Mode::Resolve(_) = self.mode {
-            interpolate(&entry.key, &mut entry.node, project.variable, self.report);
+        if let Mode::Resolve(surroundings) = self.mode {
+            interpolate(
+                &entry.key,
+                &mut entry.node,
+                project.variable,
+                surroundings.follows_compose(),
+                self.report,
+            );
         }
     }
 

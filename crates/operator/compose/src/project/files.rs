@@ -13,8 +13,8 @@ use hive_site::{SourceFile, ansible_vault};
 use crate::load::normalize;
 use crate::{Surroundings, dotenv};
 
-/// In Docker Compose's order of preference.
-const NAMES: [&str; 4] = [
+/// The default names of a Compose file, in Docker Compose's order of preference.
+pub const NAMES: [&str; 4] = [
     "compose.yaml",
     "compose.yml",
     "docker-compose.yml",
@@ -27,7 +27,9 @@ pub(super) struct Files<'a> {
     pub sources: Vec<SourceFile>,
     /// That of the first file, relative to the site.
     directory: PathBuf,
-    /// From the variable files.
+    /// The variable files, relative to the site.
+    pub env_files: Vec<String>,
+    /// From those.
     variables: BTreeMap<String, String>,
     used: RefCell<BTreeSet<String>>,
     /// The paths that were read, relative to the site.
@@ -46,11 +48,18 @@ impl<'a> Files<'a> {
             site,
             sources: Vec::new(),
             directory: PathBuf::new(),
+            env_files: Vec::new(),
             variables: BTreeMap::new(),
             used: RefCell::default(),
             read: RefCell::default(),
         };
-        let mut paths = compose_files(stack, site);
+        for question in &stack.undecided {
+            report.error_anywhere(
+                format!("stack `{}` has an open question: {question}", stack.name),
+                "decide it, and delete its line from `undecided`",
+            );
+        }
+        let mut paths = compose_files(stack, site, report);
         let Some(first) = paths.first() else {
             report.error_anywhere("`file` is empty", "name the Compose file");
             return None;
@@ -58,7 +67,8 @@ impl<'a> Files<'a> {
         let base = Path::new(first).with_file_name("");
         let default = Vec::from_iter(find(site, &base, &[dotenv::DEFAULT]));
         let mut variables = BTreeMap::new();
-        for path in stack.env_files.as_ref().unwrap_or(&default) {
+        files.env_files = stack.env_files.clone().unwrap_or(default);
+        for path in &files.env_files {
             let text = files.read_text(path, report).unwrap_or_default();
             if let Err(error) = dotenv::read(&text, &|name| files.variable(name), &mut variables) {
                 report.error_anywhere(format!("{path}, {error}"), "write NAME=VALUE");
@@ -113,6 +123,14 @@ impl<'a> Files<'a> {
         }
     }
 
+    /// Whether the site is in the application's own directory, where `docker compose up` keeps its data too.
+    pub fn is_beside_source(&self) -> bool {
+        self.directory
+            .components()
+            .all(|part| part.as_os_str() == ".")
+            || self.site.exists("Dockerfile")
+    }
+
     pub fn warn_of_unused_variables(&self, report: &mut Report<'_>) {
         for name in self
             .stack
@@ -142,8 +160,24 @@ fn find(
     paths.find(|path| site.exists(path))
 }
 
-/// A single file with a default name is followed by its override file.
-fn compose_files(stack: &Stack, site: &dyn hive_site::Surroundings) -> Vec<String> {
+/// The file that `docker compose` merges into `file` when no `-f` is given.
+pub fn override_file(site: &dyn hive_site::Surroundings, file: &str) -> Option<String> {
+    let overrides = NAMES.map(|name| name.replace('.', ".override."));
+    NAMES.iter().find(|name| Path::new(file).ends_with(name))?;
+    find(site, &Path::new(file).with_file_name(""), &overrides)
+}
+
+/// A variable of the stack, as its Compose files see it.
+pub fn variable(stack: &Stack, site: &dyn hive_site::Surroundings, name: &str) -> Option<String> {
+    Files::open(stack, site, &mut Report::new(&[]))?.variable(name)
+}
+
+/// Only a directory is followed by its override file.
+fn compose_files(
+    stack: &Stack,
+    site: &dyn hive_site::Surroundings,
+    report: &mut Report<'_>,
+) -> Vec<String> {
     let file = |path: &String| match site.is_folder(path) {
         true => {
             find(site, Path::new(path), &NAMES).unwrap_or_else(|| format!("{path}/{}", NAMES[0]))
@@ -152,10 +186,17 @@ fn compose_files(stack: &Stack, site: &dyn hive_site::Surroundings) -> Vec<Strin
     };
     let mut paths = Vec::from_iter(stack.files.iter().map(file));
     if let [only] = &paths[..]
-        && NAMES.iter().any(|name| Path::new(only).ends_with(name))
+        && !stack.is_file_list
+        && let Some(other) = override_file(site, only)
     {
-        let overrides = NAMES.map(|name| name.replace('.', ".override."));
-        paths.extend(find(site, &Path::new(only).with_file_name(""), &overrides));
+        // Release 0.5.0 merged it, so leaving it out could change a running application.
+        if stack.files.contains(only) {
+            report.error_anywhere(
+                format!("stack `{}` does not say whether to deploy {other}", stack.name),
+                format!("write `file: [{only}]` to leave it out, or `file: [{only}, {other}]` to merge it"),
+            );
+        }
+        paths.push(other);
     }
     paths
 }

@@ -11,7 +11,7 @@ use hive_site::stacks::Stack;
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Entry, Node, Value};
 
-use super::{Facts, append};
+use super::{Facts, append, rewrite};
 use crate::ignored;
 use crate::load::{child, items, take};
 
@@ -52,9 +52,25 @@ pub(super) const DISPENSABLE: [&str; 19] = [
 pub(super) fn remove_ignored(whole: &mut Node, stack: &Stack, report: &mut Report<'_>) {
     for path in &stack.ignore {
         let full = format!("services.{path}");
+        let repeats = path.strip_suffix(".restart").filter(|name| {
+            !stack.one_shot.iter().any(|other| other == name)
+                && !stack.sets(name, "restart_config")
+                && !rewrite::is_awaited(whole, name)
+        });
         let removed = full
             .rsplit_once('.')
             .and_then(|(parents, key)| take(parents.split('.').try_fold(&mut *whole, child)?, key));
+        if let Some(name) = repeats
+            && matches!(
+                removed.as_ref().and_then(Node::as_text),
+                Some("no" | "false")
+            )
+        {
+            report.warn_anywhere(
+                format!("`ignore` lists `{path}`, so service `{name}` runs again each time that it ends"),
+                format!("remove that entry, and list `{name}` in `one_shot` of the stack, or give it `restart_config: {{condition: any}}` under `services`"),
+            );
+        }
         if removed.is_none() {
             report.warn_anywhere(
                 format!(

@@ -10,12 +10,15 @@
 //! that is not converted.
 
 mod attributes;
+mod build;
 mod files;
 mod image_volumes;
 mod keys;
+pub mod local_urls;
 mod mounts;
 mod names;
 mod overlay;
+pub mod passwords;
 mod ports;
 pub mod proposal;
 mod rewrite;
@@ -33,14 +36,15 @@ use hive_site::{Diagnostics, Severity};
 use self::files::Files;
 use crate::load::{self, Mode, child};
 use crate::{Surroundings as _, profiles};
+pub use files::{NAMES as COMPOSE_NAMES, override_file, variable};
 pub use mounts::slug;
 pub use overlay::overlay;
 
 /// What the rewriting of a service found out, and its specification has no place for.
 #[derive(Default)]
 struct Facts {
-    /// The directory of its Dockerfile, relative to the site.
-    build: Option<String>,
+    /// `build` of its image, as the inventory writes it.
+    build: Option<serde_json::Value>,
     aliases: Vec<String>,
     depends_on: Vec<String>,
     /// Those of `depends_on` with the condition `service_started`.

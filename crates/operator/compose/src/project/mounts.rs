@@ -17,7 +17,7 @@ use crate::stack::scoped;
 /// Options for SELinux and Docker Desktop.
 const IRRELEVANT: [&str; 5] = ["z", "Z", "cached", "delegated", "consistent"];
 /// The parts of a host that belong to its system.
-pub(super) const ON_HOSTS: [&str; 11] = [
+const ON_HOSTS: [&str; 11] = [
     "/dev",
     "/etc",
     "/lib",
@@ -87,6 +87,25 @@ pub(super) fn canonical(source: &str) -> String {
     format!("{prefix}{}", normalize(Path::new(source)).display())
 }
 
+/// The items of a service's `volumes` that no later file replaces.
+pub(super) fn effective(service: &Node) -> impl Iterator<Item = &Node> {
+    let list = (service.get("volumes")).map_or(&[][..], |list| items(&list.node));
+    let kept = (list.iter().enumerate())
+        .filter(|(index, item)| !crate::config::is_overridden("volumes", item, &list[index + 1..]));
+    kept.map(|(_, item)| item)
+}
+
+/// The driver of a named volume, or the `type` in its options, unless it is a plain local one.
+pub(super) fn driver<'n>(whole: &'n Node, source: &str) -> Option<&'n str> {
+    let defined = &whole.get("volumes")?.node.get(source)?.node;
+    let options = defined.get("driver_opts").map(|entry| &entry.node);
+    let options = options.filter(|options| !options.entries().is_empty());
+    let kind = options.map(|options| text(options, "type").unwrap_or("local"));
+    text(defined, "driver")
+        .filter(|name| *name != "local")
+        .or(kind)
+}
+
 /// Reports the keys of `volumes` that no service of any profile mounts, and directories that cannot become volumes.
 pub(super) fn check_keys(
     whole: &Node,
@@ -98,11 +117,19 @@ pub(super) fn check_keys(
         .get("services")
         .into_iter()
         .flat_map(|all| all.node.entries());
-    let lists = services.filter_map(|service| service.node.get("volumes"));
-    let mounts = lists
-        .flat_map(|list| items(&list.node))
-        .filter_map(Mount::parse);
-    let sources = BTreeSet::from_iter(mounts.map(|mount| mount.source));
+    let lists = (services.clone()).filter_map(|service| service.node.get("volumes"));
+    let source = |item| Some(Mount::parse(item)?.source);
+    let sources = BTreeSet::from_iter(lists.flat_map(|list| items(&list.node)).filter_map(source));
+    let in_effect = services.flat_map(|service| effective(&service.node));
+    // An inner path is meant to be separate if the site gives it a name, or something other than a volume.
+    let is_separate = |inner: &String| {
+        let declared = stack
+            .storage
+            .iter()
+            .find(|(key, _)| canonical(key) == *inner);
+        declared.is_some_and(|(_, storage)| *storage != Storage::Mirrored(None))
+    };
+    let nestable = BTreeSet::from_iter(in_effect.filter_map(source).filter(|it| !is_separate(it)));
     let mut names = BTreeMap::new();
     for (key, storage) in &stack.storage {
         let own = canonical(key);
@@ -127,20 +154,31 @@ pub(super) fn check_keys(
             let message = format!("`{other}` and `{key}` would both become volume {name}");
             report.error_anywhere(message, "give one of them a `name`");
         }
-        if let Some(inner) = sources
+        if *storage == Storage::Mirrored(None) && driver(whole, &own).is_some() {
+            report.warn_anywhere(
+                format!("a mirrored volume replaces the driver and options that the file gives `{key}`"),
+                format!("remove `{key}` from `volumes` of the stack to use those, or write `{key}: {{size: SIZE, name: {name}}}` to keep the mirrored volume"),
+            );
+        }
+        if let Some(inner) = nestable
             .iter()
             .find(|source| of_image.is_none() && source.starts_with(&format!("{own}/")))
         {
             report.error_anywhere(
                 format!("`{inner}` is inside `{key}`, but would not be part of its volume"),
-                "in an override file, mount only the outer directory, or use separate directories",
+                format!("in `volumes` of the stack, write `{inner}: {{size: 10G, name: NAME}}` for a separate volume, `files` for read-only copies, or `none` to omit it"),
             );
         }
     }
 }
 
 /// Docker's name of the volume that `source` becomes, if it becomes one.
-fn volume_name(source: &str, storage: &Storage, stack: &Stack, whole: &Node) -> Option<String> {
+pub(super) fn volume_name(
+    source: &str,
+    storage: &Storage,
+    stack: &Stack,
+    whole: &Node,
+) -> Option<String> {
     match storage {
         Storage::Mirrored(Some(name)) => return Some(name.clone()),
         Storage::Local if source.starts_with('/') => return None,
@@ -284,6 +322,7 @@ pub(super) fn define_external(whole: &mut Node, key: String, name: &str, place: 
 
 fn warn_of_content(mount: &Mount<'_>, files: &Files<'_>, report: &mut Report<'_>) {
     if is_path(&mount.source)
+        && !files.is_beside_source()
         && let Ok(path) = files.resolve(&mount.source)
         && !shipped::list(files, &path).is_empty()
     {

@@ -7,7 +7,7 @@ use hive_site::yaml::spelling;
 use hive_site::yaml::tree::{Entry, Node, Value};
 use serde_json::json;
 
-use super::{Facts, Files, append, text};
+use super::{Facts, Files, append, build, text};
 use crate::fields::Fields;
 use crate::load::{child, items, take};
 use crate::service::escape_templates;
@@ -44,18 +44,32 @@ pub(super) fn service_names(whole: &Node) -> BTreeSet<String> {
     services.map(|service| service.key.clone()).collect()
 }
 
+/// Whether another service waits for this one to complete.
+pub(super) fn is_awaited(whole: &Node, name: &str) -> bool {
+    let mut services = (whole.get("services").into_iter()).flat_map(|all| all.node.entries());
+    services.any(|other| {
+        let dependency = other
+            .node
+            .get("depends_on")
+            .and_then(|all| all.node.get(name));
+        dependency.and_then(|it| text(&it.node, "condition"))
+            == Some("service_completed_successfully")
+    })
+}
+
 pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) -> AllFacts {
     let mut all = AllFacts::from_iter(
         service_names(whole)
             .into_iter()
             .map(|name| (name, Facts::default())),
     );
+    let secrets = build::take_secrets(whole);
     let services = child(whole, "services")
         .map(Node::entries_mut)
         .unwrap_or_default();
     let mut built = BTreeMap::new();
     for service in &mut *services {
-        let depends_on = dependencies(&mut service.node, &mut all, report);
+        let depends_on = dependencies(&mut service.node, &mut all, &files.stack.ignore, report);
         let facts = all.entry(service.key.clone()).or_default();
         for (name, condition) in depends_on {
             let name = scoped(&files.stack.name, &name);
@@ -69,7 +83,7 @@ pub(super) fn all(whole: &mut Node, files: &Files<'_>, report: &mut Report<'_>) 
         facts
             .aliases
             .extend(name.as_ref().and_then(Node::as_text).map(str::to_owned));
-        built.extend(build(service, files, report));
+        built.extend(build::take_from(service, &secrets, files, report));
         simple_keys(&mut service.node);
         empty_entrypoint(service, files, report);
     }
@@ -155,6 +169,7 @@ fn escape(node: &mut Node) {
 fn dependencies(
     service: &mut Node,
     all: &mut AllFacts,
+    ignored: &[String],
     report: &mut Report<'_>,
 ) -> BTreeMap<String, Condition> {
     let mut entries = Vec::new();
@@ -187,75 +202,12 @@ fn dependencies(
             other.aliases.extend(parts.map(str::to_owned));
             let strictest = names.entry(name.to_owned()).or_insert(condition);
             *strictest = condition.max(*strictest);
-        } else if fields.flag("required", report) != Some(false) {
+        } else if fields.flag("required", report) != Some(false)
+            && !ignored.iter().any(|it| it == name)
+        {
             let message = format!("`{name}` is not a service of the active profiles");
             report.error(entry.place, message, spelling::advice(name, all.keys()));
         }
     }
     names
-}
-
-/// Takes `build`, and returns the image's name and its directory. An image without a Dockerfile, or with a
-/// `pull_policy` that says so, is pulled.
-fn build(
-    service: &mut Entry,
-    files: &Files<'_>,
-    report: &mut Report<'_>,
-) -> Option<(String, String)> {
-    let build = take(&mut service.node, "build")?;
-    let has_image = text(&service.node, "image").is_some();
-    // The site replaces this name.
-    let placeholder = Value::Text(format!("built:{}", service.key));
-    let image = service
-        .node
-        .get_or_insert("image", placeholder)?
-        .as_text()?
-        .to_owned();
-    let policy = text(&service.node, "pull_policy");
-    let is_pulled = has_image && !matches!(policy, None | Some("build" | "never"));
-    if is_pulled || files.stack.sets(&service.key, "image") {
-        return None;
-    }
-    let context = build.as_text().or(text(&build, "context")).unwrap_or(".");
-    let dockerfile = text(&build, "dockerfile").unwrap_or("Dockerfile");
-    let directory = files.resolve(context).ok();
-    let Some(directory) =
-        directory.filter(|path| files.site.exists(&format!("{path}/{dockerfile}")))
-    else {
-        if !has_image {
-            report.error(
-                build.place,
-                format!("the site has no {dockerfile} for service `{}`", service.key),
-                "copy the build context into the site, or set the service's `image` under `services`",
-            );
-        }
-        return None;
-    };
-    if policy.is_none() && image.contains('/') {
-        report.warn(
-            build.place,
-            format!("service `{}` is built from source, whereas Docker Compose first tries to pull {image}", service.key),
-            format!("under `services`, give it `image: {image}` to pull that, or `image: {{build: {directory}}}`"),
-        );
-    }
-    for entry in build.entries() {
-        let help = match entry.key.as_str() {
-            "context" | "cache_from" | "cache_to" => continue,
-            key if key.starts_with("x-") => continue,
-            "dockerfile" if dockerfile.trim_start_matches("./") == "Dockerfile" => continue,
-            "dockerfile" => "copy the file to `Dockerfile` in the context",
-            "args" => "give each `ARG` its value in the Dockerfile",
-            "target" => "make that stage the last one in the Dockerfile",
-            _ => "adapt the Dockerfile",
-        };
-        report.error(
-            entry.place,
-            format!("hive cannot build with `{}`", entry.key),
-            format!(
-                "{help}, and set `image: {{build: {directory}}}` for `{}` under `services`",
-                service.key
-            ),
-        );
-    }
-    Some((image, directory))
 }

@@ -8,13 +8,22 @@ use hive_site::yaml::tree::{Entry, Node};
 use serde_json::json;
 
 use super::mounts::{Mount, slug};
-use super::{Files, append};
+use super::{Files, append, passwords};
 
-/// Configs are stored in Swarm's Raft log.
-const MAX_FILES: usize = 100;
+/// How many files a mount may have. Configs are stored in Swarm's Raft log.
+pub const MAX_FILES: usize = 100;
 /// Ends the search in a large tree, or in a cycle of symbolic links.
 const MAX_DIRECTORIES: usize = 1000;
 const OMITTED: [&str; 5] = [".git", ".gitignore", ".gitkeep", ".hive", ".keep"];
+
+/// Whether the name is that of a database or a log.
+pub fn is_data_file(path: &str) -> bool {
+    let extension = Path::new(path).extension().and_then(|it| it.to_str());
+    matches!(
+        extension,
+        Some("aof" | "db" | "log" | "rdb" | "sqlite" | "sqlite3")
+    ) || path.ends_with("acme.json")
+}
 
 /// The files at or below `path`, each as a suffix of `path`. It stops soon after [`MAX_FILES`].
 pub(super) fn list(files: &Files<'_>, path: &str) -> Vec<String> {
@@ -65,7 +74,10 @@ pub(super) fn add(
     };
     let suffixes = list(files, &path);
     if suffixes.is_empty() && !(is_declared && files.site.is_folder(&path)) {
-        return refuse(&format!("the site has no file at or below {path}"), "");
+        return refuse(
+            &format!("the site has no file at or below {path}"),
+            "; if the service reads it, create it instead",
+        );
     } else if suffixes.len() > MAX_FILES {
         return refuse(
             &format!("it has more than {MAX_FILES} files"),
@@ -77,7 +89,8 @@ pub(super) fn add(
             "; `files` mounts read-only copies",
         );
     }
-    if mount.is_marked_writable && !is_declared {
+    let is_written = mount.is_marked_writable || (!mount.is_read_only && is_data_file(&path));
+    if is_written && !is_declared {
         report.warn(
             place,
             format!("`{source}` is mounted as a read-only copy, so the service cannot write to it"),
@@ -94,7 +107,8 @@ pub(super) fn add(
         };
         let content = String::from_utf8_lossy(bytes.as_deref().unwrap_or_default());
         let is_secret = hive_site::ansible_vault::is_encrypted(&content)
-            || content.contains("PRIVATE KEY-----");
+            || passwords::has_private_key(&content)
+            || files.site.is_encrypted(&format!("{path}{suffix}"));
         let is_program = content.starts_with("#!") || content.starts_with("\x7fELF");
         let section = if is_secret { "secrets" } else { "configs" };
         let name = slug(

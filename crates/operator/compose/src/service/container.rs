@@ -57,7 +57,12 @@ pub(super) fn read(
         command: service.command("entrypoint", report),
         args: service.command("command", report),
         hostname: service.text("hostname", report),
-        env: some(environment::read(service, what, context, report)),
+        env: some(environment::read(
+            service,
+            what,
+            context.surroundings,
+            report,
+        )),
         dir: service.text("working_dir", report),
         user: service.text("user", report),
         groups: some(service.texts("group_add", report)),

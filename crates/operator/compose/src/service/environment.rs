@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 
 use crate::fields::Fields;
-use crate::stack::Context;
-use crate::{dotenv, env_file};
+use crate::{Surroundings, dotenv, env_file};
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Node, Value};
 
 const KNOWN: [&str; 3] = ["path", "required", "format"];
 
 /// Sorted, as docker's command gives them.
-pub(super) fn read(
+pub(crate) fn read(
     service: &Fields<'_>,
     what: &str,
-    context: &Context<'_>,
+    surroundings: &dyn Surroundings,
     report: &mut Report<'_>,
 ) -> Vec<String> {
     let mut variables: BTreeMap<String, Option<String>> = BTreeMap::new();
@@ -22,12 +21,11 @@ pub(super) fn read(
         .pairs("environment", '=', report)
         .unwrap_or_default();
     for node in service.list("env_file", report) {
-        file(node, what, context, &own, &mut variables, report);
+        file(node, what, surroundings, &own, &mut variables, report);
     }
     for (name, value) in own {
         // Without a value it is the value out here.
-        let value =
-            value.or_else(|| Some(escape_templates(&context.surroundings.variable(&name)?)));
+        let value = value.or_else(|| Some(escape_templates(&surroundings.variable(&name)?)));
         variables.insert(name, value);
     }
     let lines = variables.into_iter().map(|(name, value)| match value {
@@ -48,7 +46,7 @@ pub(crate) fn escape_templates(value: &str) -> String {
 fn file(
     node: &Node,
     what: &str,
-    context: &Context<'_>,
+    surroundings: &dyn Surroundings,
     overriding: &BTreeMap<String, Option<String>>,
     variables: &mut BTreeMap<String, Option<String>>,
     report: &mut Report<'_>,
@@ -70,7 +68,6 @@ fn file(
         report.error(node.place, message, "write the path of a file");
         return;
     };
-    let surroundings = context.surroundings;
     let bytes = match crate::read_content(surroundings, &path) {
         Ok(bytes) => bytes,
         Err(error) if !required && error.kind() == std::io::ErrorKind::NotFound => return,

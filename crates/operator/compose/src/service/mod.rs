@@ -2,7 +2,7 @@
 
 mod container;
 mod deploy;
-mod environment;
+pub(crate) mod environment;
 mod health;
 mod mount;
 mod port;

@@ -36,7 +36,6 @@ pub fn map(
     let service = &standalone::complete(service);
     let mut labels = strings(&service.labels);
     labels.remove(Service::START_INTERVAL);
-    labels.remove(Service::BUILD_SECRETS);
     labels.insert(owner.label.clone(), owner.value.clone());
     let (mode, keep_replicas) = match service.mode {
         Mode::Replicated(wanted) => {

@@ -1,6 +1,9 @@
 //! Reads the site directory: inventory, variables and secrets.
 
+pub mod clear_text;
 pub mod credentials;
+pub mod encrypted;
+pub(crate) mod git;
 pub mod hive_variables;
 pub mod names;
 pub mod outside;

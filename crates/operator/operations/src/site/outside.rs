@@ -6,6 +6,7 @@ use hive_runner::copy::{self, Settings};
 use hive_site::service::{Kept, SingleNode};
 use hive_site::{Evaluation, Injected, OnDisk, Outside, Site};
 
+use super::encrypted::Store;
 use crate::context_folder::ContextFolder;
 use crate::error::Result;
 use crate::invocation::variables::Variables;
@@ -41,10 +42,10 @@ pub fn of(variables: &Variables) -> Result<Outside> {
         .with_vault_password_file(vault_password_file(variables).as_deref());
     Ok(Outside {
         stage: Some(variables.stage()),
-        surroundings: match variables.dry_run() {
+        surroundings: Store::of(variables).over(match variables.dry_run() {
             Some(run) => run.over(disk),
             None => Arc::new(disk),
-        },
+        })?,
         injected: injected
             .with_kept(kept)
             .with_single_node(single_node(&super::site_folder::context(variables)))

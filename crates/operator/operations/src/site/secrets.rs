@@ -10,6 +10,7 @@ use hive_site::StageName;
 use serde::Serialize;
 
 use crate::error::{CommandError, Result, Usage};
+use crate::site::encrypted;
 use crate::site::phase_context::Context;
 use crate::site::vault::{SUPPLIED, Vault, stored_names};
 
@@ -26,6 +27,8 @@ pub enum Source {
     Supplied,
     /// `generate` in the inventory.
     Generated,
+    /// An encrypted file of the site.
+    File,
 }
 
 /// A secret in the store.
@@ -42,7 +45,7 @@ pub fn directory(context: &Context<'_>) -> PathBuf {
     directory_of(&context.folder.root, context.stage.name)
 }
 
-fn directory_of(site: &Path, stage: StageName) -> PathBuf {
+pub(super) fn directory_of(site: &Path, stage: StageName) -> PathBuf {
     site.join("secrets").join(stage.name())
 }
 
@@ -82,7 +85,7 @@ pub fn set(context: &Context<'_>, name: &str, input: impl Read) -> Result<()> {
             CommandError::from(error).hint(format!("pass 1 to {MAX_SIZE} bytes on standard input"))
         );
     }
-    Vault::open(&context.private, directory(context), true)?.supply(name, &value)
+    Vault::open(&context.private, directory(context), true)?.store(SUPPLIED, name, &value)
 }
 
 /// The stored secrets. This needs no key.
@@ -99,6 +102,13 @@ pub fn list(context: &Context<'_>) -> Result<Vec<Entry>> {
                 .map(|name| Entry { name, source }),
         );
     }
+    let (root, source) = (&context.folder.root, Source::File);
+    let files = encrypted::listed(root)?.into_iter();
+    let files = files.filter(|path| {
+        root.join(encrypted::location(context.stage.name, path))
+            .exists()
+    });
+    entries.extend(files.map(|name| Entry { name, source }));
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(entries)
 }
@@ -138,7 +148,7 @@ pub fn supply(context: &Context<'_>, desired: &mut Desired, prefix: &str) -> Res
     let stored = stored_names(&directory(context).join(SUPPLIED))?;
     for (name, source) in external.iter().filter(|(name, _)| stored.contains(name)) {
         let vault = Vault::open(&context.private, directory(context), false)?;
-        if let Some(value) = vault.supplied(name)? {
+        if let Some(value) = vault.read(SUPPLIED, name)? {
             let secret =
                 DesiredMaterial::hashed(&format!("{prefix}{source}"), value, &vault.name_key());
             desired.replace_external_secret(name, secret);
@@ -150,7 +160,7 @@ pub fn supply(context: &Context<'_>, desired: &mut Desired, prefix: &str) -> Res
 /// The value that was supplied under `name`.
 pub(crate) fn value(context: &Context<'_>, name: &str) -> Result<Vec<u8>> {
     check_name(name)?;
-    let value = Vault::open(&context.private, directory(context), false)?.supplied(name)?;
+    let value = Vault::open(&context.private, directory(context), false)?.read(SUPPLIED, name)?;
     value.ok_or_else(|| {
         CommandError::from(anyhow!(
             "stage {} has no supplied secret `{name}`",
@@ -164,8 +174,8 @@ pub(crate) fn value(context: &Context<'_>, name: &str) -> Result<Vec<u8>> {
 pub fn supply_placeholders(copy: &Context<'_>, original: &Path) -> Result<()> {
     let vault = Vault::open(&copy.private, directory(copy), false)?;
     for name in stored_names(&directory_of(original, copy.stage.name).join(SUPPLIED))? {
-        if vault.supplied(&name)?.is_none() {
-            vault.supply(&name, format!("test-{name}").as_bytes())?;
+        if vault.read(SUPPLIED, &name)?.is_none() {
+            vault.store(SUPPLIED, &name, format!("test-{name}").as_bytes())?;
         }
     }
     Ok(())

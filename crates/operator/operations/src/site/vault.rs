@@ -26,6 +26,8 @@ pub const NEXT_KEY: &str = "secrets.key.new";
 const RETIRED_KEYS: &str = "secrets.key.retired";
 /// The subdirectory of supplied values. No secret can have this name.
 pub const SUPPLIED: &str = "_supplied";
+/// The subdirectory of encrypted files.
+pub const FILES: &str = "_files";
 const HEAD: &str = "hive secret 1";
 
 /// The generated secrets of a stage.
@@ -35,7 +37,7 @@ pub struct Vault {
     retired: Vec<Self>,
     folder: PathBuf,
     /// Held while something may be made, so that two commands make it once.
-    lock: Option<File>,
+    _lock: Option<File>,
 }
 
 impl Vault {
@@ -73,8 +75,13 @@ impl Vault {
                 .map(Self::with_key)
                 .collect(),
             folder,
-            lock,
+            _lock: lock,
         })
+    }
+
+    /// Whether the stage directory has the key.
+    pub fn has_key(private: &ContextFolder) -> bool {
+        private.path(KEY).exists()
     }
 
     fn with_key(key: [u8; 32]) -> Self {
@@ -83,7 +90,7 @@ impl Vault {
             next: None,
             retired: Vec::new(),
             folder: PathBuf::new(),
-            lock: None,
+            _lock: None,
         }
     }
 
@@ -94,14 +101,13 @@ impl Vault {
     pub fn rotate(private: &ContextFolder, folder: PathBuf) -> Result<usize> {
         let mut vault = Self::open(private, folder, true)?;
         let mut secrets = Vec::new();
-        for (kind, directory) in [
-            ("secret", vault.folder.clone()),
-            ("config", vault.folder.join("configs")),
-            (SUPPLIED, vault.folder.join(SUPPLIED)),
-        ] {
+        for kind in ["secret", "config", SUPPLIED, FILES] {
+            let directory = vault.directory(kind);
             for name in stored_names(&directory)? {
-                let value = vault.generated(kind, &name, 0)?;
-                secrets.push((directory.join(&name), format!("{kind} {name}"), value));
+                let value = vault.read(kind, &name)?;
+                secrets.extend(
+                    value.map(|value| (directory.join(&name), format!("{kind} {name}"), value)),
+                );
             }
         }
         let next = match vault.next.take() {
@@ -130,13 +136,17 @@ impl Vault {
         self.derived("names")
     }
 
-    /// A secret's text; made when it is not there.
-    pub fn generated(&self, kind: &str, name: &str, length: usize) -> Result<Vec<u8>> {
-        let path = match kind {
-            "secret" => self.folder.join(name),
-            SUPPLIED => self.folder.join(SUPPLIED).join(name),
-            kind => self.folder.join(format!("{kind}s")).join(name),
-        };
+    fn directory(&self, kind: &str) -> PathBuf {
+        match kind {
+            "secret" => self.folder.clone(),
+            SUPPLIED | FILES => self.folder.join(kind),
+            kind => self.folder.join(format!("{kind}s")),
+        }
+    }
+
+    /// A stored value. `kind` is `secret` or `config` for a generated one, or else its subdirectory.
+    pub fn read(&self, kind: &str, name: &str) -> Result<Option<Vec<u8>>> {
+        let path = self.directory(kind).join(name);
         let bound = format!("{kind} {name}");
         match fs::read_to_string(&path) {
             Ok(text) if !text.is_empty() && !text.starts_with(HEAD) => {
@@ -155,22 +165,16 @@ impl Vault {
                     opened.ok_or(error)
                 });
                 let opened = opened.with_context(|| format!("opening {}", path.display()));
-                Ok(opened.map_err(|error| {
+                Ok(Some(opened.map_err(|error| {
                     CommandError::from(error).hint(format!(
                         "if it is from another branch, run `git pull`, or add its key as a line to {RETIRED_KEYS} in the stage's private directory"
                     )).hint(
                         "otherwise restore the file, and secrets.key in the stage's private directory; if \
-                         the secret is lost, delete the file to generate a new one, or replace it with `hive secret set`",
+                         the secret is lost, delete the file, and replace it with `hive secret rotate`, `set` or `edit`",
                     )
-                })?)
+                })?))
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                let text = random::letters(length)?;
-                if self.lock.is_some() {
-                    write(&path, 0o644, self.sealed(&text, &bound)?.as_bytes())?;
-                }
-                Ok(text)
-            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => {
                 let doing = format!("reading {}", path.display());
                 Err(anyhow!(error).context(doing).into())
@@ -178,22 +182,10 @@ impl Vault {
         }
     }
 
-    /// The value that the operator supplied under `name`, if any.
-    pub fn supplied(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        let exists = self.folder.join(SUPPLIED).join(name).exists();
-        exists
-            .then(|| self.generated(SUPPLIED, name, 0))
-            .transpose()
-    }
-
-    /// Stores or replaces a supplied value.
-    pub fn supply(&self, name: &str, value: &[u8]) -> Result<()> {
-        let sealed = self.sealed(value, &format!("{SUPPLIED} {name}"))?;
-        write(
-            &self.folder.join(SUPPLIED).join(name),
-            0o644,
-            sealed.as_bytes(),
-        )
+    /// Stores or replaces a value.
+    pub fn store(&self, kind: &str, name: &str, value: &[u8]) -> Result<()> {
+        let sealed = self.sealed(value, &format!("{kind} {name}"))?;
+        write(&self.directory(kind).join(name), 0o644, sealed.as_bytes())
     }
 
     fn derived(&self, purpose: &str) -> Vec<u8> {
@@ -288,8 +280,8 @@ fn lost(key: &Path, kept: &Path, store: &Path) -> CommandError {
     );
     let stage = store.file_name().unwrap_or_default().display();
     CommandError::from(error).hint(format!(
-        "{}, or restore the key from a backup; if it is permanently lost, delete these files to \
-         generate new secrets, then update everything that used the old ones",
+        "{}, or restore the key from a backup; if it is permanently lost, delete these files, \
+         replace the values with `hive secret rotate`, `set` and `edit`, then update everything that used the old ones",
         hive_seeds::first_keys::advice(stage)
     ))
 }
@@ -352,6 +344,8 @@ mod tests {
 
     use super::*;
 
+    const KINDS: [&str; 4] = ["secret", "config", SUPPLIED, FILES];
+
     struct Place {
         dir: tempfile::TempDir,
     }
@@ -378,19 +372,24 @@ mod tests {
         let private = ContextFolder::at(place.dir.path().join("private"));
         let values = || {
             let vault = place.open(true)?;
-            Ok::<_, CommandError>([
-                vault.generated("secret", "db", 20)?,
-                vault.generated("config", "c", 20)?,
-                vault.supplied("db")?.unwrap(),
-            ])
+            KINDS
+                .iter()
+                .map(|kind| vault.read(kind, "db"))
+                .collect::<Result<Vec<_>>>()
         };
-        place.open(true).unwrap().supply("db", b"supplied").unwrap();
+        for kind in KINDS {
+            place
+                .open(true)
+                .unwrap()
+                .store(kind, "db", kind.as_bytes())
+                .unwrap();
+        }
         let before = values().unwrap();
-        assert_eq!(before[2], b"supplied");
+        assert_eq!(before, KINDS.map(|kind| Some(kind.as_bytes().to_vec())));
         let saved = [private.path(KEY), place.secrets().join("db")]
             .map(|path| (fs::read(&path).unwrap(), path));
         fs::write(place.secrets().join("README"), "not a secret").unwrap();
-        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 3);
+        assert_eq!(Vault::rotate(&private, place.secrets()).unwrap(), 4);
         assert_eq!(values().unwrap(), before);
 
         let new_key = fs::read(private.path(KEY)).unwrap();
@@ -413,8 +412,12 @@ mod tests {
     fn a_secret_of_another_branch_outlives_rotations() {
         let place = place();
         let private = ContextFolder::at(place.dir.path().join("private"));
-        let value = || Ok::<_, CommandError>(place.open(false)?.supplied("x")?.unwrap());
-        place.open(true).unwrap().supply("x", b"v").unwrap();
+        let value = || Ok::<_, CommandError>(place.open(false)?.read(SUPPLIED, "x")?.unwrap());
+        place
+            .open(true)
+            .unwrap()
+            .store(SUPPLIED, "x", b"v")
+            .unwrap();
         let file = place.secrets().join(SUPPLIED).join("x");
         let (branch, first_key) = (
             fs::read(&file).unwrap(),
@@ -443,17 +446,18 @@ mod tests {
     }
 
     #[test]
-    fn a_generated_secret_is_made_once_and_kept_encrypted() {
+    fn a_value_is_kept_encrypted() {
         let place = place();
-        let made = place
+        let made = random::letters(40).unwrap();
+        place
             .open(true)
             .unwrap()
-            .generated("secret", "db", 40)
+            .store("secret", "db", &made)
             .unwrap();
         assert_eq!(made.len(), 40);
         assert!(made.iter().all(u8::is_ascii_alphanumeric));
         let again = place.open(false).unwrap();
-        assert_eq!(again.generated("secret", "db", 12).unwrap(), made);
+        assert_eq!(again.read("secret", "db").unwrap().unwrap(), made);
         let text = fs::read_to_string(place.secrets().join("db")).unwrap();
         assert!(text.starts_with("hive secret 1\n"));
         assert!(!text.contains(std::str::from_utf8(&made).unwrap()));
@@ -467,11 +471,10 @@ mod tests {
     #[test]
     fn looking_writes_nothing() {
         let place = place();
-        place
-            .open(false)
-            .unwrap()
-            .generated("secret", "db", 8)
-            .unwrap();
+        assert_eq!(
+            place.open(false).unwrap().read("secret", "db").unwrap(),
+            None
+        );
         assert_eq!(fs::read_dir(place.dir.path()).unwrap().count(), 0);
     }
 
@@ -479,11 +482,11 @@ mod tests {
     fn a_lost_key_and_a_foreign_file_are_told_plainly() {
         let place = place();
         let vault = place.open(true).unwrap();
-        vault.generated("secret", "db", 8).unwrap();
+        vault.store("secret", "db", b"v").unwrap();
         drop(vault);
         fs::rename(place.secrets().join("db"), place.secrets().join("other")).unwrap();
         let vault = place.open(false).unwrap();
-        let told = vault.generated("secret", "other", 8).unwrap_err().text();
+        let told = vault.read("secret", "other").unwrap_err().text();
         assert!(told.contains("another key or under another name"), "{told}");
         fs::remove_file(place.dir.path().join("private/secrets.key")).unwrap();
         let told = place.open(true).err().unwrap().text();

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use hive_context::output;
 use hive_deploy::logins::Logins;
 use hive_inventory::kills::BATCH_CGROUP;
+use hive_site::service::DockerfileOptions;
 use hive_system::Program;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -29,6 +30,7 @@ pub(super) struct Build<'a> {
     pub tag: &'a str,
     pub archive: File,
     pub dockerfile: &'a str,
+    pub options: &'a DockerfileOptions,
     pub secrets: &'a BTreeMap<String, Vec<u8>>,
 }
 
@@ -58,13 +60,30 @@ impl Build<'_> {
             "--file",
             self.dockerfile,
         ]);
-        command.args(builder.force.then_some("--no-cache"));
+        let options = self.options;
+        command.args((builder.force || options.no_cache).then_some("--no-cache"));
         for (name, value) in &builder.environment {
             // Other users can read arguments, and a proxy's URL may contain a login.
             match value.contains('@') {
                 true => command.env(name, value).arg(format!("--build-arg={name}")),
                 false => command.arg(format!("--build-arg={name}={value}")),
             };
+        }
+        command.args(options.target.iter().map(|name| format!("--target={name}")));
+        command.args(
+            options
+                .network
+                .iter()
+                .map(|name| format!("--network={name}")),
+        );
+        command.args(options.shm_size.map(|bytes| format!("--shm-size={bytes}")));
+        for (flag, separator, pairs) in [
+            ("build-arg", '=', &options.args),
+            ("label", '=', &options.labels),
+            ("add-host", ':', &options.extra_hosts),
+        ] {
+            let option = |(name, value)| format!("--{flag}={name}{separator}{value}");
+            command.args(pairs.iter().map(option));
         }
         for (index, (id, value)) in self.secrets.iter().enumerate() {
             fs::write(private.path().join(format!("secret{index}")), value)?;

@@ -1,10 +1,10 @@
 //! Builds from a Dockerfile with the engine's classic builder, unless it needs BuildKit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufWriter, ErrorKind, Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use bollard::query_parameters::BuildImageOptions;
@@ -12,6 +12,8 @@ use futures_util::StreamExt;
 use hive_context::output;
 use hive_inventory::architecture::Architecture;
 use hive_inventory::kills::BATCH_CPU_SHARES;
+use hive_site::service::DockerfileOptions;
+use serde_json::json;
 use walkdir::WalkDir;
 
 use super::engine::{message, upload};
@@ -20,71 +22,155 @@ use super::{Builder, Syntax, buildkit, inputs};
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// A directory with a Dockerfile, packed into a temporary archive.
+/// In the archive, the name of a Dockerfile that is not a file of the context.
+const ADDED_DOCKERFILE: &str = ".hive-dockerfile";
+
+/// A Dockerfile and its context.
+pub struct Dockerfile {
+    /// Where it was read; `None` if it is inline.
+    pub path: Option<PathBuf>,
+    /// What it says.
+    pub syntax: Syntax,
+    directory: PathBuf,
+    /// Relative to the context.
+    name: String,
+    text: Vec<u8>,
+    options: DockerfileOptions,
+}
+
+impl Dockerfile {
+    /// Reads the Dockerfile for the context `directory`; `None` if it does not exist.
+    pub fn read(
+        architecture: Architecture,
+        directory: &Path,
+        options: &DockerfileOptions,
+    ) -> Result<Option<Self>> {
+        let names = match &options.file {
+            Some(name) => vec![name.trim_start_matches("./")],
+            None => vec!["Dockerfile", "dockerfile"],
+        };
+        let found = names.into_iter().find(|name| directory.join(name).exists());
+        let (name, path, text) = match (&options.inline, found) {
+            (Some(text), _) => (ADDED_DOCKERFILE, None, text.clone().into_bytes()),
+            (None, Some(name)) => {
+                let path = directory.join(name);
+                let text = read(&path)?.unwrap_or_default();
+                let mut parts = Path::new(name).components();
+                match parts.all(|part| matches!(part, Component::Normal(_))) {
+                    true => (name, Some(path), text),
+                    false => (ADDED_DOCKERFILE, Some(path), text),
+                }
+            }
+            (None, None) => return Ok(None),
+        };
+        Ok(Some(Self {
+            path,
+            syntax: Syntax::read_for(architecture, &String::from_utf8_lossy(&text), options),
+            directory: (directory.canonicalize())
+                .with_context(|| format!("opening {}", directory.display()))?,
+            name: name.to_owned(),
+            text,
+            options: options.clone(),
+        }))
+    }
+
+    /// The entries of the context, relative to it, without `.hive`, the canonical paths in `private`, and what
+    /// `.dockerignore` excludes.
+    pub fn entries(&self, private: &BTreeSet<PathBuf>) -> Result<Vec<PathBuf>> {
+        let rules = self.ignore_rules()?;
+        let has_exceptions = rules.has_exceptions();
+        let walk = WalkDir::new(&self.directory).min_depth(1);
+        let (mut entries, mut names) = (walk.sort_by_file_name().into_iter(), Vec::new());
+        while let Some(entry) = entries.next().transpose()? {
+            let name = entry.path().strip_prefix(&self.directory)?;
+            let is_private = entry.file_name() == ".hive" || private.contains(entry.path());
+            if name == Path::new(&self.name)
+                || name == Path::new(".dockerignore")
+                || !(is_private || rules.exclude(name))
+            {
+                names.push(name.to_owned());
+            } else if entry.file_type().is_dir() && (is_private || !has_exceptions) {
+                entries.skip_current_dir();
+            }
+        }
+        Ok(names)
+    }
+
+    /// Its own ignore file, which replaces that of the directory, as in BuildKit.
+    pub fn ignore_file(&self) -> Option<PathBuf> {
+        let path = self.path.as_ref()?.with_added_extension("dockerignore");
+        path.exists().then_some(path)
+    }
+
+    fn ignore_rules(&self) -> Result<Rules> {
+        let path = (self.ignore_file()).unwrap_or_else(|| self.directory.join(".dockerignore"));
+        let bytes = read(&path)?.unwrap_or_default();
+        Rules::parse(&String::from_utf8_lossy(&bytes), &path)
+    }
+
+    /// Packs its [`Self::entries`] into a temporary file in `scratch`, which is left out too.
+    pub fn pack(self, scratch: &Path, private: &BTreeSet<PathBuf>) -> Result<BuildContext> {
+        let names = self.entries(&(private | &BTreeSet::from([scratch.canonicalize()?])))?;
+        let mut archive = tempfile::tempfile_in(scratch)?;
+        let mut tar = tar::Builder::new(BufWriter::new(&archive));
+        let own = Path::new(&self.name);
+        for name in &names {
+            let path = self.directory.join(name);
+            // The target of a linked Dockerfile may be ignored or outside the directory.
+            let path = if name == own {
+                path.canonicalize()?
+            } else {
+                path
+            };
+            append(&mut tar, &path, name).with_context(|| format!("reading {}", path.display()))?;
+        }
+        if !names.iter().any(|name| name == own) {
+            let mut header = tar::Header::new_gnu();
+            header.set_mode(0o644);
+            header.set_size(self.text.len() as u64);
+            tar.append_data(&mut header, own, &self.text[..])?;
+        }
+        tar.into_inner()?.flush()?;
+        archive.rewind()?;
+        let mut digest = inputs::digest(&archive)?;
+        let o = &self.options;
+        let settings = |o: &DockerfileOptions| {
+            json!([
+                o.file,
+                o.target,
+                o.args,
+                o.labels,
+                o.network,
+                o.extra_hosts,
+                o.shm_size
+            ])
+        };
+        // Images that were built before these settings existed stay current.
+        if settings(o) != settings(&DockerfileOptions::default()) {
+            digest += &settings(o).to_string();
+        }
+        Ok(BuildContext {
+            archive,
+            digest,
+            dockerfile: self.name,
+            options: self.options,
+            syntax: self.syntax,
+            secrets: BTreeMap::new(),
+        })
+    }
+}
+
+/// A Dockerfile and its context, packed into a temporary archive.
 pub struct BuildContext {
     archive: File,
-    dockerfile: &'static str,
+    dockerfile: String,
+    options: DockerfileOptions,
     pub(super) digest: String,
     pub(super) syntax: Syntax,
     secrets: BTreeMap<String, Vec<u8>>,
 }
 
 impl BuildContext {
-    /// Packs `directory` without what `.dockerignore` excludes. `.hive` and the stage's `context`
-    /// directory, which hold private keys, are always left out.
-    ///
-    /// # Errors
-    /// There is no Dockerfile, a pattern is invalid, or a file cannot be read.
-    pub fn pack(directory: &Path, context: &Path) -> Result<Self> {
-        Self::pack_for(Architecture::Amd64, directory, context)
-    }
-
-    /// [`Self::pack`] for hosts of any architecture.
-    pub fn pack_for(architecture: Architecture, directory: &Path, context: &Path) -> Result<Self> {
-        let dockerfile = ["Dockerfile", "dockerfile"]
-            .into_iter()
-            .find(|name| directory.join(name).exists())
-            .with_context(|| format!("{} has no Dockerfile", directory.display()))?;
-        let text = read(&directory.join(dockerfile))?.unwrap_or_default();
-        let rules = ignore_rules(directory, dockerfile)?;
-        let has_exceptions = rules.has_exceptions();
-        let (directory, context) = (directory.canonicalize()?, context.canonicalize()?);
-        let mut archive = tempfile::tempfile_in(&context)?;
-        let mut tar = tar::Builder::new(BufWriter::new(&archive));
-        let mut entries = WalkDir::new(&directory)
-            .min_depth(1)
-            .sort_by_file_name()
-            .into_iter();
-        while let Some(entry) = entries.next().transpose()? {
-            let name = entry.path().strip_prefix(&directory)?;
-            let private = entry.file_name() == ".hive" || entry.path() == context;
-            let is_dockerfile = name == Path::new(dockerfile);
-            if is_dockerfile
-                || name == Path::new(".dockerignore")
-                || !(private || rules.exclude(name))
-            {
-                // The target of a linked Dockerfile may be ignored or outside the directory.
-                let path = match is_dockerfile {
-                    true => entry.path().canonicalize()?,
-                    false => entry.path().to_owned(),
-                };
-                append(&mut tar, &path, name)
-                    .with_context(|| format!("reading {}", entry.path().display()))?;
-            } else if entry.file_type().is_dir() && (private || !has_exceptions) {
-                entries.skip_current_dir();
-            }
-        }
-        tar.into_inner()?.flush()?;
-        archive.rewind()?;
-        Ok(Self {
-            digest: inputs::digest(&archive)?,
-            archive,
-            dockerfile,
-            secrets: BTreeMap::new(),
-            syntax: Syntax::read_for(architecture, &String::from_utf8_lossy(&text)),
-        })
-    }
-
     /// Offers a secret to `RUN --mount=type=secret,id=ID`. As in Docker, a new value causes no rebuild.
     pub fn add_secret(&mut self, id: &str, value: Vec<u8>) -> Result<()> {
         ensure!(
@@ -104,7 +190,8 @@ impl BuildContext {
                 name,
                 tag: &tag,
                 archive: self.archive.try_clone()?,
-                dockerfile: self.dockerfile,
+                dockerfile: &self.dockerfile,
+                options: &self.options,
                 secrets: &self.secrets,
             };
             let result = build.run(builder).await.map(|()| tag);
@@ -120,14 +207,25 @@ impl BuildContext {
             }
             return result;
         }
+        let own = self.options.clone();
         let options = BuildImageOptions {
-            dockerfile: self.dockerfile.to_owned(),
+            dockerfile: self.dockerfile.clone(),
+            target: own.target.unwrap_or_default(),
+            labels: Some(own.labels.into_iter().collect()),
+            networkmode: own.network,
             t: Some(tag.clone()),
-            nocache: builder.force,
+            nocache: builder.force || own.no_cache,
             rm: true,
             forcerm: true,
             cpushares: Some(BATCH_CPU_SHARES.cast_signed()),
-            buildargs: Some(builder.environment.clone().into_iter().collect()),
+            buildargs: Some(
+                builder
+                    .environment
+                    .clone()
+                    .into_iter()
+                    .chain(own.args)
+                    .collect(),
+            ),
             ..Default::default()
         };
         // Docker's builder takes one login per registry.
@@ -186,15 +284,10 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// As in BuildKit, the Dockerfile's own ignore file replaces that of the directory.
-fn ignore_rules(directory: &Path, dockerfile: &str) -> Result<Rules> {
-    for name in [&format!("{dockerfile}.dockerignore"), ".dockerignore"] {
-        let path = directory.join(name);
-        if let Some(bytes) = read(&path)? {
-            return Rules::parse(&String::from_utf8_lossy(&bytes), &path);
-        }
-    }
-    Ok(Rules::default())
+#[cfg(test)]
+fn pack(directory: &Path, scratch: &Path) -> Result<BuildContext> {
+    let dockerfile = Dockerfile::read(Architecture::Amd64, directory, &Default::default())?;
+    (dockerfile.context("there is no Dockerfile")?).pack(scratch, &BTreeSet::new())
 }
 
 #[cfg(test)]
@@ -235,7 +328,7 @@ mod tests {
             ".dockerignore",
             "\u{feff}*.log\r\n# note\r\n**.key\r\n/out/\r\n!out/keep\r\nDockerfile\r\n",
         );
-        let pack = || BuildContext::pack(site.path(), &site.path().join("context")).unwrap();
+        let pack = || pack(site.path(), &site.path().join("context")).unwrap();
         let mut first = pack();
         first.archive.rewind().unwrap();
         let mut archive = tar::Archive::new(&first.archive);

@@ -23,7 +23,7 @@ use hive_site::Evaluation;
 use hive_site::service::model::ImageBuild;
 
 pub use bases::{BasePin, BasePins, UsedBase};
-pub use dockerfile::BuildContext;
+pub use dockerfile::{BuildContext, Dockerfile};
 pub use engine::Engine;
 pub use syntax::Syntax;
 
@@ -43,7 +43,7 @@ pub enum Source {
     /// The engine, or else a registry.
     Reference(String),
     /// A Dockerfile.
-    Dockerfile(BuildContext),
+    Dockerfile(Box<BuildContext>),
     /// An archive for `docker load`.
     Archive {
         /// The image's ID.
@@ -93,6 +93,14 @@ impl Job {
     fn reference(&self) -> String {
         format!("{}:latest", self.repository)
     }
+
+    /// Whether one image serves both. Roles see the variables of their own service.
+    fn is_twin_of(&self, other: &Self) -> bool {
+        matches!(self.source, Source::Dockerfile(_))
+            && self.build.roles.is_empty()
+            && self.build == other.build
+            && self.source.identity() == other.source.identity()
+    }
 }
 
 /// What all builds of a run share.
@@ -138,7 +146,7 @@ impl Builder<'_> {
         let mut outdated: Vec<&Job> = Vec::new();
         for job in order::levels(jobs)?.into_iter().flatten() {
             if outdated.iter().any(|base| order::needs(job, base))
-                || !self.is_current(job, pins).await?
+                || !self.is_current(job, job, pins).await?
             {
                 outdated.push(job);
             }
@@ -162,13 +170,23 @@ impl Builder<'_> {
         pins: &BasePins,
         before_push: &dyn Fn(&Job) -> Result<()>,
     ) -> Result<()> {
-        for level in order::levels(jobs)? {
+        let mut built: Vec<&Job> = Vec::new();
+        for level in order::levels(jobs)?.into_iter().flat_map(order::twins_last) {
+            // Without `force`, an image that is current may also come from an earlier run.
+            let candidates = &match self.force {
+                true => built.clone(),
+                false => jobs.iter().collect(),
+            };
+            built.extend(&level);
             let parallel = match bases::conflict(&level, pins) {
                 true => 1,
                 false => PARALLEL,
             };
             let builds = stream::iter(level).map(|job| async move {
-                let error = self.update(job, pins, before_push).await.err()?;
+                let error = self
+                    .update(job, candidates, pins, before_push)
+                    .await
+                    .err()?;
                 Some(format!("{} was not pushed: {error:#}", job.name))
             });
             let errors: Vec<Option<String>> = builds.buffer_unordered(parallel).collect().await;
@@ -183,19 +201,23 @@ impl Builder<'_> {
     async fn update(
         &self,
         job: &Job,
+        candidates: &[&Job],
         pins: &BasePins,
         before_push: &dyn Fn(&Job) -> Result<()>,
     ) -> Result<()> {
         let say = |state: &str| output::say(&format!("{}: {state}", job.name));
         // The registry is authoritative: another operator or a bundle may have pushed the image.
         let pulled = !self.check && self.engine.pull(&job.reference()).await.is_ok();
-        let current = !self.force && self.is_current(job, pins).await?;
+        let current = !self.force && self.is_current(job, job, pins).await?;
         if current && (pulled || self.check) {
             say("up to date");
         } else if self.check {
             say("would be built");
         } else {
-            if !current {
+            if !current && let Some(twin) = self.twin(job, candidates, pins).await? {
+                say(&format!("same image as {}", twin.name));
+                self.engine.tag(&twin.reference(), &job.reference()).await?;
+            } else if !current {
                 say("building");
                 self.build(job, pins).await?;
             }
@@ -206,8 +228,27 @@ impl Builder<'_> {
         Ok(())
     }
 
-    async fn is_current(&self, job: &Job, pins: &BasePins) -> Result<bool> {
-        let labels = self.labels(job).await?;
+    /// The candidate whose image `job` can use in place of a build.
+    async fn twin<'j>(
+        &self,
+        job: &Job,
+        candidates: &[&'j Job],
+        pins: &BasePins,
+    ) -> Result<Option<&'j Job>> {
+        for &other in candidates {
+            if other.name != job.name
+                && job.is_twin_of(other)
+                && (self.force || self.is_current(job, other, pins).await?)
+            {
+                return Ok(Some(other));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the image of `owner` is what a build of `job` would give.
+    async fn is_current(&self, job: &Job, owner: &Job, pins: &BasePins) -> Result<bool> {
+        let labels = self.labels(owner).await?;
         let label = |name| labels.get(name).map_or("", String::as_str);
         let Ok(files) = serde_json::from_str(label(FILES)) else {
             return Ok(false);

@@ -30,6 +30,18 @@ pub(super) fn levels(jobs: &[Job]) -> Result<Vec<Vec<&Job>>> {
     Ok(levels)
 }
 
+/// Splits a group, so that jobs with the same image wait for the first of them.
+pub(super) fn twins_last(level: Vec<&Job>) -> [Vec<&Job>; 2] {
+    let (mut first, mut twins) = (Vec::<&Job>::new(), Vec::new());
+    for job in level {
+        match first.iter().any(|other| job.is_twin_of(other)) {
+            true => twins.push(job),
+            false => first.push(job),
+        }
+    }
+    [first, twins]
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::Source;

@@ -1,8 +1,10 @@
 //! Reads what hive has to know of a Dockerfile before the engine builds it.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use hive_inventory::architecture::Architecture;
+use hive_site::service::DockerfileOptions;
 
 use super::stages::{self, Stage};
 
@@ -14,6 +16,10 @@ const CLASSIC_OPTIONS: [&str; 3] = ["--", "--chown", "--from"];
 pub struct Syntax {
     /// Whether it has a `FROM`.
     pub has_base: bool,
+    /// Whether it has the stage that `target` names, if any.
+    pub has_target: bool,
+    /// The directories that it copies its whole context to.
+    pub copied_to: BTreeSet<PathBuf>,
     /// The images to pull before the build.
     pub(super) bases: Vec<String>,
     /// Whether the classic builder would reject it, or build something else.
@@ -23,14 +29,20 @@ pub struct Syntax {
 }
 
 impl Syntax {
-    /// Reads a Dockerfile. Errors in it are left to the builder.
-    pub fn read(text: &str) -> Self {
-        Self::read_for(Architecture::Amd64, text)
+    #[cfg(test)]
+    pub(super) fn read(text: &str) -> Self {
+        Self::read_for(Architecture::Amd64, text, &DockerfileOptions::default())
     }
 
-    pub(super) fn read_for(architecture: Architecture, text: &str) -> Self {
+    /// Reads a Dockerfile. Errors in it are left to the builder.
+    pub(super) fn read_for(
+        architecture: Architecture,
+        text: &str,
+        settings: &DockerfileOptions,
+    ) -> Self {
         let (mut syntax, mut stages) = (Self::default(), Vec::<Stage>::new());
         let (mut platforms, mut defaults) = (BTreeSet::new(), BTreeSet::new());
+        let mut directory = PathBuf::from("/");
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         syntax.needs_buildkit = has_custom_frontend(lines.clone());
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -66,6 +78,8 @@ impl Syntax {
                     base: image.replace(['"', '\''], ""),
                     sources: Vec::new(),
                 });
+            } else if keyword == "WORKDIR" {
+                directory.extend(words.next());
             } else if ["RUN", "COPY", "ADD"].contains(&keyword.as_str()) {
                 let mut names = options.iter().filter_map(|option| option.split('=').next());
                 syntax.needs_buildkit |= names.any(|name| !CLASSIC_OPTIONS.contains(&name));
@@ -79,6 +93,14 @@ impl Syntax {
                         .sources
                         .extend(sources.map(|source| source.replace(['"', '\''], "")));
                 }
+                let mut paths = words.clone().rev();
+                if let Some(target) = paths
+                    .next()
+                    .filter(|_| keyword != "RUN" && !has_option("--from"))
+                    && paths.any(|source| [".", "./"].contains(&source))
+                {
+                    syntax.copied_to.insert(directory.join(target));
+                }
                 syntax.mounts_secret |= has_option("type=secret");
                 for delimiter in words.filter_map(|word| word.strip_prefix("<<")) {
                     let mut after = lines.clone();
@@ -90,6 +112,13 @@ impl Syntax {
             }
         }
         syntax.needs_buildkit |= !platforms.is_subset(&defaults);
+        syntax.needs_buildkit |= !settings.extra_hosts.is_empty() || settings.shm_size.is_some();
+        let target = settings.target.as_ref().map(|name| name.to_lowercase());
+        let position = target
+            .as_ref()
+            .and_then(|_| stages.iter().position(|stage| stage.name == target));
+        syntax.has_target = target.is_none() || position.is_some();
+        stages.truncate(position.map_or(usize::MAX, |index| index + 1));
         syntax.bases = stages::bases(&stages, syntax.needs_buildkit, architecture);
         syntax
     }
@@ -139,9 +168,28 @@ mod tests {
         }
         let text = "FROM a AS on-amd64\nFROM b AS on-arm64\nFROM on-$TARGETARCH";
         assert_eq!(
-            Syntax::read_for(hive_inventory::architecture::Architecture::Arm64, text).bases,
+            Syntax::read_for(
+                hive_inventory::architecture::Architecture::Arm64,
+                text,
+                &Default::default()
+            )
+            .bases,
             ["b"]
         );
+    }
+
+    #[test]
+    fn stages_after_the_target_are_not_pulled() {
+        let read = |target: &str| {
+            let options = super::DockerfileOptions {
+                target: Some(target.into()),
+                ..Default::default()
+            };
+            let text = "FROM a AS Run\nFROM b AS debug";
+            Syntax::read_for(super::Architecture::Amd64, text, &options)
+        };
+        assert_eq!(read("run").bases, ["a"]);
+        assert!(read("RUN").has_target && !read("test").has_target);
     }
 
     #[test]

@@ -11,13 +11,14 @@ file:
   volumes: [map of string/volume, Mirrored volumes by name; a string is the size]
 
 stack:
-  file: [string or list of string, "Required. Compose files or their directory, relative to the site"]
+  file: [string or list of string, "Required. A list of Compose files, or their directory, relative to the site"]
   env_file: [string or list of string, "Variable files, relative to the site; default `.env` beside the first file"]
   variables: [map of any, Values that replace those in all variable files]
   profiles: [string or list of string, Active profiles; default `COMPOSE_PROFILES` of the variables]
   volumes: [map of string/stack_volume, "For each volume or path in the file, and each `SERVICE:PATH` that an image declares: a size to mirror it, `local`, `files` or `none`"]
   ignore: [string or list of string, "What to leave out of the file, as `SERVICE` or `SERVICE.KEY`"]
   one_shot: [string or list of string, Services that run once when they change]
+  undecided: [string or list of string, "Questions that `hive init` left open; each is an error until you delete it"]
   snapshot_before_update: [boolean, "Snapshot its mirrored volumes before an image changes or a job migrates; default true"]
   services: [map of service, "Attributes to add or override, by the name in the file"]
   available_on: [string or list of string, Stages that have this stack]
@@ -101,9 +102,28 @@ job:
   timeout: [string, Time after which a run is stopped; default 1h]
   catch_up: [string, "How late a run may start after an outage; default 10m, at least 1m"]
 
+build:
+  context: [string, "Required. Directory to build, relative to the site"]
+  dockerfile: [string, "The Dockerfile, relative to the context"]
+  dockerfile_inline: [string, "The Dockerfile's text, in place of a file"]
+  target: [string, Stage to build; default the last]
+  args: [map of any, "Values of `ARG`"]
+  secrets: [map of build_secret, "Secrets that the Dockerfile may mount, by their `id`"]
+  labels: [map of any, Labels of the image]
+  network: ["'default' or 'host' or 'none'", "Network of `RUN`"]
+  extra_hosts: [map of string, "/etc/hosts entries of `RUN`, from name to address"]
+  shm_size: [string, "Size of /dev/shm, such as 256M"]
+  no_cache: [boolean, Run every step again when the image is built]
+
+build_secret:
+  stored: [string, "Name given to `hive secret set`"]
+  file: [string, "File, relative to the site"]
+  stack: [string, "Stack that has `variable`"]
+  variable: [string, Variable of that stack]
+
 image:
   from: [string, "Base image; set exactly one of `from`, `build` and `packages`"]
-  build: [string, Directory with a Dockerfile]
+  build: [string or build, "Directory with a Dockerfile, or how to build it"]
   secrets: [string or list of string, "Secrets from `hive secret set` that the Dockerfile may mount"]
   packages: [list of string, Debian packages to build the image from]
   suite: [string, "Debian suite of those packages, `trixie` or `bookworm`; default: that of the hosts"]

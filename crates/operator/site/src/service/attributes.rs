@@ -138,18 +138,8 @@ pub(crate) fn read(
         );
     }
     let standalone = fields.flag("standalone", report).unwrap_or(false);
-    let mut build_secrets = Vec::new();
-    let image = image_entry.and_then(|entry| {
-        image::read(
-            entry,
-            name,
-            standalone,
-            &mut build_secrets,
-            around,
-            evaluate,
-            report,
-        )
-    });
+    let image = image_entry
+        .and_then(|entry| image::read(entry, name, standalone, around, evaluate, report));
     let (mounts, volumes) = fields
         .entry("volumes")
         .map(|entry| mounts::read(&entry.node, &definition.available_on, around, report))
@@ -231,11 +221,6 @@ pub(crate) fn read(
             .map(|entry| ulimits::read(entry, report))
             .unwrap_or_default(),
     };
-    if !build_secrets.is_empty() {
-        service
-            .labels
-            .insert(Service::BUILD_SECRETS.into(), build_secrets.join(" "));
-    }
     if let Some(interval) = start_interval {
         service.set_start_interval(interval);
     }

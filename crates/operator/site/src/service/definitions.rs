@@ -51,7 +51,7 @@ impl<'t> Definitions<'t> {
             None => StageName::ALL.to_vec(),
         };
         if fields.entry("stacks").or(fields.entry("volumes")).is_none() {
-            fields.required("services", "{web: {image: nginx}}", report);
+            fields.required("services", "{}", report);
         }
         crate::stacks::refuse_unexpanded(tree, report);
         for (key, list) in [

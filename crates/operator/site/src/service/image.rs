@@ -3,7 +3,7 @@
 use super::evaluate::{Evaluate, whole};
 use super::model::{Image, ImageBuild};
 use super::surroundings::Surroundings;
-use super::{image_base, names, values};
+use super::{image_base, image_dockerfile, values};
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -43,7 +43,6 @@ pub(crate) fn read(
     entry: &Entry,
     service: &str,
     standalone: bool,
-    secrets: &mut Vec<String>,
     around: &Surroundings<'_>,
     evaluate: &dyn Evaluate,
     report: &mut Report<'_>,
@@ -59,7 +58,8 @@ pub(crate) fn read(
     let node = whole(evaluate, &entry.node, &name, report)?;
     let what = format!("`image` of service `{service}`");
     let fields = Fields::open(&node, entry.place, what, KEYS, report)?;
-    let from = image_base::read(&fields, around, report);
+    let (context, dockerfile) = image_dockerfile::read(&fields, report);
+    let from = image_base::read(&fields, context, around, report);
     let roles = match fields.entry("build").or(fields.entry("packages")) {
         Some(_) => fields.entry("roles"),
         None => fields.required("roles", "[python-aptk, web]", report),
@@ -72,16 +72,6 @@ pub(crate) fn read(
     let pull_from = fields
         .entry("pull_from")
         .and_then(|entry| reference(&entry.node, "pull_from", report));
-    if let Some(entry) = fields.entry("secrets") {
-        *secrets = values::texts(&entry.node, "secrets", report);
-        if !secrets.iter().all(|name| names::is_object(name)) {
-            report.error(
-                entry.place,
-                "`secrets` of an image has an invalid name",
-                "list the names that you gave to `hive secret set`",
-            );
-        }
-    }
     for (one, other, example) in [
         ("secrets", "build", "build: images/web"),
         ("suite", "packages", "packages: [postgresql]"),
@@ -101,6 +91,7 @@ pub(crate) fn read(
     let own_standalone = fields.flag("standalone", report);
     let build = ImageBuild {
         from: from?,
+        dockerfile,
         roles: roles.unwrap_or_default(),
         standalone: own_standalone.unwrap_or(standalone),
         env: fields

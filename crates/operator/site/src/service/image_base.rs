@@ -56,9 +56,10 @@ impl Service {
     }
 }
 
-/// Reads the value of [`ImageBuild::from`].
+/// Reads the value of [`ImageBuild::from`]. `context` is the directory that `build` names.
 pub(super) fn read(
     fields: &Fields<'_>,
+    context: Option<String>,
     around: &Surroundings<'_>,
     report: &mut Report<'_>,
 ) -> Option<String> {
@@ -73,7 +74,7 @@ pub(super) fn read(
             );
             None
         }
-        [entry] if entry.key == "build" => directory(entry, report),
+        [entry] if entry.key == "build" => directory(entry, context, report),
         [entry] if entry.key == "packages" => {
             let suite = values::choice(fields, "suite", crate::hive::sealed::SUITES, report);
             let suite = suite.map(|suite| format!("{SUITE}{suite}"));
@@ -87,8 +88,8 @@ pub(super) fn read(
     }
 }
 
-fn directory(entry: &Entry, report: &mut Report<'_>) -> Option<String> {
-    let directory = entry.node.as_text().filter(|text| !text.trim().is_empty());
+fn directory(entry: &Entry, context: Option<String>, report: &mut Report<'_>) -> Option<String> {
+    let directory = context.filter(|text| !text.trim().is_empty());
     if directory.is_none() {
         report.error(
             entry.node.place,

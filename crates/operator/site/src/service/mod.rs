@@ -30,6 +30,7 @@ pub(crate) mod evaluate;
 pub mod https;
 mod image;
 mod image_base;
+mod image_dockerfile;
 mod jobs;
 mod json_text;
 mod lifecycle;
@@ -61,6 +62,7 @@ pub(crate) use attributes::{OTHERS as DEFINITION_ATTRIBUTES, VARIABLES as ATTRIB
 pub(crate) use definitions::KEYS as TOP_LEVEL_KEYS;
 pub use image::built_name;
 pub use image_base::ImageBase;
+pub use image_dockerfile::{BuildSecret, DockerfileOptions};
 pub use mounts::volume_host;
 pub use networks::DEFAULT_NETWORK;
 pub use single_node::SingleNode;

@@ -111,17 +111,6 @@ impl Service {
     /// [`Healthcheck`] would break programs that construct one.
     pub const START_INTERVAL: &str = "hive.healthcheck.start_interval";
 
-    /// The key in `labels` that holds [`Self::build_secrets`], and is not deployed either.
-    pub const BUILD_SECRETS: &str = "hive.build.secrets";
-
-    /// The names of the stored secrets that its Dockerfile may mount.
-    pub fn build_secrets(&self) -> impl Iterator<Item = &str> {
-        self.labels
-            .get(Self::BUILD_SECRETS)
-            .into_iter()
-            .flat_map(|names| names.split(' '))
-    }
-
     /// The services that a deployment starts before this one.
     pub fn depends_on(&self) -> impl Iterator<Item = &str> {
         let label = self.labels.get(crate::stacks::DEPENDS_ON_LABEL);
@@ -169,6 +158,8 @@ impl Image {
 pub struct ImageBuild {
     /// The image it starts from, or `build DIR` or `packages NAME...`; see [`Self::base`].
     pub from: String,
+    /// How the Dockerfile of `build` is built.
+    pub dockerfile: super::DockerfileOptions,
     /// Roles, in order.
     pub roles: Vec<String>,
     /// Runs the base image's own init while the roles are applied.

@@ -1,12 +1,12 @@
 //! Reads an entry of `stacks`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Overrides, Stack, Storage};
 use crate::service::{declared_volumes, https, quantity, values};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
-use crate::yaml::tree::{Entry, Value};
+use crate::yaml::tree::{Entry, Node, Value};
 
 const KEYS: &[&str] = &[
     "available_on",
@@ -17,6 +17,7 @@ const KEYS: &[&str] = &[
     "profiles",
     "services",
     "snapshot_before_update",
+    "undecided",
     "variables",
     "volumes",
 ];
@@ -29,6 +30,8 @@ pub(super) fn read(entry: &Entry, report: &mut Report<'_>) -> Option<Stack> {
     let mut stack = Stack {
         name: entry.key.clone(),
         files: list("file").unwrap_or_default(),
+        is_file_list: (fields.entry("file")).is_some_and(|file| file.node.as_text().is_none()),
+        undecided: list("undecided").unwrap_or_default(),
         env_files: list("env_file"),
         profiles: list("profiles"),
         one_shot: list("one_shot").unwrap_or_default(),
@@ -56,11 +59,33 @@ pub(super) fn read(entry: &Entry, report: &mut Report<'_>) -> Option<Stack> {
                 .map(|entry| entry.key.clone())
                 .collect(),
             http_port: port.and_then(|port| port.node.as_text()?.parse().ok()),
+            domain: (scalars(service, "domain").next()).map(str::to_owned),
+            environment: variable_names(service),
         };
         stack.overrides.insert(service.key.clone(), overrides);
     }
     fields.required("file", "apps/shop/compose.yml", report)?;
     Some(stack)
+}
+
+/// The value of an attribute, or the items of its list.
+fn scalars<'t>(service: &'t Entry, key: &str) -> impl Iterator<Item = &'t str> + use<'t> {
+    let nodes = match service.node.get(key).map(|entry| &entry.node) {
+        Some(Node {
+            value: Value::List(items),
+            ..
+        }) => &items[..],
+        Some(node) => std::slice::from_ref(node),
+        None => &[],
+    };
+    nodes.iter().filter_map(Node::as_text)
+}
+
+fn variable_names(service: &Entry) -> BTreeSet<String> {
+    let mapping = service.node.get("environment").into_iter();
+    let keys = mapping.flat_map(|all| all.node.entries().iter().map(|entry| entry.key.as_str()));
+    let listed = scalars(service, "environment").filter_map(|item| item.split('=').next());
+    keys.chain(listed).map(str::to_owned).collect()
 }
 
 pub(super) fn mapping<'t>(entry: Option<&'t Entry>, report: &mut Report<'_>) -> &'t [Entry] {

@@ -41,6 +41,10 @@ pub struct Stack {
     pub name: String,
     /// Compose files or their directories, relative to the site.
     pub files: Vec<String>,
+    /// Whether `file` is a list, to which no override file is added.
+    pub is_file_list: bool,
+    /// The questions that `hive init` left open.
+    pub undecided: Vec<String>,
     /// Variable files, relative to the site. The default is `.env` beside the first file.
     pub env_files: Option<Vec<String>>,
     /// The active profiles. The default is `COMPOSE_PROFILES`.
@@ -63,6 +67,8 @@ impl Stack {
         Self {
             name: name.into(),
             files: vec![file.into()],
+            is_file_list: false,
+            undecided: Vec::new(),
             env_files: None,
             profiles: None,
             variables: BTreeMap::new(),
@@ -100,6 +106,10 @@ pub struct Overrides {
     attributes: BTreeSet<String>,
     /// The container's port behind the proxy.
     pub http_port: Option<u16>,
+    /// Its first domain.
+    pub domain: Option<String>,
+    /// The names in its `environment`.
+    pub environment: BTreeSet<String>,
 }
 
 /// A stack in the terms of the inventory. It is incomplete if a finding is an error.

@@ -160,6 +160,11 @@ impl<'s> Report<'s> {
         self.errors.kept.len() + self.errors.omitted
     }
 
+    /// How many warnings there are.
+    pub fn warnings(&self) -> usize {
+        self.warnings.kept.len() + self.warnings.omitted
+    }
+
     fn note(
         &mut self,
         severity: Severity,

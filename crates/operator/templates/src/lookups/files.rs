@@ -76,6 +76,23 @@ pub(super) fn unvault(
         .collect()
 }
 
+/// `lookup('secret', name, …)`: a value of `hive secret set`, without its final line break.
+pub(super) fn secret(
+    evaluator: &mut Evaluator<'_>,
+    arguments: &Arguments,
+) -> Result<Vec<Value>, Error> {
+    let failure = |cause: String| Error::new(ErrorKind::Operation, cause);
+    let value = |name: &String| {
+        let bytes = evaluator.surroundings.secret(name);
+        let text = String::from_utf8(bytes.map_err(|cause| failure(cause.to_string()))?)
+            .map_err(|_| failure(format!("secret `{name}` is not UTF-8 text")))?;
+        let text = text.trim_end_matches(['\r', '\n']);
+        crate::redact::remember(text);
+        Ok(Value::from(text))
+    };
+    terms(arguments)?.iter().map(value).collect()
+}
+
 /// `lookup('template', path, …)`.
 pub(super) fn template(
     evaluator: &mut Evaluator<'_>,

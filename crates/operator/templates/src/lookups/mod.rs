@@ -29,6 +29,7 @@ const LOOKUPS: &[(&str, Lookup)] = &[
     ("csvfile", data::csvfile),
     ("ini", data::ini),
     ("password", password::password),
+    ("secret", files::secret),
     ("env", variables::env),
     ("vars", variables::vars),
     ("varnames", variables::varnames),

@@ -11,6 +11,7 @@ use super::Finding;
 use super::files::entries;
 use crate::invocation::variables::Variables;
 use crate::site::site_folder::{INVENTORY, VARIABLES};
+use crate::site::vault::FILES;
 
 /// A build directory may hold a whole source tree, of which only the files nearest to the top are examined.
 const MAX_FILES: usize = 2000;
@@ -109,7 +110,12 @@ pub fn ignored(root: &Path, stack: &str, files: &BTreeSet<String>) -> Vec<Findin
             let message = format!(
                 "Git ignores {path}, so a clone of the site would deploy stack `{stack}` without it"
             );
-            let help = "add it with `git add -f`; if it has passwords, encrypt it with ansible-vault first";
+            let help = match path.contains(FILES) {
+                true => "it is encrypted; add it with `git add -f`".to_owned(),
+                false => format!(
+                    "if it has passwords, run `hive secret encrypt {path}`; otherwise add it with `git add -f`"
+                ),
+            };
             findings.push(Finding::warning(message).help(help).at(&path, 1));
         }
     }

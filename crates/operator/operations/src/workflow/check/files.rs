@@ -40,7 +40,17 @@ pub fn check(root: &Path) -> Vec<Finding> {
         .iter()
         .flat_map(|role| ROLE_DIRECTORIES.map(|directory| role.join(directory)));
     let role_files = Vec::from_iter(directories.flat_map(&mut list));
-    let tests = list(root.join(scripts::DIRECTORY));
+    let mut tests = list(root.join(scripts::DIRECTORY));
+    // In an application's repository, the files that are not executable are its own tests.
+    let mut markers = hive_compose::project::COMPOSE_NAMES
+        .iter()
+        .chain(&["Dockerfile"]);
+    if markers.any(|name| root.join(name).exists()) {
+        tests.retain(|path| {
+            path.metadata()
+                .is_ok_and(|it| it.permissions().mode() & 0o111 != 0)
+        });
+    }
     for path in role_files {
         findings.extend(yaml(&path, name(&path)));
     }

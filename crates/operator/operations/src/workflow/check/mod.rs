@@ -1,5 +1,6 @@
 //! Validates a site without using the network or writing a file.
 
+mod application;
 mod checkout;
 mod files;
 mod finding;

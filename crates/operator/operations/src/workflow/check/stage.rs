@@ -9,12 +9,11 @@ use hive_builder::lock::Lock;
 use hive_deploy::reachability;
 use hive_providers::cloud::Spec;
 use hive_roles::hosts::{addons, unsupported};
-use hive_roles::image::Syntax;
+use hive_site::service::Reading;
 use hive_site::service::model::{Material, Services};
-use hive_site::service::{ImageBase, Reading};
 use hive_site::{Diagnostics, SourceFile};
 
-use super::{Finding, checkout, services, settings};
+use super::{Finding, application, checkout, services, settings};
 use crate::Phase;
 use crate::error::{CommandError, Result};
 use crate::invocation::args::Global;
@@ -152,8 +151,9 @@ impl Checker {
             }
         }
         if scope == Scope::Everything {
-            if let Some((services, _)) = for_roles {
-                self.dockerfiles(&deploy, &services);
+            for service in for_roles.iter().flat_map(|(all, _)| all.services.values()) {
+                let findings = self.run(None, application::dockerfile(&deploy, service));
+                self.findings.extend(findings.into_iter().flatten());
             }
             let evaluation = outside::evaluation(&folder.site, &setup.variables)?;
             self.findings.extend(settings::hosts(
@@ -273,10 +273,9 @@ impl Checker {
                 .map_err(Into::into),
         );
         for stack in declarations.iter().flat_map(|all| &all.stacks) {
-            let files =
-                hive_compose::project::expand(stack, evaluation.surroundings().as_ref()).files;
+            let site = evaluation.surroundings().as_ref();
             self.findings
-                .extend(checkout::ignored(&context.folder.root, &stack.name, &files));
+                .extend(application::stack(context, stack, site));
         }
         self.findings.extend(stage.networks());
         self.findings.extend(stage.deployers());
@@ -293,9 +292,11 @@ impl Checker {
     ) -> bool {
         let mut is_usable = true;
         let services = &reading.services;
+        let encrypted = crate::site::encrypted::listed(&context.folder.root).unwrap_or_default();
         for (kind, materials) in [("secret", &services.secrets), ("config", &services.configs)] {
             for (name, material) in materials {
                 let finding = match material {
+                    Material::File(path) if encrypted.contains(path.trim_start_matches("./")) => continue,
                     Material::File(path) if !context.folder.root.join(path).exists() => {
                         let finding = Finding::error(format!("the file of {kind} `{name}` does not exist: {path}"))
                             .help("create it, or correct the path, which is relative to the site directory");
@@ -345,37 +346,6 @@ impl Checker {
         }
         let damage = checkout::windows_damage(&bytes)?;
         Some(Finding::warning(format!("the file of {what} is {damage}")).help(checkout::USE_LF))
-    }
-
-    fn dockerfiles(&mut self, context: &Context<'_>, services: &Services) {
-        let root = &context.folder.root;
-        for (name, service) in &services.services {
-            let base = service
-                .build_on(context.stage.name)
-                .map(|build| build.base());
-            let Some(ImageBase::Dockerfile(directory)) = base else {
-                continue;
-            };
-            let paths = ["Dockerfile", "dockerfile"].map(|file| Path::new(&directory).join(file));
-            let Some(path) = paths.iter().find(|path| root.join(path).exists()) else {
-                let finding = Finding::error(format!(
-                    "the directory `{directory}` of service `{name}` has no Dockerfile"
-                ))
-                .help("create one, or correct the path, which is relative to the site directory");
-                self.findings
-                    .push(finding.at(&service.defined.0, service.defined.1));
-                continue;
-            };
-            let text = self.run(None, site_folder::read_file(&root.join(path)));
-            if text.is_some_and(|text| !Syntax::read(&String::from_utf8_lossy(&text)).has_base) {
-                self.findings.push(
-                    Finding::error("the Dockerfile has no `FROM`".to_owned())
-                        .at(&path.to_string_lossy(), 1),
-                );
-            }
-            self.findings
-                .extend(checkout::scripts(root, &root.join(&directory)));
-        }
     }
 
     fn addon_roles(&mut self, context: &Context<'_>) {

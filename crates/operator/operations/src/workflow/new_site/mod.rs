@@ -1,9 +1,15 @@
 //! Writes a site for the operator's own servers and Compose file.
 //!
-//! The site is checked in a temporary directory first, so bad input leaves nothing behind.
+//! Only an error that the operator repairs in the options or in the application's files stops it. For any other, the site
+//! is written, so that the advice of `hive check` can be followed.
 
+mod application;
+mod draft;
 mod dumps;
 mod inventory;
+mod network;
+mod services;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,26 +17,28 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
-use hive_compose::project::proposal::{Proposal, propose};
-use hive_site::{Diagnostics, OnDisk, sample};
+use hive_compose::project::proposal::Survey;
+use hive_site::{Diagnostics, StageName, sample};
 
+use self::application::Placed;
+use self::draft::Draft;
 use super::check::{self, Finding};
 use crate::error::{CommandError, Result, Usage};
 use crate::invocation::args::Global;
+use crate::invocation::variables::Variables;
+use crate::site::encrypted::{self, Store};
+use crate::site::site_folder::INVENTORY;
+use crate::site::{clear_text, git};
+pub use application::{Application, Selection, compose_file};
+pub use draft::{Ask, Question, Topic};
 
-const COMPOSE_NAMES: [&str; 4] = [
-    "compose.yaml",
-    "compose.yml",
-    "docker-compose.yml",
-    "docker-compose.yaml",
-];
-/// Of a build context or a mounted directory. More is probably data, or the wrong directory.
-const MAX_FILES: usize = 5000;
 const MAX_NAME: usize = 20;
 const IGNORE_FILE: &str = ".gitignore";
+const STAGES_FILE: &str = "inventory/hive.yml";
+const SERVICES_FILE: &str = "inventory/services.yml";
 
 /// What the operator has chosen.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Request {
     /// The servers of the stage `production`. Without any, the site has only local VMs.
     pub addresses: Vec<Ipv4Addr>,
@@ -42,30 +50,23 @@ pub struct Request {
     pub service: Option<String>,
 }
 
-/// A Compose file that has been read.
-#[derive(Debug)]
-pub struct Application {
-    directory: PathBuf,
-    file: String,
-    proposal: Proposal,
-}
-
 /// A site that has been written.
 #[derive(Debug)]
 pub struct Written {
     /// Its new files, relative to its directory.
     pub files: Vec<PathBuf>,
+    /// What was decided about the application.
+    pub summary: BTreeMap<Topic, Vec<String>>,
     /// What `hive check` reports.
-    pub warnings: Vec<Finding>,
-    /// Directories beside the Compose file whose content was not copied into the volumes.
-    pub existing_data: Vec<PathBuf>,
+    pub findings: Vec<Finding>,
     /// Whether the servers share a private network.
     pub is_on_lan: bool,
 }
 
 /// The name of the site and of its stack, from its directory.
 fn name_of(site: &Path) -> String {
-    let absolute = std::path::absolute(site).unwrap_or_default();
+    let absolute =
+        (fs::canonicalize(site).or_else(|_| std::path::absolute(site))).unwrap_or_default();
     let text = absolute
         .file_name()
         .unwrap_or_default()
@@ -75,114 +76,6 @@ fn name_of(site: &Path) -> String {
     let name = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
     let is_usable = name.starts_with(char::is_alphabetic) && name.len() <= MAX_NAME;
     if is_usable { name } else { "app".into() }
-}
-
-impl Application {
-    /// Reads a Compose file, or the one in a directory, for the new `site`.
-    pub fn read(path: &Path, site: &Path) -> Result<Self> {
-        let mut path =
-            fs::canonicalize(path).with_context(|| format!("reading {}", path.display()))?;
-        if path.is_dir() {
-            let found = COMPOSE_NAMES
-                .iter()
-                .map(|name| path.join(name))
-                .find(|file| file.exists());
-            path = found.with_context(|| {
-                format!(
-                    "{} has no compose.yaml; name the Compose file itself",
-                    path.display()
-                )
-            })?;
-        }
-        let file = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let directory = path.with_file_name("");
-        let proposal = propose(&name_of(site), &file, &OnDisk::new(&directory))
-            .map_err(anyhow::Error::from)?;
-        Ok(Self {
-            directory,
-            file,
-            proposal,
-        })
-    }
-
-    /// The services that could get the domain: those that publish a port for HTTP, or else all but databases.
-    pub fn web_services(&self) -> Vec<&str> {
-        let services = || {
-            self.proposal
-                .services
-                .iter()
-                .filter(|(_, service)| service.database.is_none())
-        };
-        let has_web = services().any(|(_, service)| service.is_web);
-        let candidates = services().filter(|(_, service)| service.is_web || !has_web);
-        candidates.map(|(name, _)| name.as_str()).collect()
-    }
-
-    fn web_service<'a>(&'a self, chosen: Option<&'a str>) -> Result<&'a str> {
-        let names = Vec::from_iter(self.proposal.services.keys().map(String::as_str)).join(", ");
-        match (chosen, &self.web_services()[..]) {
-            (Some(name), _) if self.proposal.services.contains_key(name) => Ok(name),
-            (None, [only]) => Ok(only),
-            (Some(name), _) => Err(Usage(format!(
-                "{} has no service `{name}`; it has {names}",
-                self.file
-            ))
-            .into()),
-            (None, _) => Err(CommandError::from(Usage(format!(
-                "it is not evident which service of {} gets the domain",
-                self.file
-            )))
-            .hint(format!("pass `--service` with one of {names}"))),
-        }
-    }
-
-    /// Where its files are in the site. Those that are inside it already stay.
-    fn place_in(&self, site: &Path) -> PathBuf {
-        let root = fs::canonicalize(site).ok();
-        let inside = root.and_then(|root| Some(self.directory.strip_prefix(root).ok()?.to_owned()));
-        inside.unwrap_or_else(|| Path::new("apps").join(name_of(site)))
-    }
-
-    /// The files that the stack needs, relative to its directory.
-    fn files(&self) -> Result<BTreeSet<PathBuf>> {
-        let is_omitted = |path: &Path| {
-            let is_data = self
-                .proposal
-                .with_content
-                .iter()
-                .any(|data| Path::new(".").join(path) == Path::new(data));
-            is_data || path.ends_with(".git") || path.ends_with(".hive")
-        };
-        let (mut files, mut pending) = (
-            BTreeSet::new(),
-            Vec::from_iter(self.proposal.paths.iter().map(PathBuf::from)),
-        );
-        for _ in 0..MAX_FILES {
-            let Some(path) = pending.pop() else {
-                return Ok(files);
-            };
-            let path = path.strip_prefix(".").unwrap_or(&path);
-            let whole = self.directory.join(path);
-            if !whole.is_dir() {
-                files.insert(path.to_owned());
-            } else if !is_omitted(path) {
-                for entry in
-                    fs::read_dir(&whole).with_context(|| format!("listing {}", whole.display()))?
-                {
-                    pending.push(path.join(entry?.file_name()));
-                }
-            }
-        }
-        let error = anyhow!(
-            "{} builds or mounts more than {MAX_FILES} files; nothing was written",
-            self.file
-        );
-        Err(CommandError::from(error).hint("build that image elsewhere, and name it in `image`"))
-    }
 }
 
 /// Checks the number of servers.
@@ -205,36 +98,71 @@ enum Content {
     CopyOf(PathBuf),
 }
 
+type Contents = BTreeMap<PathBuf, Content>;
+
+fn check_site(root: &Path) -> Result<Vec<Finding>> {
+    check::site(&Global {
+        root_dir: Some(root.to_owned()),
+        ..Global::default()
+    })
+}
+
 impl Request {
-    fn contents(&self, site: &Path) -> Result<BTreeMap<PathBuf, Content>> {
-        let (name, none) = (name_of(site), Proposal::default());
-        let proposal = self
-            .application
-            .as_ref()
-            .map_or(&none, |application| &application.proposal);
-        let mut contents = BTreeMap::new();
+    /// Checks the addresses and the domain in a temporary site with one service.
+    fn check_options(&self, draft: &Draft<'_>) -> Result<()> {
+        check_addresses(&self.addresses)?;
+        let mut service = serde_json::json!({"image": "web"});
+        if let Some(domain) = &self.domain {
+            if domain.contains('{') || domain.trim().is_empty() {
+                return Err(Usage(format!(
+                    "`{domain}` is not a domain name; write one such as www.example.com"
+                ))
+                .into());
+            }
+            service["domain"] = domain.as_str().into();
+        }
+        let texts = [
+            (
+                STAGES_FILE,
+                inventory::stages("app", &self.addresses, draft),
+            ),
+            (
+                SERVICES_FILE,
+                format!("plugin: hive_services\nservices:\n  web: {service}\n"),
+            ),
+        ];
+        let trial = tempfile::tempdir().context("creating a temporary directory")?;
+        store(
+            trial.path(),
+            &texts
+                .map(|(path, text)| (path.into(), Content::Text(text)))
+                .into(),
+        )?;
+        let errors = check_site(trial.path())?
+            .into_iter()
+            .filter(Finding::is_error);
+        let errors = Diagnostics(errors.map(|finding| finding.diagnostic).collect());
+        match errors.0.is_empty() {
+            true => Ok(()),
+            false => {
+                Err(anyhow!("the site would be invalid, so nothing was written\n{errors}").into())
+            }
+        }
+    }
+
+    /// Writes the site into `site`. No file is overwritten, and `.gitignore` is only extended.
+    pub fn write(&self, site: &Path, ask: Ask<'_>) -> Result<Written> {
+        let (name, none) = (name_of(site), Survey::default());
+        let survey = self.application.as_ref().map_or(&none, |it| &it.survey);
+        let (mut draft, mut placed) = (Draft::new(survey, ask), Placed::default());
+        self.check_options(&draft)?;
         let services = match &self.application {
             Some(application) => {
-                let place = application.place_in(site);
-                for file in application.files()? {
-                    contents.insert(
-                        place.join(&file),
-                        Content::CopyOf(application.directory.join(file)),
-                    );
-                }
-                let web = |domain| {
-                    Ok::<_, CommandError>((
-                        application.web_service(self.service.as_deref())?,
-                        domain,
-                    ))
-                };
-                let web = self.domain.as_deref().map(web).transpose()?;
-                inventory::stack(
-                    &name,
-                    &place.join(&application.file).to_string_lossy(),
-                    proposal,
-                    web,
-                )
+                services::decide(&mut draft, application, self.domain.is_some())?;
+                network::decide(&mut draft, self.domain.as_deref(), self.service.as_deref())?;
+                storage::decide(&mut draft, application, &name)?;
+                placed = application.place(&name, &mut draft)?;
+                inventory::stack(&name, &placed, &application.profiles, &draft)
             }
             // The sample's last lines restrict it to the local stage.
             None => sample::FILES[1]
@@ -244,95 +172,124 @@ impl Request {
                 .unwrap_or_default()
                 .to_owned(),
         };
-        let texts = [
-            ("inventory/hive.yml", inventory::stages(&name, &self.addresses, proposal)),
-            ("inventory/services.yml", services),
-            ("inventory/group_vars/all.yml", "# `true` adds a Zabbix server. Alerts and metrics work without it.\nhive_zabbix: false\n".into()),
-            (IGNORE_FILE, ".hive/\n".into()),
-        ];
-        contents.extend(texts.map(|(path, text)| (path.into(), Content::Text(text))));
-        Ok(contents)
-    }
-
-    /// Writes the site into `site`. No file is overwritten.
-    ///
-    /// # Errors
-    /// The request gives an invalid site, or one of its files exists.
-    pub fn write(&self, site: &Path) -> Result<Written> {
-        check_addresses(&self.addresses)?;
-        if let Some(domain) = self
-            .domain
+        let is_in_place = self
+            .application
             .as_ref()
-            .filter(|domain| domain.contains('{') || domain.trim().is_empty())
-        {
-            return Err(Usage(format!(
-                "`{domain}` is not a domain name; write one such as www.example.com"
-            ))
-            .into());
-        }
-        let mut contents = self.contents(site)?;
-        let trial = tempfile::tempdir().context("creating a temporary directory")?;
-        store(trial.path(), &contents)?;
-        let global = Global {
-            root_dir: Some(trial.path().to_owned()),
-            ..Global::default()
-        };
-        let (errors, warnings): (Vec<_>, _) = check::site(&global)?
-            .into_iter()
-            .partition(Finding::is_error);
-        if !errors.is_empty() {
-            let errors = Diagnostics(
-                errors
-                    .into_iter()
-                    .map(|finding| finding.diagnostic)
-                    .collect(),
-            );
-            return Err(
-                anyhow!("the site would be invalid, so nothing was written\n{errors}").into(),
-            );
-        }
-
-        contents.retain(|path, content| match content {
-            Content::CopyOf(source) => {
-                fs::canonicalize(site.join(path)).ok() != fs::canonicalize(source).ok()
-            }
-            Content::Text(_) => path != Path::new(IGNORE_FILE) || !site.join(path).exists(),
-        });
-        if let Some(existing) = contents
-            .keys()
-            .map(|path| site.join(path))
-            .find(|path| path.exists())
-        {
-            let error = anyhow!("{} already exists; nothing was written", existing.display());
-            return Err(
-                CommandError::from(error).hint("choose an empty directory: `hive init DIR`")
-            );
-        }
-        store(site, &contents).inspect_err(|_| {
+            .is_some_and(Application::is_in_place);
+        let mut texts = vec![
+            (
+                STAGES_FILE,
+                inventory::stages(&name, &self.addresses, &draft),
+            ),
+            (SERVICES_FILE, services),
+            (
+                "inventory/group_vars/all.yml",
+                variables(site, &placed, is_in_place),
+            ),
+        ];
+        texts.extend((!site.join(IGNORE_FILE).exists()).then(|| (IGNORE_FILE, ".hive/\n".into())));
+        let mut contents = Contents::from_iter(
+            texts
+                .into_iter()
+                .map(|(path, text)| (path.into(), Content::Text(text))),
+        );
+        contents.extend(
+            (placed.copies.iter())
+                .map(|(path, source)| (path.clone(), Content::CopyOf(source.clone()))),
+        );
+        refuse_existing(site, &contents)?;
+        let mut files = Vec::from_iter(contents.keys().cloned());
+        let written = store(site, &contents).and_then(|()| self.protect(site, &placed));
+        files.extend(written.inspect_err(|_| {
             // None of them existed before.
             contents
                 .keys()
                 .for_each(|path| drop(fs::remove_file(site.join(path))));
-        })?;
-        let data = self.application.iter().flat_map(|application| {
-            let directories = application.proposal.with_content.iter();
-            directories.map(|path| application.directory.join(path.trim_start_matches("./")))
-        });
+        })?);
         Ok(Written {
-            files: contents.into_keys().collect(),
-            warnings,
-            existing_data: data.collect(),
+            files,
+            summary: draft.summary,
+            findings: check_site(site)?,
             is_on_lan: inventory::common_network(&self.addresses).is_some(),
         })
     }
+
+    /// Keeps the application's passwords and local data out of Git. Returns the new files.
+    fn protect(&self, site: &Path, placed: &Placed) -> Result<Vec<PathBuf>> {
+        let root = fs::canonicalize(site)?;
+        let is_exposed = |path: &&String| {
+            root.join(path).exists() && application::is_tracked(&root.join(path)) != Some(true)
+        };
+        clear_text::ignore(&root, placed.data.iter().filter(is_exposed))?;
+        if placed.encrypted.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut stages = vec![StageName::Private];
+        stages.extend((!self.addresses.is_empty()).then_some(StageName::Production));
+        let (mut stores, mut files) = (Vec::new(), vec![encrypted::LIST.into()]);
+        for stage in stages {
+            stores.push(Store::of(&Variables::load(&root, stage)?));
+            files.extend(
+                placed
+                    .encrypted
+                    .keys()
+                    .map(|path| encrypted::location(stage, path).into()),
+            );
+        }
+        clear_text::store(&root, &stores, &placed.encrypted)?;
+        Ok(files)
+    }
 }
 
-fn store(root: &Path, contents: &BTreeMap<PathBuf, Content>) -> Result<()> {
+/// `inventory/group_vars/all.yml`.
+fn variables(site: &Path, placed: &Placed, is_in_place: bool) -> String {
+    let mut text =
+        "# `true` adds a Zabbix server. Alerts and metrics work without it.\nhive_zabbix: false\n"
+            .to_owned();
+    let ignored = is_in_place
+        .then(|| git::files(site, git::IGNORED, ["."]))
+        .flatten();
+    let ignored = ignored.into_iter().flatten().filter(|path| {
+        site.join(path).is_dir()
+            && !path.ends_with("__pycache__")
+            && ![".", ".hive", "secrets"].contains(&path.as_str())
+    });
+    let excluded = BTreeSet::from_iter(ignored.chain(placed.data.iter().cloned()));
+    if !excluded.is_empty() {
+        text += &format!(
+            "# The site's backup has this directory, except for these paths.\nhive_backup_site_exclude: {}\n",
+            inventory::list(excluded)
+        );
+    }
+    text
+}
+
+fn refuse_existing(site: &Path, contents: &Contents) -> Result<()> {
+    // hive would read any other file there as part of the site.
+    let inventory = fs::read_dir(site.join(INVENTORY))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let others = inventory
+        .map(|entry| entry.path())
+        .filter(|path| path.is_file() && !path.ends_with(encrypted::LIST));
+    let mut paths = contents.keys().map(|path| site.join(path)).chain(others);
+    match paths.find(|path| path.symlink_metadata().is_ok()) {
+        None => Ok(()),
+        Some(existing) => {
+            let error = anyhow!("{} already exists; nothing was written", existing.display());
+            Err(CommandError::from(error).hint("choose an empty directory: `hive init DIR`"))
+        }
+    }
+}
+
+fn store(root: &Path, contents: &Contents) -> Result<()> {
     for (path, content) in contents {
         let path = root.join(path);
         let written = fs::create_dir_all(path.with_file_name("")).and_then(|()| match content {
             Content::Text(text) => fs::write(&path, text),
-            Content::CopyOf(source) => fs::copy(source, &path).map(drop),
+            Content::CopyOf(source) if source.is_file() => fs::copy(source, &path).map(drop),
+            Content::CopyOf(link) => std::os::unix::fs::symlink(fs::read_link(link)?, &path),
         });
         written.with_context(|| format!("writing {}", path.display()))?;
     }

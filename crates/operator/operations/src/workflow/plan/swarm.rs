@@ -48,6 +48,7 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         .await?;
         let has_volumes = !wanted.services.volumes.is_empty() || !wanted.desired.volumes.is_empty();
         let actual = connected.actual(has_volumes).await?;
+        wanted.unstored.refuse_replacement(context, &actual)?;
         let running = pins::running(&actual);
         let selection = Selection::read(context, &mut connected, &mut wanted, running).await?;
         let images = selection.preview(&mut wanted.desired.services);

@@ -155,6 +155,9 @@ async fn in_swarm(
     let images = run.pull(tags).await?;
     let planned = run.plan(images).await?;
     run.report.planned_ms = start.elapsed().as_millis();
+    run.wanted
+        .unstored
+        .refuse_replacement(context, &planned.actual)?;
     run.show(&planned.plan)?;
     run.validate(&planned).await?;
     let updates = checkpoints::updates(&planned.plan, &planned.actual, &BTreeSet::new())?;
@@ -167,6 +170,7 @@ async fn in_swarm(
         confirm(context, how, &planned.plan).await?;
     }
     approval::require(&planned.plan, &run.described(&planned.plan)).await?;
+    run.wanted.unstored.store(context)?;
     let taken = checkpoints::before(context, &cluster, updates, Some(&planned.actual)).await?;
     run.prepare_volumes(&planned).await?;
     if let Some(config) = &repository_config {

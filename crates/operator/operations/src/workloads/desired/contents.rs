@@ -9,6 +9,7 @@ use hive_site::service::Reading;
 use hive_site::service::model::Material;
 
 use super::Purpose;
+use super::generated::Unstored;
 use crate::error::{CommandError, Result};
 use crate::site::phase_context::Context;
 use crate::site::vault::Vault;
@@ -20,7 +21,12 @@ const MAX_FILE_BYTES: u64 = 8 << 20;
 ///
 /// # Errors
 /// One that can't be had; the error names its definition.
-pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<Contents> {
+pub fn of(
+    context: &Context<'_>,
+    reading: &Reading,
+    purpose: Purpose,
+    unstored: &mut Unstored,
+) -> Result<Contents> {
     let services = &reading.services;
     let (secrets, configs) = (&services.secrets, &services.configs);
     if secrets.is_empty() && configs.is_empty() {
@@ -42,15 +48,22 @@ pub fn of(context: &Context<'_>, reading: &Reading, purpose: Purpose) -> Result<
         crate::site::secrets::directory(context),
         purpose == Purpose::Make,
     )?;
-    let all = |kind: &str, materials: &BTreeMap<String, Material>| {
+    let mut all = |kind: &'static str, materials: &BTreeMap<String, Material>| {
         let mut contents = BTreeMap::new();
         for (name, material) in materials {
             let what = match reading.materials.get(&format!("{kind} {name}")) {
                 Some((file, line)) => format!("{kind} `{name}` ({file}:{line})"),
                 None => format!("{kind} `{name}`"),
             };
-            let Some(bytes) = content(context, &vault, kind, name, &what, material)? else {
-                continue;
+            let bytes = match material {
+                Material::External(_) => continue,
+                Material::Content(text) => text.clone().into_bytes(),
+                Material::File(path) => decrypt(context, &what, read_file(context, &what, path)?)?,
+                Material::Environment(variable) => from_environment(&what, variable)?,
+                Material::Generated { length } => {
+                    let value = unstored.value(&vault, kind, name, *length);
+                    value.map_err(|error| error.about(&what))?
+                }
             };
             check_size(kind, &what, &bytes)?;
             contents.insert(name.clone(), bytes);
@@ -78,6 +91,11 @@ pub fn check_size(kind: &str, what: &str, bytes: &[u8]) -> Result<()> {
 
 /// Reads the `file` of a secret or config.
 pub fn read_file(context: &Context<'_>, what: &str, path: &str) -> Result<Vec<u8>> {
+    let site = crate::site::outside::of(&context.variables)?.surroundings;
+    if site.is_encrypted(path) {
+        return Ok((site.read_file(path))
+            .with_context(|| format!("reading the file of {what}: {path}"))?);
+    }
     let path = context.folder.root.join(path);
     let read = match path
         .metadata()
@@ -99,30 +117,12 @@ pub fn decrypt(context: &Context<'_>, what: &str, bytes: Vec<u8>) -> Result<Vec<
         })
 }
 
-fn content(
-    context: &Context<'_>,
-    vault: &Vault,
-    kind: &str,
-    name: &str,
-    what: &str,
-    material: &Material,
-) -> Result<Option<Vec<u8>>> {
-    match material {
-        Material::External(_) => Ok(None),
-        Material::Content(text) => Ok(Some(text.clone().into_bytes())),
-        Material::File(path) => decrypt(context, what, read_file(context, what, path)?).map(Some),
-        Material::Environment(variable) => match std::env::var_os(variable) {
-            Some(value) => Ok(Some(value.into_encoded_bytes())),
-            None => {
-                let unset =
-                    anyhow!("{what} comes from the environment, where {variable} is not set");
-                let hint = format!("set it for this command: `{variable}=... hive ...`");
-                Err(CommandError::from(unset).hint(hint))
-            }
-        },
-        Material::Generated { length } => {
-            let made = vault.generated(kind, name, *length);
-            Ok(Some(made.map_err(|error| error.about(what))?))
-        }
-    }
+fn from_environment(what: &str, variable: &str) -> Result<Vec<u8>> {
+    let value = std::env::var_os(variable).ok_or_else(|| {
+        let unset = anyhow!("{what} comes from the environment, where {variable} is not set");
+        CommandError::from(unset).hint(format!(
+            "set it for this command: `{variable}=... hive ...`"
+        ))
+    });
+    Ok(value?.into_encoded_bytes())
 }

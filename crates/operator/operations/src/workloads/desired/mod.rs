@@ -2,6 +2,7 @@
 //! asked for anything.
 
 pub(crate) mod contents;
+pub mod generated;
 mod stacks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,7 @@ use crate::workloads::hive_wide;
 pub enum Purpose {
     /// A plan that is only shown: nothing is written down.
     Look,
-    /// Something is made: new numbers are kept, new secrets are generated.
+    /// Something is made: new numbers are kept, and the key of the secrets is created.
     Make,
     /// Something is removed, or has nothing to do with secrets: nobody asks what they hold.
     WithoutContents,
@@ -45,6 +46,8 @@ pub struct Wanted {
     pub desired: Desired,
     /// Logins by registry.
     pub credentials: BTreeMap<String, DockerCredentials>,
+    /// The generated values in `desired` that a deployment has yet to store.
+    pub unstored: generated::Unstored,
 }
 
 impl Wanted {
@@ -63,7 +66,8 @@ pub fn of(context: &Context<'_>, purpose: Purpose) -> Result<Wanted> {
     let (reading, evaluation, registry) = reading(context, purpose)?;
     // `hive apply` reads the site for its plan, and again for each phase.
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    for warning in reading.warnings.iter().map(ToString::to_string) {
+    let warnings = reading.warnings.iter().map(ToString::to_string);
+    for warning in warnings.chain(stacks::exposures(context, &evaluation, purpose)?) {
         if PRINTED
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -84,7 +88,8 @@ pub(crate) fn convert(
     purpose: Purpose,
 ) -> Result<Wanted> {
     let credentials = credentials::for_services(context, evaluation, registry)?;
-    let contents = contents::of(context, &reading, purpose)?;
+    let mut unstored = generated::Unstored::default();
+    let contents = contents::of(context, &reading, purpose, &mut unstored)?;
     let mut desired = from_site::desired(&reading.services, &contents)
         .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     let declarations = context.folder.site.declarations(evaluation)?;
@@ -132,6 +137,7 @@ pub(crate) fn convert(
         services: reading.services,
         desired,
         credentials,
+        unstored,
     })
 }
 

@@ -8,8 +8,8 @@ use hive_site::stacks::Stack;
 use super::Purpose;
 use crate::error::Result;
 use crate::site::phase_context::Context;
-use crate::site::secrets;
 use crate::site::vault::Vault;
+use crate::site::{clear_text, secrets};
 
 pub(super) fn add(
     context: &Context<'_>,
@@ -36,4 +36,22 @@ pub(super) fn add(
         project::overlay(desired, stack, base);
     }
     Ok(())
+}
+
+/// A warning for each file with a password that Git has in clear text.
+pub(super) fn exposures(
+    context: &Context<'_>,
+    evaluation: &Evaluation,
+    purpose: Purpose,
+) -> Result<Vec<String>> {
+    if !matches!(purpose, Purpose::Look | Purpose::Make) {
+        return Ok(Vec::new());
+    }
+    let (root, site) = (&context.folder.root, evaluation.surroundings().as_ref());
+    let stacks = context.folder.site.declarations(evaluation)?.stacks;
+    let found = (stacks.iter())
+        .flat_map(|stack| clear_text::exposures(root, context.stage.name, stack, site));
+    Ok(found
+        .map(|it| format!("warning: {}; {}", it.message, it.help))
+        .collect())
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, anyhow};
 use hive_builder::oci;
 use hive_roles::ansible::Ansible;
-use hive_roles::image::{BuildContext, Builder, Engine, Job, Source};
+use hive_roles::image::{Builder, Engine, Job, Source};
 use hive_site::Host;
 use hive_site::service::model::{ImageBuild, Service, Services};
 use hive_site::service::{HiveWide, ImageBase, built_name};
@@ -16,7 +16,7 @@ use crate::error::{Bug, CommandError, Result};
 use crate::site::credentials;
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
-use crate::site::{outside, secrets, service_names};
+use crate::site::{outside, service_names};
 use crate::swarm::cluster::{Link, session};
 use crate::workloads::images;
 use crate::workloads::pins::bases::Bases;
@@ -260,23 +260,16 @@ fn with_builder<T>(
 }
 
 fn source(context: &Context<'_>, defined: &Service, build: &ImageBuild) -> Result<Source> {
-    let (service, (file, line)) = (&defined.name, &defined.defined);
+    let service = &defined.name;
     let scratch = context.private.path("");
     Ok(match build.base() {
         ImageBase::Reference(reference) => Source::Reference(reference),
-        ImageBase::Dockerfile(directory) => {
-            let mut packed = BuildContext::pack_for(
-                context.stage.image.architecture(),
-                &context.folder.root.join(directory),
-                &scratch,
-            )?;
-            let what = format!("reading the build secrets of service {service} ({file}:{line})");
-            for name in defined.build_secrets() {
-                let value = secrets::value(context, name).map_err(|error| error.about(&what))?;
-                packed.add_secret(name, value).context(what.clone())?;
-            }
-            Source::Dockerfile(packed)
-        }
+        ImageBase::Dockerfile(directory) => Source::Dockerfile(Box::new(super::dockerfile::pack(
+            context,
+            defined,
+            &directory,
+            &build.dockerfile,
+        )?)),
         ImageBase::Packages(_) => {
             let mut spec = images::spec(service, build)
                 .ok_or_else(|| Bug(format!("{service} has no package list")))?;

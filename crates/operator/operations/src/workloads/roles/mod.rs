@@ -1,6 +1,7 @@
 //! Connects the phases that apply roles to `hive_roles`.
 
 pub mod build;
+mod dockerfile;
 pub mod initialize;
 pub mod preflight;
 

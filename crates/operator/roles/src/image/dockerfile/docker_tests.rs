@@ -1,6 +1,5 @@
 //! Compares build contexts with those that the Docker client sends.
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
@@ -36,7 +35,7 @@ fn files(archive: impl Read) -> BTreeSet<String> {
 }
 
 fn packed(directory: &Path) -> Result<BTreeSet<String>> {
-    let mut context = BuildContext::pack(directory, tempfile::tempdir()?.path())?;
+    let mut context = pack(directory, tempfile::tempdir()?.path())?;
     context.archive.rewind()?;
     Ok(files(context.archive))
 }

@@ -1,0 +1,2 @@
+# `true` adds a Zabbix server. Alerts and metrics work without it.
+hive_zabbix: false

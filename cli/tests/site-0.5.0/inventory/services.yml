@@ -1,0 +1,4 @@
+plugin: hive_services
+stacks:
+  shop:
+    file: apps/shop/compose.yml
