@@ -35,7 +35,6 @@ pub fn map(
 ) -> Result<DesiredService, Error> {
     let service = &standalone::complete(service);
     let mut labels = strings(&service.labels);
-    labels.remove(Service::BUILD_SECRETS);
     labels.insert(owner.label.clone(), owner.value.clone());
     let (mode, keep_replicas) = match service.mode {
         Mode::Replicated(wanted) => {

@@ -116,6 +116,7 @@ impl Run<'_> {
     pub async fn deploy(&mut self, source: &mut impl Source) -> Result<()> {
         let (context, cluster, waiver) = (self.context, self.cluster, self.options.snapshot);
         let mut planned = self.plan(source).await?;
+        (self.wanted.unstored).refuse_replacement(context, &planned.actual)?;
         let shown = source.show(self, &mut planned.plan)?;
         self.outcome.plan = Some(self.options.reveal.plan(&planned.plan));
         let Planned { plan, actual, .. } = &planned;
@@ -144,6 +145,7 @@ impl Run<'_> {
         }
 
         checkpoints::before(context, cluster, updates, waiver).await?;
+        self.wanted.unstored.store(context)?;
         source.prepare(self, &planned)?;
         checkpoints::note_mounted(context, plan, actual)?;
         let result = self.write_and_wait(source, &planned).await;

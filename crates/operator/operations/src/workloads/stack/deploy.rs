@@ -193,6 +193,7 @@ impl Deployment {
                 services: Default::default(),
                 desired,
                 credentials,
+                unstored: Default::default(),
             },
             outcome: &mut report.outcome,
         };
