@@ -156,10 +156,11 @@ pub const FOR_FAILOVER_BENCHMARK: &[Need] = &[program_of(
     "the database that fails over",
 )];
 
-/// For the suite `newcomer`.
+/// For the suite `dumps`.
 pub const FOR_DUMPS: &[Need] = &[
     program_of("pg_ctlcluster", "postgresql", "a database to dump"),
     program_of("mariadbd", "mariadb-server", "a database to dump"),
+    program_of("restic", "restic", "saves the volumes beside the dumps"),
 ];
 
 /// For `cargo xtask bench import`.

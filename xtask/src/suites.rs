@@ -221,7 +221,7 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["builder/src/bundle", "crates/operator/registry", "tests/tests/airgap"]),
     suite("repository", "engines in namespaces and one VM: backups, imports, logs, Zabbix, examples/gslb", &[
-        all("repository repository"),
+        all("repository repository").without(&["dumps::"]),
         all("cli integration").only("audit::"),
         all("roles hive_roles").only("authorities::"),
         all("tests repository").without(&["growth::", "updates::"]),
@@ -329,10 +329,12 @@ pub const SUITES: &[Suite] = &[
             "appliance/tests/cli_workflows/usage.rs"]),
     suite("forward", "daemons in namespaces: `hive forward`", &[all("appliance cli_workflows").only("forward::")])
         .covers(&["cli/src/commands/forward.rs", "crates/operator/ssh/src/cluster", "appliance/tests/cli_workflows/forward.rs"]),
-    suite("newcomer", "no VM: the dumps that `hive init` proposes, with PostgreSQL and MariaDB", &[
-        all("operations hive_operations").only("new_site::dumps::"),
+    suite("dumps", "engines in namespaces: `dump` and password changes with PostgreSQL, MariaDB and MySQL (needs micromamba)", &[
+        all("repository repository").only("dumps::"),
+        all("operations hive_operations").only("deployment::passwords::"),
     ]).needs(debian::FOR_DUMPS)
-        .covers(&["crates/operator/operations/src/workflow/new_site"]),
+        .covers(&["crates/host/repository/src/backup/dump", "crates/host/repository/src/backup/restoring",
+            "crates/operator/operations/src/workloads/deployment/passwords.rs"]),
     suite("buildkit", "daemons in namespaces: Dockerfiles with mounts, secrets and here-documents", &[
         all("appliance cli_workflows").only("buildkit::").with(&[("DOCKER_CONFIG", crate::engine::CONFIG_WITH_BUILDX)]),
     ])

@@ -14,8 +14,9 @@ use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::swarm::confirmation;
 use hive_operations::swarm::history;
 use hive_operations::workflow::phases::Context;
+use hive_repository::backup::dump::Beside;
 use hive_repository::backup::{
-    self, Listing, Location, OffsiteFile, RestoreOptions, RestoreStep, Selection,
+    self, BackupFile, Listing, Location, OffsiteFile, RestoreOptions, RestoreStep, Selection,
 };
 use hive_repository::request::Request;
 
@@ -31,7 +32,7 @@ pub struct Backup {
 
 #[derive(Debug, clap::Args)]
 pub struct Limit {
-    /// Limit to these targets, separated by commas: a service, volume:NAME, hive-registry or hive-zabbix
+    /// Limit to these targets, separated by commas: a service, a stack, volume:NAME, hive-registry or hive-zabbix
     #[arg(short = 'l', long = "limit-target", value_name = "TARGETS", value_delimiter = ',', add = names::services())]
     targets: Vec<String>,
 }
@@ -59,6 +60,9 @@ pub enum Action {
         /// Download this file instead of the latest ones
         #[arg(long, value_name = "NAME")]
         file: Option<String>,
+        /// Download only this file or directory of a volume's backup, given from the top of the volume
+        #[arg(long, value_name = "PATH")]
+        path: Option<String>,
         /// Save the files in this directory
         #[arg(short, long, value_name = "DIR", default_value = ".", value_parser = PathBufValueParser::new().try_map(output_directory))]
         output: PathBuf,
@@ -108,7 +112,7 @@ pub struct Restore {
     /// Use this off-site snapshot instead of the newest
     #[arg(long, value_name = "ID", requires = "offsite", conflicts_with_all = ["undo", "abort"])]
     snapshot: Option<String>,
-    /// Return the volumes named with -l to their state before the last restore
+    /// Return the volumes of the targets named with -l to their state before the last restore
     #[arg(long, group = "source", requires = "targets")]
     undo: bool,
     /// End an unfinished restore, and start its services with the data as it is
@@ -128,6 +132,12 @@ pub struct Restore {
     /// Leave out the other volumes that were backed up together with the selected ones
     #[arg(long, conflicts_with = "abort")]
     only: bool,
+    /// Restore a database of a dump under this new name, beside the live one
+    #[arg(long = "as", value_name = "NAME", conflicts_with_all = ["undo", "abort", "no_undo"])]
+    new_name: Option<String>,
+    /// The database for --as, if the dump has several
+    #[arg(long, value_name = "NAME", requires = "new_name")]
+    database: Option<String>,
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
@@ -147,6 +157,9 @@ impl Restore {
             }
             Err(error) => return Err(error.into()),
         };
+        if self.new_name.is_some() {
+            require_parts(remote)?;
+        }
         let targets = self.limit.targets;
         if self.abort {
             let consequence =
@@ -179,6 +192,11 @@ impl Restore {
             output::say("--except leaves nothing to restore");
             return Ok(ExitCode::SUCCESS);
         }
+        if let Some(name) = self.new_name {
+            history::announce([format!("restore of a dump as database {name}")]);
+            let database = self.database;
+            return remote.run(&Request::RestoreBeside(steps, Beside { database, name }));
+        }
         let list: String = steps
             .iter()
             .map(|step| format!("\n  {}: {}", step.target, step.file))
@@ -194,6 +212,13 @@ impl Restore {
         let mut options = RestoreOptions::default();
         (options.no_undo, options.make_latest) = (self.no_undo, self.offsite);
         remote.run(&Request::RestoreWith(steps, options))
+    }
+}
+
+fn require_parts(remote: &Remote) -> Result<()> {
+    match remote.capabilities()?.parts {
+        true => Ok(()),
+        false => Err(remote.outdated().into()),
     }
 }
 
@@ -283,8 +308,9 @@ impl Backup {
             Action::Fetch {
                 limit,
                 file,
+                path,
                 output,
-            } => fetch(&remote, limit, file.as_deref(), &output),
+            } => fetch(&remote, limit, file.as_deref(), path.as_deref(), &output),
             Action::Restore(restore) => restore.run(&remote, context.stage.name.name()),
             Action::Accept { limit, offsite } => {
                 remote.capabilities()?;
@@ -356,7 +382,13 @@ fn table(listings: &[Listing]) -> String {
     output::table(&["TARGET", "BACKUP", "FILE", "SIZE", "LATEST"], &rows) + &problems
 }
 
-fn fetch(remote: &Remote, limit: Limit, name: Option<&str>, directory: &Path) -> Result<ExitCode> {
+fn fetch(
+    remote: &Remote,
+    limit: Limit,
+    name: Option<&str>,
+    path: Option<&str>,
+    directory: &Path,
+) -> Result<ExitCode> {
     let listings: Vec<Listing> = remote.query(&Request::List(limit.targets))?;
     let files = listings.iter().flat_map(|listing| &listing.files);
     let files: Vec<_> = files
@@ -369,6 +401,9 @@ fn fetch(remote: &Remote, limit: Limit, name: Option<&str>, directory: &Path) ->
     }
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
+    if let Some(path) = path {
+        return fetch_path(remote, files, path, directory);
+    }
     for file in files {
         remote.stream(&Request::Fetch(file.name.clone()), |mut data| {
             Ok(backup::receive(file, &mut data, directory)?)
@@ -376,4 +411,32 @@ fn fetch(remote: &Remote, limit: Limit, name: Option<&str>, directory: &Path) ->
         output::data(&format!("{}\n", directory.join(&file.name).display()))?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn fetch_path(
+    remote: &Remote,
+    mut files: Vec<&BackupFile>,
+    path: &str,
+    directory: &Path,
+) -> Result<ExitCode> {
+    files.retain(|file| file.name.ends_with(".tar.gz"));
+    let [file] = files[..] else {
+        let error = anyhow!(
+            "--path needs one backup of a volume or directory, but {} match",
+            files.len()
+        );
+        return Err(CommandError::from(error).hint("select it with `-l volume:NAME` or --file"));
+    };
+    require_parts(remote)?;
+    let (destination, mut is_complete) = (backup::destination(path, directory)?, false);
+    let request = Request::FetchPath(file.name.clone(), path.into());
+    let status = remote.stream(&request, |mut data| {
+        is_complete = backup::receive_path(&mut data, &destination)?;
+        Ok(())
+    })?;
+    if !is_complete {
+        return Err(anyhow!("{path} was not downloaded").into());
+    }
+    output::data(&format!("{}\n", destination.display()))?;
+    Ok(status)
 }

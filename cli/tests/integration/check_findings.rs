@@ -639,3 +639,37 @@ fn thousands_of_errors_are_cut_off() {
         &["exit 1", "only the first 200 are shown"],
     );
 }
+
+#[test]
+fn the_dump_commands_of_release_0_5_0_are_errors_with_their_replacement() {
+    let site = site();
+    let write = |lines: &str| {
+        let text =
+            format!("plugin: hive_services\nservices:\n  db:\n    image: db:1\n    {lines}\n");
+        site.write(SERVICES, &text);
+    };
+    let options =
+        "--single-transaction --no-tablespaces --routines --add-drop-database --databases a";
+    for (backup, restore, engine) in [
+        (
+            "pg_dump -U postgres -Fc a".to_owned(),
+            "dropdb --if-exists restored && createdb restored && pg_restore -1 -d restored",
+            "postgres",
+        ),
+        (format!("mysqldump {options}"), "mysql", "mysql"),
+        (format!("mariadb-dump {options}"), "mariadb", "mariadb"),
+    ] {
+        write(&format!(
+            "backup_scripts: [{{name: a, backup_command: '{backup}', restore_command: '{restore}'}}]"
+        ));
+        assert_finding(&site, SERVICES, &format!("error:5:`dump: {engine}`"));
+        write(&format!("dump: {engine}"));
+        assert_finding(&site, SERVICES, "");
+    }
+    write("dump: oracle");
+    assert_finding(
+        &site,
+        SERVICES,
+        "error:5:write `postgres`, `mysql` or `mariadb`",
+    );
+}

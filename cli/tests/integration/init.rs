@@ -123,8 +123,8 @@ fn the_operators_own_site_passes_the_strict_check() {
                 "http_port: 3000\n",
                 "ports: [\"2222:22\"]\n",
                 "hive forward shop_db 5432\n        ports: []\n",
-                "pg_dump -U \"postgres\" -Fc \"$POSTGRES_DB\"",
-                "mariadb-dump -u \"root\"",
+                "dump: postgres\n",
+                "dump: mariadb\n",
             ],
         );
         // A single disk has to hold the four volumes and their backups.

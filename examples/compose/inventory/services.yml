@@ -11,10 +11,4 @@ stacks:
       setup: {image: *trac}
       db:
         image: {packages: [postgresql-17]}
-        backup_scripts:
-          - name: trac
-            ext: dump
-            backup_command: pg_dump -Fc trac
-            restore_command: >-
-              dropdb --if-exists restored && createdb -O trac restored && pg_restore -1 -d restored &&
-              dropdb --force --if-exists trac && psql -c 'ALTER DATABASE restored RENAME TO trac'
+        dump: postgres

@@ -39,9 +39,4 @@ services:
       start_period: 30m
     volumes:
       - {source: db_data, target: /data, type: volume, drbd: {fstype: ext4, size: 256M}}
-    backup_scripts:
-      - name: app
-        ext: dump
-        backup_command: pg_dump -Fc app
-        restore_command: pg_restore --single-transaction --clean --if-exists -d app
-        cleanup_days_before: 7
+    dump: postgres

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a fixture fails its test by panicking")]
 
 pub mod cloud;
+pub mod databases;
 mod engine;
 pub mod host;
 mod key_rotation;

@@ -96,6 +96,10 @@ fn a_released_site_gets_the_new_proxy_and_keeps_its_ca() {
     let (old, site) = (released_cli("7dc2adb2"), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     copy_example(&site, "https");
+    // That release and its hosts have no dumps.
+    let services = site.path("inventory/services.yml");
+    let text = fs::read_to_string(&services).unwrap();
+    fs::write(services, text.replace("    dump: postgres\n", "")).unwrap();
     // This fills the cache for both releases, so that the rest needs no route out.
     run(&old, &root, &["bundle", "create", "old.bundle"]);
     run(&old, &root, &["bake"]);

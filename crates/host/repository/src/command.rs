@@ -26,7 +26,7 @@ const USAGE: &str = "hived repository COMMAND
   request          serve a request of the CLI from standard input";
 const BACKUP_USAGE: &str = "hive-backup.sh [-r] [-l TARGET,...]
   -r  restore the latest backups, without confirmation
-  -l  limit to these services, volume:NAME, hive-registry or hive-zabbix";
+  -l  limit to these services, stacks, volume:NAME, hive-registry or hive-zabbix";
 
 /// Runs a subcommand with all paths below `root`, which is `/` on a host.
 pub fn run(root: &Path, args: &[&str]) -> ExitCode {

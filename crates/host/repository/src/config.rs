@@ -7,6 +7,7 @@ use hive_access::jobs::Schedule;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::Retention;
+use crate::backup::dump::{self, Engine};
 use crate::backup::saving::coverage::Survey;
 use crate::error::{Result, fail};
 use crate::files::{self, is_plain_name};
@@ -110,6 +111,25 @@ pub struct Script {
     pub keep_days: Option<u32>,
     /// Maintenance commands that run before the backup.
     pub batch_scripts: Vec<String>,
+    /// The server whose databases hive dumps and restores itself, instead of running the commands.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dump: Option<Engine>,
+}
+
+impl Script {
+    /// The `dump` of a service.
+    pub fn dump(service: &str, engine: Engine) -> Self {
+        // A host that returns to the image of release 0.5.0 ignores `dump`, and must not skip the backup silently.
+        let outdated = "echo 'the repository host runs an image without dumps; run `hive upgrade`' >&2; exit 1";
+        Self {
+            name: service.into(),
+            ext: dump::EXTENSION.into(),
+            backup_command: Some(outdated.into()),
+            restore_command: Some(outdated.into()),
+            dump: Some(engine),
+            ..Self::default()
+        }
+    }
 }
 
 /// A restic repository that receives the latest backups.
@@ -170,6 +190,11 @@ impl Config {
         let mut config = Self::stored(root)?;
         config.volumes = Survey::load(root).nightly_volumes(&config, &Policy::load(root)?);
         Ok(config)
+    }
+
+    /// Whether a service has a `dump`.
+    pub fn has_dumps(&self) -> bool {
+        self.scripts.values().flatten().any(|it| it.dump.is_some())
     }
 
     /// Checks the version and everything that becomes part of a file name.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::checkpoint::{instant, rollback};
 use crate::backup::restoring::journal::Journal;
-use crate::backup::restoring::{apply, restore, retrieve};
+use crate::backup::restoring::{apply, beside, extract, restore, retrieve};
 use crate::backup::sets::Scope;
 use crate::backup::storage::offsite;
 use crate::backup::{RestoreOptions, declared};
@@ -102,6 +102,12 @@ pub enum Request {
     CheckRollback(Box<backup::Rollback>),
     /// Start this rollback, or else resume the unfinished one.
     RollBack(Option<Box<backup::Rollback>>),
+    /// Like [`Self::Configure`]. Releases up to 0.5 refuse it, where they would ignore the dumps.
+    ConfigureDumps(Box<Config>),
+    /// Restore a database of the only dump among these steps under a new name.
+    RestoreBeside(Vec<backup::RestoreStep>, backup::dump::Beside),
+    /// Print what a backup file has at a path, for [`backup::receive_path`].
+    FetchPath(String, String),
 }
 
 /// The response of a host that knows [`Request::Capabilities`].
@@ -119,9 +125,19 @@ pub struct Capabilities {
     pub strip_components: bool,
     /// Whether it can initialize a DRBD 8.4 volume with a single replica.
     pub single_replica: bool,
+    /// Whether it knows [`Request::RestoreBeside`] and [`Request::FetchPath`].
+    pub parts: bool,
 }
 
 impl Request {
+    /// The request that stores this configuration.
+    pub fn configure(config: Config) -> Self {
+        match config.has_dumps() {
+            true => Self::ConfigureDumps(Box::new(config)),
+            false => Self::Configure(Box::new(config)),
+        }
+    }
+
     /// The request that stores or removes these alert settings.
     pub fn configure_alerts(settings: Option<alerts::Settings>) -> Self {
         match settings.map(Box::new) {
@@ -152,7 +168,7 @@ impl Request {
             host.require_repository()?;
         }
         match self {
-            Self::Configure(config) => {
+            Self::Configure(config) | Self::ConfigureDumps(config) => {
                 config.validate()?;
                 logs::validate(&config.logs)?;
                 backup::follow_renames(host, &config)?;
@@ -162,6 +178,10 @@ impl Request {
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
             Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
+            Self::FetchPath(file, path) => {
+                extract::send(host, &file, &path, &mut io::stdout().lock())
+            }
+            Self::RestoreBeside(steps, it) => beside::restore(host, &steps, &it),
             Self::PlanRestore(selection) => print(&restore::plan(host, &selection, scope)?),
             Self::Restore(steps) => apply::apply(host, &steps, RestoreOptions::default()),
             Self::History(query) => {
@@ -177,6 +197,7 @@ impl Request {
                 sets: true,
                 schedule: true,
                 strip_components: true,
+                parts: true,
                 single_replica: host.path("/proc/drbd").exists(),
             }),
             Self::ConfigurePolicy(policy) => policy.save(&host.root),

@@ -198,6 +198,7 @@ fn upgrade_postgresql(cluster: &Cluster) {
             ("15], suite: bookworm", "17]"),
             ("15/bin", "17/bin"),
             ("/data/15", "/data/17"),
+            ("{db: 256M", "{db: 256M, db17: 256M"),
         ],
         &[("replicas: 0", "replicas: 1")],
     ];
@@ -206,6 +207,11 @@ fn upgrade_postgresql(cluster: &Cluster) {
         edits
             .iter()
             .for_each(|(from, to)| edit(cluster, "services.yml", from, to));
+        if block.contains("hive lock") {
+            let rename = r"sed -i 's|- db:/data|- db17:/data|; s|^volumes:|&\n  db17:|' apps/trac/compose.yml";
+            shell(cluster, rename);
+        }
+        let block = block.replace("restore -l", "restore --yes -l");
         shell(cluster, &block.replace("hive apply", "hive apply --yes"));
     }
     expect(

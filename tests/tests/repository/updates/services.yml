@@ -17,6 +17,7 @@ stacks:
       db:
         image: {packages: [postgresql-15], suite: bookworm}
         environment: {PATH: "/usr/lib/postgresql/15/bin:/usr/sbin:/usr/bin", PGDATA: /data/15}
+        dump: postgres
 services:
   bulk:
     image: "{{ hive_registry }}/box:1"

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::storage::catalog::{Catalog, Dated};
 use crate::config::{Config, Script, validate_volume};
 use crate::error::{Result, fail};
 use crate::host::below;
@@ -60,23 +61,55 @@ impl Job {
     pub fn target(&self) -> String {
         match &self.source {
             Source::Service(name) => name.clone(),
-            Source::Volume(name) => format!("{VOLUME_PREFIX}{name}"),
+            Source::Volume(name) => volume_target(name),
             Source::Registry => REGISTRY.into(),
             Source::Zabbix => zabbix::image::NAME.into(),
         }
     }
 
     pub fn is_restorable(&self) -> bool {
-        self.script.directory.is_some() || self.script.restore_command.is_some()
+        let script = &self.script;
+        script.directory.is_some() || script.restore_command.is_some() || script.dump.is_some()
     }
 
     /// False for an item that only has a `restore_command`.
     pub fn has_nightly_work(&self) -> bool {
         let script = &self.script;
         script.directory.is_some()
+            || script.dump.is_some()
             || script.backup_command.is_some()
             || !script.batch_scripts.is_empty()
     }
+}
+
+pub fn volume_target(name: &str) -> String {
+    format!("{VOLUME_PREFIX}{name}")
+}
+
+/// The volume that a target names.
+pub fn volume_of(target: &str) -> Option<&str> {
+    target.strip_prefix(VOLUME_PREFIX)
+}
+
+/// The backups that have files but are no longer configured. Their target is their name, which for a dump is its service.
+pub fn removed(root: &Path, config: &Config, catalog: &Catalog) -> Vec<Job> {
+    let mut jobs = all(root, config);
+    let configured = jobs.len();
+    let files = catalog.all().filter(|it| Job::volume_of_file(it).is_none());
+    for Dated { name, ext, .. } in files.filter_map(|file| Dated::parse(file)) {
+        if !(jobs.iter()).any(|job| job.script.name == name && job.script.ext == ext) {
+            let service = name.rsplit_once('@').map_or(name, |(_, service)| service);
+            jobs.push(Job {
+                source: Source::Service(service.into()),
+                script: Script {
+                    name: name.into(),
+                    ext: ext.into(),
+                    ..Script::default()
+                },
+            });
+        }
+    }
+    jobs.split_off(configured)
 }
 
 impl Config {
@@ -151,7 +184,7 @@ pub fn all_with(root: &Path, config: &Config, targets: &[String]) -> Result<Vec<
         let Some(volume) = target.strip_prefix(VOLUME_PREFIX) else {
             let known: BTreeSet<String> = jobs.iter().map(|job| job.target() + ", ").collect();
             fail!(
-                "unknown backup target {target:?} (targets: {}{VOLUME_PREFIX}NAME); run `hive apply` after changing backup_scripts",
+                "unknown backup target {target:?} (targets: {}{VOLUME_PREFIX}NAME, or a stack); run `hive apply` after changing `dump` or backup_scripts",
                 String::from_iter(known)
             );
         };

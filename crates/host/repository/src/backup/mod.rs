@@ -4,6 +4,7 @@
 
 pub(crate) mod checkpoint;
 pub(crate) mod declared;
+pub mod dump;
 mod job;
 pub(crate) mod restoring;
 pub(crate) mod saving;
@@ -12,6 +13,7 @@ pub(crate) mod sets;
 mod shell;
 #[cfg(test)]
 mod simulation;
+pub(crate) mod stacks;
 mod state;
 pub(crate) mod storage;
 pub mod transfer;
@@ -19,6 +21,7 @@ pub(crate) mod volume;
 
 pub use checkpoint::instant::outdated as predates_checkpoints;
 pub use checkpoint::rollback::Rollback;
+pub use restoring::extract::{destination, receive_path};
 pub use restoring::restore::{RestoreOptions, RestoreStep, Selection};
 pub(crate) use saving::create::{accept, follow_renames, run, run_scheduled};
 pub(crate) use state::health;

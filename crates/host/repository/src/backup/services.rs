@@ -18,6 +18,7 @@ use crate::host::{Host, short_name};
 use crate::report::Stage;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+const STACK_LABEL: &str = "com.docker.stack.namespace";
 /// A global service cannot be scaled, so it is stopped with a constraint that no node meets.
 const NO_NODE: &str = "node.id==stopped-for-hive-backup-restore";
 
@@ -95,6 +96,7 @@ pub struct Service {
     pub mounts: Vec<Mount>,
     /// `None` for a job.
     pub scale: Option<Scale>,
+    pub stack: Option<String>,
 }
 
 pub type Services = BTreeMap<String, Service>;
@@ -146,7 +148,7 @@ impl Swarm {
             name: String,
             task_template: Template,
             mode: Mode,
-            labels: Option<BTreeMap<String, IgnoredAny>>,
+            labels: Option<BTreeMap<String, String>>,
         }
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "PascalCase")]
@@ -181,6 +183,7 @@ impl Swarm {
             let labels = spec.labels.unwrap_or_default();
             let service = Service {
                 mounts: spec.task_template.container_spec.mounts,
+                stack: labels.get(STACK_LABEL).cloned(),
                 scale: replicas
                     .or(spec.mode.global.map(|_| Scale::Global))
                     .filter(|_| !labels.contains_key(RUNNER_LABEL)),

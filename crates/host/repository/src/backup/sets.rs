@@ -132,7 +132,14 @@ mod tests {
             };
             let mounts = volumes.chars().map(mount).collect();
             let scale = None;
-            (volumes.to_owned(), Service { mounts, scale })
+            (
+                volumes.to_owned(),
+                Service {
+                    mounts,
+                    scale,
+                    stack: None,
+                },
+            )
         });
         assert_eq!(
             of(&services.into(), &set("abcdefg")),

@@ -414,6 +414,7 @@ impl World {
         let service = Service {
             mounts: vec![mount],
             scale: None,
+            stack: None,
         };
         let services = &[("app".to_owned(), service)].into();
         let targets = Vec::from_iter(target.map(str::to_owned));
@@ -422,6 +423,7 @@ impl World {
             origin,
             jobs: &self.jobs,
             services,
+            implied: &BTreeSet::new(),
         };
         candidates.choose(&Selection {
             targets,

@@ -46,7 +46,8 @@ pub fn failures_keep_the_last_good_backup(stage: &Stage) {
     let before = snapshot();
     for (command, message) in [
         ("echo half; echo broken >&2; exit 3", "broken"),
-        ("false | gzip", "no data"),
+        ("true | gzip", "no data"),
+        ("(seq 9999; echo cut >&2; false) | gzip", "cut"),
         ("head -c 9000000 /dev/zero", "no space left"),
     ] {
         set_command(command);

@@ -72,6 +72,30 @@ fn backups_are_delivered_and_deployments_do_not_depend_on_them() {
             "{errors}"
         );
     };
+    site.hive("backup fetch -l app --path passwd -o one");
+    assert!(site.path("one/passwd").is_file());
+    assert_fails(run("backup fetch -l app --path missing"), "has no missing");
+    assert_fails(run("backup restore -l app --as copy"), "needs one dump");
+
+    // Release 0.5.0 would ignore a dump, so it gets a request that it refuses.
+    let old = "#!/bin/sh\nsed s/configure_dumps/unknown/ | hived-repository / request\n";
+    write(&stage.repository.path("/run/released"), old);
+    stage
+        .repository
+        .sh("mount --bind /run/released /usr/bin/hived");
+    write(
+        &site.path("inventory/services.yml"),
+        &format!("{SERVICES}    dump: postgres\n"),
+    );
+    assert_fails(run("deploy-services"), "cannot run `dump`");
+    stage.repository.sh("umount /usr/bin/hived");
+    site.hive("deploy-services");
+    assert_fails(
+        run("backup run -l app"),
+        "psql and pg_dump are not on the PATH",
+    );
+    write(&site.path("inventory/services.yml"), SERVICES);
+
     // An old hived exits with status 2 on unknown arguments.
     write(&stage.repository.path("/run/old"), "#!/bin/sh\nexit 2\n");
     stage.repository.sh("mount --bind /run/old /usr/bin/hived");

@@ -8,6 +8,8 @@ mod choices;
 mod cli;
 mod damage;
 mod delivery;
+mod dumps;
+mod extract;
 mod gslb;
 mod history;
 mod imports;

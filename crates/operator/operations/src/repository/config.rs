@@ -7,9 +7,10 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow};
 use hive_inventory::image::ImageSettings;
 use hive_repository::alerts::Settings;
+use hive_repository::backup::dump::Engine;
 use hive_repository::config::{Config, Patterns, Policy, Script};
 use hive_repository::request::Request;
-use hive_site::service::model::{BackupScript, Services, VolumeKind};
+use hive_site::service::model::{BackupScript, Dump, Services, VolumeKind};
 use hive_site::service::{HiveWide, TlsLogging};
 use hive_site::{Host, Stage};
 use serde::de::DeserializeOwned;
@@ -17,7 +18,7 @@ use serde::de::DeserializeOwned;
 use super::restic::NAME as RESTIC;
 use super::unheeded::unheeded;
 use super::{Remote, RequestError, alerts, call_each, own_repository};
-use crate::error::Result;
+use crate::error::{CommandError, Result};
 use crate::invocation::dry_run::Network;
 use crate::site::hive_variables::Variables;
 use crate::site::outside;
@@ -82,6 +83,11 @@ pub(super) fn setting<T: DeserializeOwned>(
 
 fn script(script: &BackupScript) -> Script {
     let script = script.clone();
+    match script.dump {
+        Some(Dump::Postgres) => return Script::dump(&script.name, Engine::Postgres),
+        Some(Dump::Mysql) => return Script::dump(&script.name, Engine::Mysql),
+        None => {}
+    }
     Script {
         name: script.name,
         ext: script.ext,
@@ -92,6 +98,7 @@ fn script(script: &BackupScript) -> Script {
         restore_file: script.restore_file,
         keep_days: script.cleanup_days_before,
         batch_scripts: script.batch_scripts,
+        dump: None,
     }
 }
 
@@ -195,7 +202,7 @@ pub fn differences(context: &Context<'_>, desired: &Desired) -> Result<Vec<&'sta
     let (old, new) = (deployed(context)?.unwrap_or_default(), &desired.config);
     let policy: Policy = stored(context, DEPLOYED_POLICY)?.unwrap_or_default();
     let parts = [
-        (old.scripts != new.scripts, "backup_scripts"),
+        (old.scripts != new.scripts, "dump or backup_scripts"),
         (old.volumes != new.volumes, "hive_backup_volumes"),
         (old.restic != new.restic, RESTIC),
         (old.logs != new.logs, "log collection or monitor_error"),
@@ -288,7 +295,7 @@ fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
     let remote = Remote::new(&context.private, host);
     let undelivered = context.private.path(UNDELIVERED);
     context_folder::write(&undelivered, 0o600, b"")?;
-    match remote.call(&Request::Configure(Box::new(config.clone()))) {
+    match remote.call(&Request::configure(config.clone())) {
         Ok(_) => {
             send_policy(context, &remote)?;
             // Another deployment may have removed it.
@@ -296,6 +303,10 @@ fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
             Ok(true)
         }
         Err(error @ RequestError::Failed(..)) => Err(error.into()),
+        Err(error) if error.is_unsupported() && config.has_dumps() => {
+            let error = anyhow!(error).context("the repository host cannot run `dump`");
+            Err(CommandError::from(error).hint("`hive apply --upgrade` upgrades the hosts first"))
+        }
         Err(error) => {
             output::warn(&format!(
                 "backups and log alerts were not updated: {error}. Run `hive setup-hosts` afterwards"

@@ -132,6 +132,11 @@ impl Remote {
             .map_err(|error| RequestError::Failed(self.host.clone(), error.to_string()))
     }
 
+    /// The error for a feature that its [`Capabilities`] lack.
+    pub fn outdated(&self) -> RequestError {
+        RequestError::Outdated(self.host.clone())
+    }
+
     /// Sends a request whose response is JSON.
     pub fn query<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
         let response = self.call(request)?;

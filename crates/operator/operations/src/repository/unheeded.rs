@@ -7,9 +7,12 @@ type Has = fn(&Service) -> bool;
 
 /// What to warn of; `limit` names the services that count, all when it is empty.
 pub fn unheeded(services: &Services, limit: &[String]) -> Option<String> {
-    let attributes: [(&str, Has); 3] = [
+    let attributes: [(&str, Has); 4] = [
+        ("dump", |service| {
+            service.backup_scripts.iter().any(|it| it.dump.is_some())
+        }),
         ("backup_scripts", |service| {
-            !service.backup_scripts.is_empty()
+            service.backup_scripts.iter().any(|it| it.dump.is_none())
         }),
         ("monitor_error", |service| !service.monitor_error.is_empty()),
         ("ignore_error", |service| !service.ignore_error.is_empty()),

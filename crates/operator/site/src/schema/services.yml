@@ -83,6 +83,7 @@ service:
   logging: [logging, Log driver; by default logs go to the repository host]
   monitor_error: [string or list of string, Regular expressions for log lines that count as errors]
   ignore_error: [string or list of string, "Regular expressions for exceptions to `monitor_error`"]
+  dump: ["'postgres' or 'mysql' or 'mariadb'", Dump all databases of this server with each backup]
   backup_scripts: [list of backup, What to back up and how to restore it]
   initialize_roles: [string or list of string, Ansible roles to apply in the running service]
   pre_deploy: [string or list of string or pre_deploy, Command that must succeed in the new image before the service changes]

@@ -67,6 +67,7 @@ pub(crate) const OTHERS: &[&str] = &[
     "available_on",
     "caddy",
     "domain",
+    "dump",
     "http_port",
     "http_protocol",
     "jobs",
@@ -206,10 +207,7 @@ pub(crate) fn read(
         limits,
         reservations,
         standalone,
-        backup_scripts: fields
-            .entry("backup_scripts")
-            .map(|entry| backup::read(entry, report))
-            .unwrap_or_default(),
+        backup_scripts: backup::read(&fields, name, report),
         initialize_roles: fields
             .entry("initialize_roles")
             .map(|entry| image::role_names(&entry.node, "initialize_roles", around, report))

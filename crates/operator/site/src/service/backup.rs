@@ -1,6 +1,6 @@
-//! `backup_scripts`: what the repository host saves of a service.
+//! `dump` and `backup_scripts`: what the repository host saves of a service.
 
-use super::model::BackupScript;
+use super::model::{BackupScript, Dump};
 use super::values;
 use crate::yaml::fields::{self, Fields};
 use crate::yaml::report::Report;
@@ -21,18 +21,57 @@ const KEYS: &[&str] = &[
 /// What backups are packed as.
 const EXTENSION: &str = "tar.gz";
 
-/// Reads `backup_scripts`.
-pub(crate) fn read(entry: &Entry, report: &mut Report<'_>) -> Vec<BackupScript> {
-    let mut scripts: Vec<BackupScript> = Vec::new();
+const DUMPS: [(&str, Dump); 3] = [
+    ("postgres", Dump::Postgres),
+    ("mysql", Dump::Mysql),
+    ("mariadb", Dump::Mysql),
+];
+
+/// A dump has the name of its service.
+fn dump(entry: &Entry, service: &str, report: &mut Report<'_>) -> Option<BackupScript> {
+    let text = entry.node.as_text();
+    let Some((_, dump)) = DUMPS.iter().find(|(name, _)| Some(*name) == text) else {
+        report.error(
+            entry.node.place,
+            "`dump` names no database that hive can dump",
+            "write `postgres`, `mysql` or `mariadb`, or use `backup_scripts` for another",
+        );
+        return None;
+    };
+    Some(BackupScript {
+        name: service.to_owned(),
+        dump: Some(*dump),
+        ..BackupScript::default()
+    })
+}
+
+/// Reads `dump` and `backup_scripts`.
+pub(crate) fn read(
+    fields: &Fields<'_>,
+    service: &str,
+    report: &mut Report<'_>,
+) -> Vec<BackupScript> {
+    let mut scripts = Vec::from_iter(
+        fields
+            .entry("dump")
+            .and_then(|it| dump(it, service, report)),
+    );
+    let Some(entry) = fields.entry("backup_scripts") else {
+        return scripts;
+    };
     for item in values::items(&entry.node, "backup_scripts", report) {
         let Some(script) = script(item, report) else {
             continue;
         };
         if scripts.iter().any(|other| other.name == script.name) {
+            let help = match scripts[0].dump.is_some() && script.name == service {
+                true => "remove or rename this one: the `dump` has the name of the service",
+                false => "rename one of them: they would be written to the same file",
+            };
             report.error(
                 item.get("name").map_or(item.place, |name| name.node.place),
                 format!("two backups of the service are called `{}`", script.name),
-                "rename one of them: they would be written to the same file",
+                help,
             );
         }
         scripts.push(script);
@@ -120,5 +159,6 @@ fn script(item: &Node, report: &mut Report<'_>) -> Option<BackupScript> {
             .entry("batch_scripts")
             .map(|entry| values::texts(&entry.node, "batch_scripts", report))
             .unwrap_or_default(),
+        dump: None,
     })
 }

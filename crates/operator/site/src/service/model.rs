@@ -519,4 +519,15 @@ pub struct BackupScript {
     pub cleanup_days_before: Option<u32>,
     /// Commands that run before.
     pub batch_scripts: Vec<String>,
+    /// Set if it is the service's `dump`, which has only a name besides.
+    pub dump: Option<Dump>,
+}
+
+/// A database server that hive dumps and restores itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dump {
+    /// PostgreSQL.
+    Postgres,
+    /// MySQL or MariaDB.
+    Mysql,
 }

@@ -18,12 +18,15 @@ use super::restore::SNAPSHOT;
 use super::{fit, undo};
 use crate::backup::checkpoint::rollback::{self, is_rollback};
 use crate::backup::declared;
+use crate::backup::dump;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::services::{Scale, Swarm};
 use crate::backup::shell::Shell;
 use crate::backup::shell::stream::{END_MARKER, copy_until};
 use crate::backup::shell::tools;
+use crate::backup::stacks::Targets;
 use crate::backup::state::Lock;
+use crate::backup::storage::catalog;
 use crate::backup::storage::store::Store;
 use crate::backup::transfer::import::is_import;
 use crate::backup::transfer::receiver;
@@ -59,7 +62,8 @@ pub(crate) fn apply(host: &Host, steps: &[RestoreStep], options: RestoreOptions)
 
 /// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
 pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
-    let mut steps = super::restore::to_resume(host, targets, sets::Scope::WholeSets)?;
+    let all = Targets::expand(host, targets)?.all;
+    let mut steps = super::restore::to_resume(host, &all, sets::Scope::WholeSets)?;
     if targets.is_empty() {
         steps = super::restore::without_imports(host, steps)?;
     }
@@ -278,26 +282,55 @@ impl<'a> Restore<'a> {
             self.locate(&stage, index)?;
             self.check_fit(&stage, index, size)?;
             let entry = &self.journal.entries[index];
-            for name in entry.place.iter().flat_map(Place::volumes) {
-                *needed.entry(name).or_default() += size;
+            for name in &entry.volumes {
+                *needed.entry(name.clone()).or_default() += size;
             }
         }
         self.save()?;
-        pending.retain(|&index| self.journal.entries[index].place.is_some());
-        if !pending.is_empty() {
-            let snapshots = self.snapshots_to_take(&pending);
-            let bytes = |name: &String| (name.clone(), needed[name]);
-            let wanted = snapshots.iter().filter(|(_, wanted)| **wanted);
-            undo::check_space(&stage, wanted.map(|(name, _)| bytes(name)))?;
-            let stage = self.stop_services(&pending)?;
-            for (name, wanted) in snapshots {
-                let mut files = self.steps.iter().map(|step| step.file.as_str());
-                let file = files.find(|file| Job::volume_of_file(file) == Some(&name));
-                let set = file.and_then(|file| sets::key(&self.store, file));
-                undo::replace(self.host, &stage, &mut self.journal, &name, wanted, set)?;
-            }
+        let snapshots = self.snapshots_to_take(&pending);
+        let bytes = |name: &String| (name.clone(), needed[name]);
+        let wanted = snapshots.iter().filter(|(_, wanted)| **wanted);
+        undo::check_space(&stage, wanted.map(|(name, _)| bytes(name)))?;
+        let mut stopping = pending.clone();
+        stopping.retain(|&index| {
+            let entry = &self.journal.entries[index];
+            entry.place.is_some() || !entry.services.is_empty()
+        });
+        let stage = match stopping.is_empty() {
+            true => stage,
+            false => self.stop_services(&stopping)?,
+        };
+        let run = jiff::Timestamp::now();
+        for (name, wanted) in snapshots {
+            let cause = self.cause(&pending, &name, run);
+            undo::replace(self.host, &stage, &mut self.journal, &name, wanted, cause)?;
         }
+        pending.retain(|&index| {
+            let entry = &mut self.journal.entries[index];
+            if entry.place.is_none() {
+                // Its command needs a running task.
+                entry.services.clear();
+            }
+            entry.place.is_some()
+        });
+        self.save()?;
         Ok(pending)
+    }
+
+    fn cause(&self, pending: &[usize], volume: &str, run: jiff::Timestamp) -> undo::Cause {
+        let entries = pending.iter().map(|&index| &self.journal.entries[index]);
+        let mut own = entries.filter(|entry| entry.volumes.contains(volume));
+        let of_service = own
+            .clone()
+            .find(|it| job::volume_of(&it.step.target).is_none());
+        let of_volume = own.find(|it| Job::volume_of_file(&it.step.file) == Some(volume));
+        let together = of_service.filter(|it| it.place.is_none() && it.volumes.len() > 1);
+        undo::Cause {
+            set: (of_volume.and_then(|it| sets::key(&self.store, &it.step.file)))
+                .or(together.map(|it| it.step.file.clone())),
+            run,
+            service: of_service.map(|it| it.step.target.clone()),
+        }
     }
 
     /// Refuses a backup that is larger than the volumes in which it is written in place. Imports have their own check.
@@ -344,12 +377,33 @@ impl<'a> Restore<'a> {
             }
         } else if let Source::Service(name) = &job.source {
             let mut others = self.journal.entries.iter();
-            if !others.any(|other| other.services.contains(name)) {
+            let is_stopped = self.journal.stopped.contains_key(name);
+            if !is_stopped && !others.any(|other| other.services.contains(name)) {
                 stage.task(name, 0)?;
             }
-            let service = services.ok().and_then(|mut all| all.remove(name));
-            let mounts = service.into_iter().flat_map(|service| service.mounts);
-            entry.volumes = &mounts.map(|m| m.source).collect() & &volume::names(stage);
+            let (mirrored, is_untouched) =
+                (volume::names(stage), entry.progress == Progress::Planned);
+            let wants_snapshots = is_untouched && !entry.options.no_undo && !mirrored.is_empty();
+            let services = match services {
+                Err(error) if wants_snapshots => {
+                    fail!("{error}; --no-undo restores without a snapshot")
+                }
+                services => services.unwrap_or_default(),
+            };
+            if let Some(service) = services.get(name) {
+                let writable = service.mounts.iter().filter(|mount| !mount.read_only);
+                entry.volumes = &writable.map(|m| m.source.clone()).collect() & &mirrored;
+            }
+            // The snapshots of several volumes belong together only while nothing writes.
+            for volume in entry
+                .volumes
+                .iter()
+                .filter(|_| wants_snapshots && entry.volumes.len() > 1)
+            {
+                entry
+                    .services
+                    .extend(Place::of_volume(volume).users(&services));
+            }
         }
         if is_rollback(&entry.step) {
             let services = rollback::recorded(&self.journal)?.target.services.keys();
@@ -376,13 +430,13 @@ impl<'a> Restore<'a> {
         let entries = &self.journal.entries;
         let is_touched = |name: &String| {
             let mut begun = entries.iter().filter(|e| e.progress > Progress::Planned);
-            begun.any(|entry| entry.place.is_some() && entry.volumes.contains(name))
+            begun.any(|entry| entry.volumes.contains(name))
         };
         let mut snapshots = BTreeMap::new();
         for entry in pending.iter().map(|&index| &entries[index]) {
             for name in &entry.volumes {
                 if entry.step.file != SNAPSHOT && !is_touched(name) {
-                    snapshots.insert(name.clone(), !entry.options.no_undo);
+                    *snapshots.entry(name.clone()).or_default() |= !entry.options.no_undo;
                 }
             }
         }
@@ -454,16 +508,32 @@ impl<'a> Restore<'a> {
         Ok(declared::gather(host))
     }
 
+    /// Records that the entry's data is about to change.
+    fn begin(&mut self, index: usize) -> Result {
+        self.changed = true;
+        self.journal.entries[index].progress = Progress::Writing;
+        self.save()
+    }
+
     fn write(&mut self, index: usize) -> Result {
         let entry = self.journal.entries[index].clone();
         let (job, file) = (self.job(&entry.step)?, &entry.step.file);
-        let stage = declared::gather(self.host);
-        let changed_before = std::mem::replace(&mut self.changed, true);
-        self.journal.entries[index].progress = Progress::Writing;
-        self.save()?;
-        let written = self.write_data(&stage, &entry, &job);
+        if let (None, Source::Service(name)) = (&entry.place, &job.source) {
+            // It may have been stopped for the snapshots.
+            let missing = || Some(Stage::gather(self.host).task(name, 0).err()?.to_string());
+            wait(TIMEOUT, || Ok(missing()))?;
+        }
+        let (stage, changed_before) = (declared::gather(self.host), self.changed);
+        let written = match job.script.dump {
+            Some(engine) => {
+                let shell = Shell::open(self.host, &stage, &job.source)?;
+                let path = self.store.path(file)?;
+                dump::restore(&shell, engine, &path, None, &mut || self.begin(index))
+            }
+            None => (self.begin(index)).and_then(|()| self.write_data(&stage, &entry, &job)),
+        };
         let is_unchanged = |error: &Error| error.to_string().contains(tools::UNCHANGED);
-        if job.script.directory.is_some()
+        if (job.script.directory.is_some() || job.script.dump.is_some())
             && entry.progress == Progress::Planned
             && written.as_ref().is_err_and(is_unchanged)
         {
@@ -483,12 +553,25 @@ impl<'a> Restore<'a> {
         if job.source == Source::Zabbix {
             crate::zabbix::finish_restore(self.host)?;
         }
-        if entry.options.make_latest {
+        if entry.options.make_latest && catalog::link_of(file) == catalog::link_name(&job.script) {
             self.store.link_latest(&job.script, file)?;
         }
         for (position, other) in self.journal.entries.iter_mut().enumerate() {
             let is_undone = file == SNAPSHOT && other.volumes == entry.volumes;
             if position == index || is_undone {
+                other.progress = Progress::Written;
+            }
+        }
+        let is_undo = |it: &&Entry| it.step.file == SNAPSHOT && it.progress == Progress::Written;
+        let undone = self.journal.entries.iter().filter(is_undo);
+        let undone = BTreeSet::from_iter(undone.flat_map(|it| it.volumes.clone()));
+        for other in self
+            .journal
+            .entries
+            .iter_mut()
+            .filter(|it| it.place.is_none())
+        {
+            if !other.volumes.is_empty() && other.volumes.is_subset(&undone) {
                 other.progress = Progress::Written;
             }
         }
@@ -499,6 +582,13 @@ impl<'a> Restore<'a> {
     }
 
     fn offer_undo(&self, entry: &Entry) {
+        let has_snapshot = |name| self.journal.undo.contains_key(name);
+        if entry.place.is_none() && entry.volumes.iter().any(has_snapshot) {
+            log(format_args!(
+                "`hive backup restore --undo -l {}` returns the service's volumes to their state before the restore",
+                entry.step.target
+            ));
+        }
         let volumes = entry.place.iter().flat_map(Place::volumes);
         for name in volumes.filter(|name| self.journal.undo.contains_key(name)) {
             if entry.step.file != SNAPSHOT {
@@ -574,14 +664,14 @@ impl<'a> Restore<'a> {
         };
         let (shell, backup) = (Shell::open(host, stage, &job.source)?, backup()?);
         let Some(file) = &script.restore_file else {
-            return shell.run(command, &[], backup.into());
+            return shell.command(command, backup.into());
         };
         let size = backup.metadata()?.len().to_string();
         shell
             .as_root()
             .run(UPLOAD, &[file, &size], backup.into())
             .context("writing restore_file")?;
-        shell.run(command, &[], Stdio::null())
+        shell.command(command, Stdio::null())
     }
 
     /// Ends this run's entries that are `done`, and starts the services that no other entry needs stopped.

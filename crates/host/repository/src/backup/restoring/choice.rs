@@ -31,6 +31,8 @@ pub struct Candidates<'a> {
     /// All backups, including those of volumes that only the catalog has.
     pub jobs: &'a [Job],
     pub services: &'a Services,
+    /// The selected targets that only their stack has named.
+    pub implied: &'a BTreeSet<String>,
 }
 
 /// Why a backup is not restored.
@@ -56,6 +58,8 @@ pub enum Remark {
     Newer(String, String),
     /// A dump that is restored after the service's volumes.
     OnTop(String),
+    /// The stack that a skipped volume belongs to.
+    OfStack(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +82,7 @@ impl fmt::Display for Note {
                     Skip::NoCommand => ("it has no restore_command", false),
                     Skip::NotDeployed => ("the service is not deployed", false),
                     Skip::NoVolume => ("the stage has no such mirrored volume", false),
-                    Skip::NotNamed => ("it is not named", true),
+                    Skip::NotNamed => ("without -l, only services are restored", true),
                     Skip::NoLongerSaved => ("the volume is no longer backed up", true),
                     Skip::Covered => ("the service's volumes are restored, and are as new", true),
                 };
@@ -95,6 +99,10 @@ impl fmt::Display for Note {
             Remark::Newer(file, other) => write!(
                 f,
                 "{file} is a newer backup of the same data; `{option}-l {other}` selects it"
+            ),
+            Remark::OfStack(stack) => write!(
+                f,
+                "`-l {stack}` restores it together with the rest of its stack"
             ),
             Remark::OnTop(file) => write!(
                 f,
@@ -126,14 +134,19 @@ impl Candidates<'_> {
         };
         let mut jobs = Vec::from_iter(self.jobs);
         jobs.retain(|job| targets.is_empty() || targets.contains(&job.target()));
-        if is_everything {
+        if is_everything || !self.implied.is_empty() {
             // Volumes are written first.
             jobs.sort_by_key(|job| !matches!(job.source, Source::Volume(_)));
         }
         let mut chosen = Vec::<(&Job, String)>::new();
+        let is_implied = |job: &Job| file.is_none() && self.implied.contains(&job.target());
+        let adopter = file
+            .as_ref()
+            .and_then(|file| self.adopter(&jobs, targets, file));
         for job in jobs {
             let candidate = match file {
                 Some(file) if self.catalog.files(&job.script).contains(file) => Some(file.clone()),
+                Some(file) if adopter == Some(&job.script.name) => Some(file.clone()),
                 Some(_) => continue,
                 None => self.catalog.latest(&job.script),
             };
@@ -144,6 +157,7 @@ impl Candidates<'_> {
             let skip = match job.is_restorable() {
                 false => Some(Skip::NoCommand),
                 true if is_everything => self.reason_to_skip(job, &candidate, &chosen),
+                true if is_implied(job) => self.is_covered(job, &candidate, &chosen),
                 true => None,
             };
             let newer = (self.catalog.newest(&job.script))
@@ -154,7 +168,12 @@ impl Candidates<'_> {
                     .for_each(|newer| note(job, Remark::Unaccepted(newer)));
             }
             match skip {
-                Some(skip) => note(job, Remark::Skipped(candidate, skip)),
+                Some(skip) => {
+                    note(job, Remark::Skipped(candidate, skip));
+                    if let Some(stack) = self.stack_of(job).filter(|_| skip == Skip::NotNamed) {
+                        note(job, Remark::OfStack(stack.clone()));
+                    }
+                }
                 None => chosen.push((job, candidate)),
             }
         }
@@ -163,7 +182,9 @@ impl Candidates<'_> {
             let mut beneath = chosen
                 .iter()
                 .filter(|(volume, _)| self.is_stored_on(job, volume));
-            if is_everything && beneath.any(|(_, file)| self.catalog.is_newer(own, file)) {
+            if (is_everything || is_implied(job))
+                && beneath.any(|(_, file)| self.catalog.is_newer(own, file))
+            {
                 note(job, Remark::OnTop(own.clone()));
             }
             let is_left_out =
@@ -204,17 +225,50 @@ impl Candidates<'_> {
                     .then_some(Skip::NoLongerSaved)
             }
             Source::Service(name) if !self.services.contains_key(name) => Some(Skip::NotDeployed),
-            Source::Service(_) => {
-                let is_as_new = |source: &String| {
-                    chosen.iter().any(|(volume, own)| {
-                        volume.source == Source::Volume(source.clone())
-                            && !self.catalog.is_newer(file, own)
-                    })
-                };
-                let sources = self.sources(job);
-                (!sources.is_empty() && sources.iter().all(is_as_new)).then_some(Skip::Covered)
-            }
+            Source::Service(_) => self.is_covered(job, file, chosen),
         }
+    }
+
+    fn is_covered(&self, job: &Job, file: &str, chosen: &[(&Job, String)]) -> Option<Skip> {
+        let is_as_new = |source: &String| {
+            chosen.iter().any(|(volume, own)| {
+                volume.source == Source::Volume(source.clone()) && !self.catalog.is_newer(file, own)
+            })
+        };
+        let sources = self.sources(job);
+        (!sources.is_empty() && sources.iter().all(is_as_new)).then_some(Skip::Covered)
+    }
+
+    /// The name of the dump that takes a file which no backup defines, such as that of an earlier `backup_command`: the
+    /// one of the file's name, or else the only one among the targets.
+    fn adopter<'j>(
+        &self,
+        jobs: &[&'j Job],
+        targets: &[String],
+        file: &String,
+    ) -> Option<&'j String> {
+        let is_defined = |job: &Job| self.catalog.files(&job.script).contains(file);
+        if self.jobs.iter().any(is_defined) || !self.catalog.all().any(|other| other == file) {
+            return None;
+        }
+        let dumps = jobs.iter().filter(|job| job.script.dump.is_some());
+        let names = Vec::from_iter(dumps.map(|job| &job.script.name));
+        let own = Dated::parse(file)?.name;
+        match names[..] {
+            [only] if !targets.is_empty() => Some(only),
+            _ => names.into_iter().find(|name| *name == own),
+        }
+    }
+
+    /// The stack that writes to a volume.
+    fn stack_of(&self, job: &Job) -> Option<&String> {
+        let Source::Volume(name) = &job.source else {
+            return None;
+        };
+        let mut services = self.services.values();
+        let user =
+            services.find(|it| (it.mounts.iter()).any(|m| m.source == *name && !m.read_only));
+        user?.stack.as_ref()
     }
 
     /// The volumes and host directories that have the data of a service's backup.

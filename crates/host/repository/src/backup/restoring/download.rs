@@ -1,13 +1,15 @@
 //! Reads a volume's snapshot back: into the volume, or as an archive.
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use hive_inventory::seed::Peer;
 use hive_system::{LockFile, Program};
 
+use super::extract::Member;
 use super::fit;
 use super::place::{self, Place};
 use crate::agent::operations;
@@ -97,6 +99,45 @@ pub fn remove_scratch(host: &Host) -> Result {
     match lock.try_lock() {
         Ok(()) => files::remove_directory(&host.path(SCRATCH)),
         Err(_) => Ok(()),
+    }
+}
+
+/// The empty directory into which a backup is extracted, until this is dropped.
+pub struct Scratch {
+    pub path: PathBuf,
+    _lock: LockFile,
+}
+
+impl Scratch {
+    pub fn create(host: &Host) -> Result<Self> {
+        let (path, lock) = (
+            host.path(SCRATCH),
+            LockFile::create(host.path(SCRATCH_LOCK))?,
+        );
+        lock.lock()?;
+        files::remove_directory(&path)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&path)?;
+        Ok(Self { path, _lock: lock })
+    }
+
+    pub fn require_space(&self, bytes: u64) -> Result {
+        let space = files::space(&self.path)?;
+        if space.free < space.total / 10 + bytes {
+            fail!(
+                "the repository host has no space in /var to extract {} MiB; choose less, or fetch the whole backup",
+                bytes.div_ceil(1 << 20)
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        files::remove_directory(&self.path).unwrap_or_else(log);
     }
 }
 
@@ -244,10 +285,7 @@ impl<'a> Stored<'a> {
 
     /// Passes on the files as tar.gz. restic's own archives are not exact, so they are only the fallback.
     pub fn archive(&self, sink: Sink<'_>) -> Result {
-        let (scratch, lock) = (self.host.path(SCRATCH), self.host.path(SCRATCH_LOCK));
-        let lock = LockFile::create(lock)?;
-        lock.lock()?;
-        files::remove_directory(&scratch)?;
+        let scratch = Scratch::create(self.host)?;
         if !self.can_extract()? {
             log(format_args!(
                 "warning: the repository host has no space to extract volume {}, so the archive has hard links as copies, holes as zeros and no special files, and its ACLs need `tar --acls`",
@@ -255,16 +293,37 @@ impl<'a> Stored<'a> {
             ));
             return self.pipe("| gzip", sink);
         }
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&scratch)?;
         let restore = ["--no-lock", "restore", "--sparse", &self.id, "--target"];
-        let restored = self.restic().args(restore).arg(&scratch).output();
-        let args = [&scratch.display().to_string(), "/volume"];
-        let outcome = restored.map_err(Into::into).and_then(|_| {
-            Shell::new(Program::new("env")).stream(tools::PACK, &args, Stdio::null(), sink)
-        });
-        outcome.and(fs::remove_dir_all(scratch).context(SCRATCH))
+        self.restic().args(restore).arg(&scratch.path).output()?;
+        let args = [&scratch.path.display().to_string(), "/volume"];
+        Shell::new(Program::new("env")).stream(tools::PACK, &args, Stdio::null(), sink)
+    }
+
+    /// Writes one file or directory below `scratch`, if the snapshot has it. Nothing else is read.
+    pub fn extract(&self, member: &Member, scratch: &Scratch) -> Result {
+        #[derive(serde::Deserialize)]
+        struct Summary {
+            #[serde(default)]
+            total_bytes: u64,
+        }
+        let path = format!("{}/{}", member.parent, member.name);
+        let escape = |c| match c {
+            '\\' | '*' | '?' | '[' => format!("\\{c}"),
+            c => c.to_string(),
+        };
+        let restore = (self.restic())
+            .args(["--no-lock", "--quiet", "--json", "restore", "--sparse"])
+            .arg(format!("{}:/volume", self.id))
+            .arg(format!(
+                "--include={}",
+                String::from_iter(path.chars().map(escape))
+            ))
+            .arg("--target")
+            .arg(&scratch.path);
+        let preview = restore.clone().arg("--dry-run").text()?;
+        let summary: Summary = serde_json::from_str(preview.lines().last().unwrap_or("{}"))?;
+        scratch.require_space(summary.total_bytes)?;
+        restore.output()?;
+        Ok(())
     }
 }

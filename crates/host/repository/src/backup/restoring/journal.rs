@@ -97,6 +97,10 @@ pub struct Undo {
     pub time: Timestamp,
     /// Equal for the volumes that were restored from one backup of their set.
     pub set: Option<String>,
+    /// Equal for all snapshots of one restore.
+    pub run: Option<Timestamp>,
+    /// The service whose backup was restored into the volume.
+    pub service: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -3,11 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::choice::{self, Candidates, Origin};
-use super::journal::Journal;
+use super::journal::{Journal, Undo};
 use crate::backup::checkpoint::rollback::is_rollback;
 use crate::backup::job::{self, Job, Source};
+use crate::backup::saving::coverage::Survey;
 use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
+use crate::backup::stacks::Targets;
 use crate::backup::storage::offsite;
 use crate::backup::storage::store::Store;
 use crate::backup::transfer::import::is_import;
@@ -98,6 +100,11 @@ pub(crate) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Ve
 }
 
 pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<Vec<RestoreStep>> {
+    let Targets { all, implied } = Targets::expand(host, &selection.targets)?;
+    let selection = &Selection {
+        targets: all,
+        file: selection.file.clone(),
+    };
     let store = Store::open(host)?;
     if selection.file.is_none() {
         let steps = without_imports(host, to_resume(host, &selection.targets, scope)?)?;
@@ -121,7 +128,11 @@ pub(crate) fn plan(host: &Host, selection: &Selection, scope: Scope) -> Result<V
         catalog: &catalog,
         origin: Origin::Local,
         jobs: &job::all_with(&host.root, &config, &selection.targets)?,
-        services: &services.unwrap_or_default(),
+        services: &match implied.is_empty() {
+            true => services.unwrap_or_default(),
+            false => services?,
+        },
+        implied: &implied,
     };
     let choice = candidates.choose(selection);
     choice.notes.iter().for_each(log);
@@ -153,9 +164,34 @@ pub(crate) fn with_ages(steps: Vec<RestoreStep>) -> Vec<RestoreStep> {
     steps
 }
 
+/// Replaces each service and stack by those of its volumes that the last restore among them has changed.
+fn undo_targets(host: &Host, journal: &Journal, given: &[String]) -> Result<Vec<String>> {
+    let (mut targets, stacks) = (Vec::new(), Survey::load(&host.root).stacks);
+    for name in given {
+        let is_own = |(volume, undo): &(&String, &Undo)| {
+            let members = stacks.get(name);
+            undo.service.as_ref() == Some(name)
+                || members.is_some_and(|all| all.contains(&job::volume_target(volume)))
+        };
+        let own = Vec::from_iter(journal.undo.iter().filter(is_own));
+        let Some((_, last)) = own.iter().max_by_key(|(_, undo)| undo.time) else {
+            targets.push(name.clone());
+            continue;
+        };
+        let is_last = |undo: &Undo| {
+            undo.run
+                .map_or(undo.time == last.time, |_| undo.run == last.run)
+        };
+        let volumes = own.iter().filter(|(_, undo)| is_last(undo));
+        targets.extend(volumes.map(|(volume, _)| job::volume_target(volume)));
+    }
+    Ok(targets)
+}
+
 /// The steps that return volumes to the snapshots from before their last restore.
 pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
     let journal = Journal::load(&host.root)?;
+    let targets = &Targets::expand(host, &undo_targets(host, &journal, targets)?)?.all;
     let known = Vec::from_iter(journal.undo.keys().map(|name| format!("volume:{name}")));
     let step = |job: &Job| {
         let undo = match &job.source {

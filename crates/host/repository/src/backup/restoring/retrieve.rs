@@ -12,6 +12,7 @@ use crate::backup::saving::coverage::Survey;
 use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
 use crate::backup::shell::Shell;
+use crate::backup::stacks::Targets;
 use crate::backup::state::Lock;
 use crate::backup::storage::catalog::{self, Catalog};
 use crate::backup::storage::copies::{OffsiteSnapshot, offsite_snapshots};
@@ -102,6 +103,11 @@ pub(crate) fn plan(
     let _lock = Lock::acquire(&host.root)?;
     let settings = offsite::settings(host)?;
     let restic = offsite::with_environment(host, &settings, "restic");
+    let Targets { all, implied } = Targets::expand(host, &selection.targets)?;
+    let selection = &Selection {
+        targets: all,
+        file: selection.file.clone(),
+    };
     let Selection { targets, file } = selection;
     let snapshot = choose(host, &offsite_snapshots(&restic)?, id, file.as_ref())?;
     if offsite::is_damaged(host)? {
@@ -175,7 +181,8 @@ pub(crate) fn plan(
             nightly: &survey.nightly_volumes(&host.stored_config()?, &Policy::load(&host.root)?),
         },
         jobs: &jobs,
-        services: &if is_everything {
+        implied: &implied,
+        services: &if is_everything || !implied.is_empty() {
             services?
         } else {
             services.unwrap_or_default()

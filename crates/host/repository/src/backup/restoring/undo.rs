@@ -92,6 +92,13 @@ pub(crate) fn check_pools<'a>(
     Ok(())
 }
 
+/// The restore that a snapshot precedes; see [`Undo`].
+pub(crate) struct Cause {
+    pub set: Option<String>,
+    pub run: Timestamp,
+    pub service: Option<String>,
+}
+
 /// Discards the volume's earlier snapshot, and takes a new one if `wanted`.
 pub(crate) fn replace(
     host: &Host,
@@ -99,7 +106,7 @@ pub(crate) fn replace(
     journal: &mut Journal,
     name: &str,
     wanted: bool,
-    set: Option<String>,
+    cause: Cause,
 ) -> Result {
     if let Some(old) = journal.undo.remove(name) {
         journal.save(&host.root)?;
@@ -116,7 +123,9 @@ pub(crate) fn replace(
         let undo = Undo {
             host: peer.host.clone(),
             time: Timestamp::now(),
-            set,
+            set: cause.set,
+            run: Some(cause.run),
+            service: cause.service,
         };
         request(host, &undo, name, Action::Create)?;
         journal.undo.insert(name.to_owned(), undo);

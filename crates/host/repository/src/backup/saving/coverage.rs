@@ -11,7 +11,7 @@ use crate::backup::job::{self, Source};
 use crate::backup::restoring::place;
 use crate::backup::services::{Services, Swarm};
 use crate::backup::storage::offsite;
-use crate::backup::{sets, volume};
+use crate::backup::{sets, stacks, volume};
 use crate::config::{Config, Policy, validate_volume};
 use crate::error::Result;
 use crate::files;
@@ -31,6 +31,8 @@ pub struct Survey {
     /// When each nightly backup was first due, so that one that never runs becomes overdue.
     pub since: BTreeMap<String, Timestamp>,
     pub sets: Vec<sets::Set>,
+    /// The targets of each stack. One that is removed stays, since its backups do.
+    pub stacks: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Survey {
@@ -62,6 +64,7 @@ pub fn refresh(host: &Host, stage: &Stage) -> Result {
     if let Ok(services) = Swarm::connect(host, stage).and_then(|swarm| swarm.services()) {
         survey.without_script = without_script(&config, &services, &survey.mirrored);
         survey.sets = sets::of(&services, &survey.mirrored);
+        (survey.stacks).extend(stacks::of(&services, &survey.mirrored));
         let config = Config {
             volumes: survey.nightly_volumes(&config, &Policy::load(&host.root)?),
             ..config

@@ -6,13 +6,15 @@ use std::process::Stdio;
 use super::upload;
 use super::{coverage, schedule, set_backup};
 use crate::backup::declared;
+use crate::backup::dump;
 use crate::backup::job::{self, Job, Source};
 use crate::backup::restoring::download;
 use crate::backup::restoring::journal::{self, Journal};
 use crate::backup::sets;
-use crate::backup::shell::Shell;
 use crate::backup::shell::stream::Sink;
 use crate::backup::shell::tools;
+use crate::backup::shell::{self, Shell};
+use crate::backup::stacks::Targets;
 use crate::backup::state::Lock;
 use crate::backup::storage::history::History;
 use crate::backup::storage::offsite;
@@ -30,7 +32,7 @@ const VERSION: &str = concat!(
 
 pub fn run(host: &Host, targets: &[String]) -> Result {
     super::scope::join_batch(&host.root).unwrap_or_else(log);
-    run_with(host, targets, false)
+    run_with(host, &Targets::expand(host, targets)?.all, false)
 }
 
 /// The run of `hive-backup.service`.
@@ -50,7 +52,7 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     let journal = Journal::load(&host.root)?;
     let (mut failed, mut may_prune) = (Vec::new(), true);
     if groups.is_empty() {
-        log("nothing to back up; define backup_scripts and run `hive apply`");
+        log("nothing to back up; define `dump` or backup_scripts and run `hive apply`");
     }
     for (index, group) in groups.iter().enumerate() {
         let job = &group[0];
@@ -168,11 +170,13 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, is_incomplete: bool, lock: &mu
     // Failed maintenance is reported, but is no reason to go without a backup.
     let mut maintenance = Ok(());
     for (index, command) in script.batch_scripts.iter().enumerate() {
-        let outcome = shell.run(command, &[], Stdio::null());
+        let outcome = shell.command(command, Stdio::null());
         maintenance =
             maintenance.and(outcome.context(format_args!("item {} of batch_scripts", index + 1)));
     }
-    if let Some(directory) = &script.directory {
+    if let Some(engine) = script.dump {
+        add(&mut |sink| dump::save(&shell, engine, sink).map(|()| true))?;
+    } else if let Some(directory) = &script.directory {
         // The registry's garbage collection needs an exclusive lock on the directory.
         let registry = (job.source == Source::Registry).then(|| File::open(directory));
         let registry = registry.transpose()?;
@@ -184,7 +188,8 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, is_incomplete: bool, lock: &mu
         })?;
     } else if let Some(command) = &script.backup_command {
         let Some(file) = &script.backup_file else {
-            let dump = |sink: Sink<'_>| shell.stream(command, &[], Stdio::null(), sink);
+            let (command, args) = shell::checked(command);
+            let dump = |sink: Sink<'_>| shell.stream(command, &args, Stdio::null(), sink);
             return add(&mut |sink| dump(sink).map(|()| true)).and(maintenance);
         };
         // The file is not removed first, because it may be the service's own, such as a Redis dump.
@@ -195,7 +200,7 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, is_incomplete: bool, lock: &mu
         };
         let version = || tools::text(&files, VERSION, &[root, &path]);
         let before = version()?;
-        shell.run(command, &[], Stdio::null())?;
+        shell.command(command, Stdio::null())?;
         if version()? == before {
             fail!("backup_command did not write {file}");
         }
@@ -211,6 +216,7 @@ fn back_up(host: &Host, stage: &Stage, job: &Job, is_incomplete: bool, lock: &mu
 /// Makes the newest file of each backup with a warning its latest one, and ends the reports of aborted restores and of
 /// retention that was cut short.
 pub fn accept(host: &Host, targets: &[String]) -> Result {
+    let targets = &Targets::expand(host, targets)?.all;
     let (mut lock, store) = (Lock::acquire(&host.root)?, Store::open(host)?);
     let _running = journal::mark_running(&host.root)?;
     let (mut journal, catalog) = (Journal::load(&host.root)?, store.catalog()?);

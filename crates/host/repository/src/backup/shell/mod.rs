@@ -20,6 +20,25 @@ const TIME_LIMIT: &str = "12h";
 const TIMED_OUT: i32 = 124;
 const STDERR_TAIL_BYTES: usize = 400;
 
+/// The script and the arguments that run a command of `backup_scripts`, so that no pipeline hides a failure.
+pub fn checked(command: &str) -> (&str, Vec<&str>) {
+    let (mut quote, mut bars, mut characters) = (None, String::new(), command.chars());
+    while let Some(character) = characters.next() {
+        match (character, quote) {
+            ('\'' | '"', None) => quote = Some(character),
+            (_, Some(open)) if character == open => quote = None,
+            ('\\', None | Some('"')) => drop(characters.next()),
+            // Double quotes may contain a command substitution.
+            (_, None | Some('"')) => bars.push(character),
+            _ => {}
+        }
+    }
+    match bars.replace("||", "").contains('|') {
+        true => (include_str!("command.sh"), vec![command]),
+        false => (command, Vec::new()),
+    }
+}
+
 /// A command prefix, such as `docker exec -i CONTAINER`.
 pub struct Shell {
     prefix: Program,
@@ -72,6 +91,12 @@ impl Shell {
             container: self.container.clone(),
             time_limit: self.time_limit,
         }
+    }
+
+    /// Runs a command of `backup_scripts`, whose output is progress information.
+    pub fn command(&self, command: &str, input: Stdio) -> Result {
+        let (script, args) = checked(command);
+        self.run(script, &args, input)
     }
 
     /// Runs a script whose output is progress information.
@@ -153,4 +178,20 @@ fn forward_stderr(input: &mut dyn Read) -> String {
     String::from_utf8_lossy(&tail)
         .trim()
         .replace(char::is_control, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipeline_fails_if_any_of_its_commands_does() {
+        let shell = Shell::new(Program::new("env"));
+        let succeeds = |command| shell.command(command, Stdio::null()).is_ok();
+        assert!(succeeds("true | cat") && succeeds("false || true"));
+        assert!(!succeeds("false | cat") && !succeeds(r#": "it's"; a="$(false | cat)""#));
+        for command in ["grep -E 'a|b'", "a || b", r"echo \|"] {
+            assert_eq!(checked(command).0, command);
+        }
+    }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use hive_system::Program;
 
+use crate::backup::dump;
 use crate::config::Script;
 use crate::error::{Result, fail, log};
 
@@ -15,10 +16,14 @@ const EMPTY_ARCHIVE_BYTES: u64 = 4096;
 const SUMMARY: &str = r#"set -o pipefail; LC_ALL=C tar --totals -tzf - <"$0" 2>&1 | sed -E \
     -e 's|^Total bytes read: ([0-9]+).*|\1|;t' -e 's|^\./$|top|;t' -e 's|^\./\.hive-restore/.*|staged|;t' -e 's|.*|member|' | uniq"#;
 
-/// Checks the structure of tar and gzip files. Returns the uncompressed size of a directory's archive.
+/// Checks the structure of tar and gzip files. Returns the size of a dump, or the uncompressed size of a
+/// directory's archive.
 pub fn verify(script: &Script, file: &str, path: &Path) -> Result<u64> {
     if is_empty(path)? {
         fail!("it contains no data");
+    }
+    if let Some(engine) = script.dump {
+        return dump::verify(engine, path);
     }
     if script.directory.is_some() {
         let summary = summary(path).unwrap_or_default();

@@ -15,6 +15,7 @@ use crate::backup::job::{self, Job};
 use crate::backup::restoring::download::Stored;
 use crate::backup::shell::stream;
 use crate::backup::shell::stream::END_MARKER;
+use crate::backup::stacks::Targets;
 use crate::backup::{Health, health};
 use crate::error::{Context as _, Result, fail, log};
 use crate::files::{self, Partial};
@@ -77,6 +78,7 @@ pub struct OffsiteFile {
 
 /// The backups in this host's off-site snapshots, by target, and oldest first.
 pub(crate) fn list_offsite(host: &Host, targets: &[String]) -> Result<Vec<OffsiteFile>> {
+    let targets = &Targets::expand(host, targets)?.all;
     let restic = offsite::with_environment(host, &offsite::settings(host)?, "restic");
     let (mut newest, mut order) = (BTreeMap::new(), Vec::new());
     let snapshots = copies::of_host(&restic, &host.me.host)?;
@@ -123,7 +125,14 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
         })
     };
     let mut listings = Vec::new();
-    for job in job::select(&host.root, &config, targets)? {
+    let targets = &Targets::expand_with_removed(host, targets)?.all;
+    let mut removed = job::removed(&host.root, &config, &catalog);
+    let mut configured = targets.clone();
+    configured.retain(|target| removed.iter().all(|job| job.target() != *target));
+    let mut jobs = job::all_with(&host.root, &config, &configured)?;
+    jobs.append(&mut removed);
+    jobs.retain(|job| targets.is_empty() || targets.contains(&job.target()));
+    for job in jobs {
         let latest = catalog.latest(&job.script);
         let describe = |name: String| {
             let snapshot = store.snapshot(&name)?;

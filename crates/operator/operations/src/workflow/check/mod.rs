@@ -1,6 +1,7 @@
 //! Validates a site without using the network or writing a file.
 
 mod checkout;
+mod dumps;
 mod files;
 mod finding;
 mod firewall;

@@ -45,6 +45,7 @@ impl Stage<'_> {
             Self::patterns,
             Self::virtual_ips,
             Self::reservations,
+            Self::lossy_dumps,
         ];
         errors
             .iter()

@@ -171,20 +171,9 @@ fn attributes(
         .database
         .map(|database| dump(database, &service.variables))
     {
-        Some(Some(dump)) => {
-            let block = |command: &str| {
-                String::from_iter(command.lines().map(|line| format!("\n      {line}")))
-            };
-            text += &format!(
-                "backup_scripts:\n  - name: {}\n    ext: {}\n    backup_command: >-{}\n    restore_command: >-{}\n",
-                scalar(&full_name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")),
-                dump.extension,
-                block(&dump.backup),
-                block(&dump.restore)
-            );
-        }
+        Some(Some(dump)) => text += &format!("{dump}\n"),
         Some(None) => {
-            text += "# Its variables name no database and login, so only its volume is backed up.\nbackup_scripts: []\n"
+            text += "# Its variables have no login, so only its volume is backed up.\nbackup_scripts: []\n"
         }
         None => {}
     }

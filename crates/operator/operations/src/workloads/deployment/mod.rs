@@ -15,6 +15,7 @@
 //! | `waiting.rs` | waits until services run |
 //! | `failure.rs` | why a service did not start |
 //! | `anonymous_volumes.rs` | data of stacks that a restart would lose |
+//! | `passwords.rs` | passwords that a database reads only once |
 //! | `account.rs` | what state things are in when Ctrl-C ends it |
 
 pub mod account;
@@ -28,6 +29,7 @@ pub(crate) mod local_data;
 pub mod missing;
 pub(crate) mod missing_images;
 pub mod networks;
+pub(crate) mod passwords;
 pub mod plan_text;
 pub(crate) mod platforms;
 mod proxy_first;

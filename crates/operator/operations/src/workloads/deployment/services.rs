@@ -373,6 +373,7 @@ impl Run<'_> {
         carrying_out::refuse_blocked(plan)?;
         https::checks::refuse_shared_names(plan, actual)?;
         declared::refuse_unsupported(plan)?;
+        super::passwords::refuse_unapplied(plan, actual)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;

@@ -96,6 +96,7 @@ services:
     mem_limit: 512M
     reservations: {cpus: "0.25", memory: 64m}
     standalone: False
+    dump: postgres
     backup_scripts:
     - name: site
       directory: /srv
