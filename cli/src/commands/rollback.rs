@@ -44,7 +44,7 @@ pub struct Rollback {
     /// Return to the state before the last rollback with --data
     #[arg(long, requires = "data", conflicts_with = "snapshot")]
     undo: bool,
-    /// Take no snapshot of the present data, which needs no free space in the thin pool
+    /// Take no snapshot of the present data, which lets the thin pool fill to 95% instead of 90%
     #[arg(long, requires = "data")]
     no_undo: bool,
     /// Do not ask for confirmation

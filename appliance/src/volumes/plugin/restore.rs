@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hive_repository::backup::RESTORE_HOLD;
@@ -14,6 +14,38 @@ use tracing::info;
 
 use super::Driver;
 use super::backend::Hands;
+
+/// Beside the directory that containers get. It keeps the space for the marker in a volume that they fill.
+const RESERVE: &str = "../.hive-reserve";
+/// XFS wants this much free space for the transaction that creates a file.
+const RESERVE_BYTES: u64 = 1 << 20;
+
+/// Creates the reserve of the volume whose files are in `directory`, unless it is there.
+fn reserve(directory: &Path) -> io::Result<()> {
+    let path = directory.join(RESERVE);
+    if fs::metadata(&path).is_ok_and(|it| it.len() == RESERVE_BYTES) {
+        return Ok(());
+    }
+    let flags = rustix::fs::FallocateFlags::empty();
+    Ok(rustix::fs::fallocate(
+        File::create(path)?,
+        flags,
+        0,
+        RESERVE_BYTES,
+    )?)
+}
+
+/// Creates the marker, if necessary in the space of the reserve.
+fn mark(marker: &Path) -> io::Result<()> {
+    let reserve = marker.with_file_name(RESERVE);
+    match File::create(marker) {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+            fs::remove_file(reserve).map_err(|_| error)?;
+            File::create(marker).map(drop)
+        }
+        created => created.map(drop),
+    }
+}
 
 /// File access blocks while DRBD suspends I/O.
 async fn blocking<T: Send + 'static>(
@@ -55,12 +87,15 @@ impl<H: Hands> Driver<H> {
                  `hive backup restore --abort -l volume:{name}` releases it as it is"
             ));
         }
+        let path = marker.clone();
         if !restore {
+            if let Err(error) = blocking(move || path.parent().map_or(Ok(()), reserve)).await {
+                info!("volume {name}: reserving space for a restore: {error}");
+            }
             return Ok(());
         }
-        let path = marker.clone();
         let failed = |error| format!("marking volume {name} for a restore: {error}");
-        blocking(move || File::create(path)).await.map_err(failed)?;
+        blocking(move || mark(&path)).await.map_err(failed)?;
         if self.host.users(name)?.count() <= 1 {
             return Ok(());
         }
@@ -72,5 +107,53 @@ impl<H: Hands> Driver<H> {
         Err(format!(
             "volume {name} is in use, so it cannot be restored; stop its containers first"
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_full_volume_can_be_marked() {
+        if let Some(reason) = hive_testkit::missing(&["mkfs.xfs", "mkfs.ext4", "losetup"]) {
+            return hive_testkit::skip(reason);
+        }
+        for (file_system, size) in [("ext4", "16M"), ("xfs", "300M")] {
+            let top = tempfile::tempdir().unwrap();
+            let shell = |script: &str| {
+                let output = Command::new("sh")
+                    .args(["-ec", script])
+                    .current_dir(&top)
+                    .output()
+                    .unwrap();
+                assert!(
+                    output.status.success(),
+                    "{}",
+                    String::from_utf8_lossy(&output.stderr)
+                );
+            };
+            shell(&format!(
+                "truncate -s {size} image; mkfs.{file_system} -q image; mkdir volume; mount image volume; mkdir volume/data"
+            ));
+            let directory = top.path().join("volume/data");
+            let marker = directory.join(RESTORE_HOLD);
+            let reserved = reserve(&directory);
+            shell(
+                "cd volume/data; for size in 8M 1M 64K 4K; do while fallocate -l $size $((n += 1)); do :; done; done",
+            );
+            // These names are as long as the marker's.
+            let name = |number: u32| directory.join(format!("{number:015}"));
+            let is_full = (0..100_000).any(|number| File::create(name(number)).is_err());
+            let (before, after) = (File::create(&marker).is_ok(), mark(&marker));
+            shell("umount volume");
+            assert!(
+                reserved.is_ok() && is_full && !before,
+                "{file_system}: {reserved:?}"
+            );
+            after.unwrap();
+        }
     }
 }

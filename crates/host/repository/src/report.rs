@@ -44,6 +44,8 @@ pub struct Report {
     pub machine: Option<Machine>,
     /// The targets of unfinished restores.
     pub restores: Vec<String>,
+    /// The volumes of the restores that are running or unfinished.
+    pub restoring: BTreeSet<String>,
     /// Whether `hive volumes import` can write on this host.
     pub accepts_imports: bool,
     pub log_port: Option<u16>,
@@ -143,6 +145,7 @@ impl Report {
             report.backups = backup::health(&host.root);
             let restores = backup::restoring::journal::unfinished(&host.root).unwrap_or_default();
             report.restores = restores.into_iter().map(|e| e.step.target).collect();
+            report.restoring = backup::restoring::journal::volumes(&host.root).unwrap_or_default();
             report.log_port = host.stored_config().ok().map(|config| config.logs.port);
             report.log_errors = logs::history::recent_errors(host).unwrap_or_default();
         }

@@ -22,6 +22,7 @@ mod offsite;
 mod rebuild;
 mod restic;
 mod restores;
+mod rollbacks;
 mod site;
 mod space;
 mod stage;

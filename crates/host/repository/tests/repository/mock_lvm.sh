@@ -12,11 +12,14 @@ activate() {
     losetup --detach "$device"
     ln -s "$device" "/dev/shm/$1"
 }
+# Tags and the copy of the metadata have no effect here.
+set -- $(echo "$*" | sed -E 's/ --addtag [^ ]+| --autobackup=n| --ignoreactivationskip//g')
 case "${0##*/} $*" in
+"drbdadm dstate "*) echo UpToDate/DUnknown ;;
 "drbdadm sh-ll-dev "*) ls "/dev/shm/$2" ;;
 "dmsetup status --noflush shm-pool-tpool") echo "0 1 thin-pool 1 1/100 $(cat /run/pool-percent)/100 - rw" ;;
 "lvs --reportformat json "*" shm")
-    row='{"lv_name":"%s","lv_size":"1","lv_tags":"","lv_active":"active","pool_lv":"%s","data_percent":"1.00","metadata_percent":""}'
+    row='{"lv_name":"%s","lv_size":"1","lv_tags":"hive.volume.b","lv_active":"active","pool_lv":"%s","data_percent":"1.00","metadata_percent":""}'
     printf "{\"report\":[{\"lv\":[$row" pool ""
     for image in "$pool"/*; do printf ",$row" "${image##*/}" pool; done
     echo ']}]}'

@@ -218,6 +218,31 @@ fn restores_are_exact_and_damage_is_found_and_repaired() {
 
 #[test]
 #[ignore = "suite repository"]
+fn a_restore_writes_only_what_differs_and_empties_a_volume_that_fills_up() {
+    let Some(stage) = start(&["a"]) else { return };
+    let in_volume = |script| stage.worker.sh(&format!("cd /var/volumes/a; {script}"));
+    for file in ["kept", "damaged", "deleted"] {
+        fill(&stage, &format!("a/{file}"), 20);
+    }
+    in_volume(
+        "echo same | tee one >two; mkdir directory; touch file; setfattr -n user.a -v 1 kept",
+    );
+    let original = content(&stage, "a");
+    stage.repository.sh(BACKUP);
+    let blocks = || in_volume("filefrag -sv kept | grep '^ *0:'; stat -c %w kept");
+    let before = blocks();
+    in_volume("touch -r damaged /run/time; echo rot | dd of=damaged conv=notrunc; touch -r /run/time damaged; ln -f one two
+        rmdir directory; rm file; touch directory; mkdir -p file/sub new; setfattr -n user.b -v 2 kept .; setfacl -m u:9:r kept");
+    stdout(restore(&stage, latest()));
+    assert_eq!((content(&stage, "a"), blocks()), (original.clone(), before));
+
+    in_volume("rm deleted; fallocate -l $(($(df -k --output=avail . | tail -1) - 2000))K filler");
+    stdout(restore(&stage, latest()));
+    assert_eq!(content(&stage, "a"), original);
+}
+
+#[test]
+#[ignore = "suite repository"]
 fn a_set_is_saved_at_one_instant_and_restored_together() {
     let Some(stage) = start(&["a", "b"]) else {
         return;

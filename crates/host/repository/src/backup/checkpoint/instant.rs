@@ -19,7 +19,7 @@ use super::local::{self, Snapshot};
 use crate::agent::client::{self, Stream};
 use crate::backup::restoring::undo;
 use crate::backup::saving::freeze;
-use crate::backup::saving::snapshot::Replica;
+use crate::backup::saving::snapshot::{MAX_POOL_USAGE, Replica};
 use crate::backup::volume;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
@@ -74,7 +74,7 @@ pub fn take(host: &Host, stage: &Stage, request: &Request) -> Result<Response> {
         // A rollback writes all files again, while the snapshot keeps their old blocks.
         let check = |order: &Order| {
             let needed = order.volumes.keys().map(|it| (it.as_str(), bytes(it)));
-            undo::check_pools(stage, peer, needed)
+            undo::check_pools(stage, peer, needed, MAX_POOL_USAGE)
         };
         if check(order).is_err() {
             order.volumes.retain(|_, is_standby| !*is_standby);

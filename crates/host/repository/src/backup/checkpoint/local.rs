@@ -10,7 +10,7 @@ use hive_access::checkpoints;
 use hive_system::lvm;
 use hive_volumes::storage::SnapshotName;
 
-use crate::backup::restoring::undo::Action;
+use crate::backup::restoring::undo::{self, Action};
 use crate::backup::saving::snapshot::{self, Replica};
 use crate::config::validate_volume;
 use crate::error::{Context as _, Result, fail, log};
@@ -137,6 +137,9 @@ pub fn expire(host: &Host) -> Result {
             } else {
                 return Ok(());
             };
+            if undo::is_needed(host, name.split('+').next().unwrap_or_default()) {
+                return Ok(());
+            }
             snapshot.remove()?;
             log(format_args!("removed snapshot {name}: {cause}"));
             Ok(())

@@ -17,16 +17,14 @@ use crate::agent::{may_control, operations};
 use crate::backup::job::Job;
 use crate::backup::restoring::apply::Restore;
 use crate::backup::restoring::journal::{Entry, Journal, Progress};
+use crate::backup::restoring::step::Kind;
 use crate::backup::restoring::undo::{self, Action};
+use crate::backup::saving::pool::CRITICAL_USAGE;
 use crate::backup::services::{self, Swarm};
 use crate::backup::{RestoreOptions, RestoreStep, declared, volume};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{DOCKER_SOCKET, Host};
 use crate::report::Stage;
-
-/// Precedes `ID of NAME` in the `file` of a step. An older image takes the step for the restore of a missing file, which
-/// it can abort but not complete.
-const PREFIX: &str = "snapshot hive-";
 
 /// A rollback of definitions and data.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -46,8 +44,9 @@ impl Rollback {
 
     fn steps(&self, host: &Host) -> Result<Vec<RestoreStep>> {
         let (config, target) = (host.config()?, &self.target);
-        let file = format!("snapshot {} of {}", target.id(), target.name);
-        let step = |name: &String| RestoreStep::new(&Job::volume(&config, name), file.clone());
+        let (id, name) = (&target.id(), &target.name);
+        let kind = Kind::Rollback { id, name };
+        let step = |name: &String| RestoreStep::new(&Job::volume(&config, name), kind);
         Ok(target.volumes.keys().map(step).collect())
     }
 }
@@ -93,22 +92,21 @@ fn manager(stage: &Stage) -> Result<&hive_inventory::seed::Peer> {
     }
 }
 
-pub(crate) fn is_rollback(step: &RestoreStep) -> bool {
-    step.file.starts_with(PREFIX)
-}
-
 /// The ways to end this entry, if it belongs to a rollback.
 pub(crate) fn message(entry: &Entry) -> Option<String> {
     let RestoreStep { target, file, .. } = &entry.step;
-    let (_, name) = file.strip_prefix(PREFIX)?.split_once(" of ")?;
+    let Kind::Rollback { name, .. } = entry.step.kind() else {
+        return None;
+    };
+    let first = entry.first_step();
     Some(format!(
-        "the rollback of {target} to {file} is unfinished; resume it with `hive rollback --data {name}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
+        "the rollback of {target} to {file} is unfinished; {first}resume it with `hive rollback --data {name}`, or keep the data as it is, with the definitions from before the rollback, with `hive backup restore --abort -l {target}`"
     ))
 }
 
 /// The rollback that is running, or that was interrupted.
 pub(crate) fn pending(journal: &Journal) -> Option<&Rollback> {
-    let has_steps = journal.entries.iter().any(|it| is_rollback(&it.step));
+    let has_steps = journal.entries.iter().any(|it| it.step.is_rollback());
     journal.rollback.as_ref().filter(|_| has_steps)
 }
 
@@ -132,7 +130,9 @@ pub(crate) fn check(host: &Host, stage: &Stage, rollback: &Rollback) -> Result {
         }
         open(host, &rollback.target, name, Action::Check)?;
     }
+    // The target keeps its blocks while the files are written again, so even a rollback without an undo needs space.
     let needed = volumes.iter().map(|(name, it)| (name.clone(), it.bytes));
+    undo::check_limit(stage, needed.clone(), CRITICAL_USAGE)?;
     match rollback.before.volumes.is_empty() {
         true => Ok(()),
         false => undo::check_space(stage, needed),
@@ -159,7 +159,7 @@ fn open(host: &Host, target: &Checkpoint, name: &str, action: Action) -> Result<
         }
     }
     fail!(
-        "no host can read snapshot {id} of volume {name} ({}); start a host that is off, or use `hive backup restore`",
+        "no host can read snapshot {id} of volume {name} ({}); start a host that is off, or restore a file of `hive backup list` with `hive backup restore --file`",
         causes.join("; ")
     )
 }
@@ -174,7 +174,7 @@ pub(crate) fn archive(host: &Host, journal: &Journal, name: &str) -> Result<Stre
 pub(crate) fn start(host: &Host, rollback: Rollback) -> Result {
     let steps = rollback.steps(host)?;
     let mut restore = Restore::open(host, &steps)?;
-    let is_related = |it: &&Entry| is_rollback(&it.step) || steps.iter().any(|step| it.is_of(step));
+    let is_related = |it: &&Entry| it.step.is_rollback() || steps.iter().any(|step| it.is_of(step));
     if let Some(entry) = restore.journal.entries.iter().find(is_related) {
         fail!("{}", entry.message());
     }
@@ -198,7 +198,11 @@ pub(crate) fn start(host: &Host, rollback: Rollback) -> Result {
 /// Completes the pending rollback.
 pub(crate) fn resume(host: &Host) -> Result {
     let entries = Journal::load(&host.root)?.entries.into_iter();
-    let steps = Vec::from_iter(entries.map(|entry| entry.step).filter(is_rollback));
+    let steps = Vec::from_iter(
+        entries
+            .map(|entry| entry.step)
+            .filter(RestoreStep::is_rollback),
+    );
     let mut restore = Restore::open(host, &steps)?;
     if pending(&restore.journal).is_none() {
         fail!("the rollback has ended meanwhile; run the command again");
@@ -211,8 +215,12 @@ pub(crate) fn resume(host: &Host) -> Result {
 pub(crate) fn begin(host: &Host, restore: &mut Restore<'_>) -> Result {
     let (mut rollback, stage) = (recorded(&restore.journal)?.clone(), declared::gather(host));
     let mut own =
-        Vec::from_iter((restore.journal.entries.iter_mut()).filter(|it| is_rollback(&it.step)));
+        Vec::from_iter((restore.journal.entries.iter_mut()).filter(|it| it.step.is_rollback()));
     if own.iter().all(|it| it.progress == Progress::Planned) {
+        // The snapshots could expire until the journal had these volumes.
+        for name in rollback.target.volumes.keys() {
+            open(host, &rollback.target, name, Action::Check)?;
+        }
         if !rollback.before.volumes.is_empty() {
             let failed = "taking the snapshot for an undo, which --no-undo leaves out";
             match instant::take(host, &stage, &rollback.before.request()).context(failed)? {
@@ -229,17 +237,42 @@ pub(crate) fn begin(host: &Host, restore: &mut Restore<'_>) -> Result {
             .for_each(|it| it.progress = Progress::Writing);
         restore.changed = true;
     }
-    let mut stopped = rollback.target.services.clone();
-    for (name, spec) in &mut stopped {
-        let scale = spec.as_mut().map(services::stop_specification);
-        (restore.journal.stopped).extend(scale.map(|scale| (name.clone(), scale)));
-    }
+    let stopped = stopped_definitions(&mut restore.journal, &rollback.target);
     let before = Box::new(rollback.before.clone());
     restore.journal.rollback = Some(rollback);
     restore.save()?;
     Change::Store(before, false).send(host, &stage)?;
     log("restoring the definitions");
     Change::Define(stopped).send(host, &stage)
+}
+
+/// The definitions of a checkpoint without tasks. The journal gets the scales with which they are to start.
+fn stopped_definitions(
+    journal: &mut Journal,
+    checkpoint: &Checkpoint,
+) -> BTreeMap<String, Option<Value>> {
+    let mut stopped = checkpoint.services.clone();
+    for (name, spec) in &mut stopped {
+        let scale = spec.as_mut().map(services::stop_specification);
+        (journal.stopped).extend(scale.map(|scale| (name.clone(), scale)));
+    }
+    stopped
+}
+
+/// Puts the definitions back if a rollback ends before all its data is written: old code must not start on migrated data.
+pub(crate) fn abandon(host: &Host, stage: &Stage, restore: &mut Restore<'_>) -> Result {
+    let mut own = restore
+        .indices()
+        .into_iter()
+        .map(|index| &restore.journal.entries[index]);
+    let is_partial = own.any(|it| it.step.is_rollback() && it.progress == Progress::Writing);
+    let Some(rollback) = restore.journal.rollback.clone().filter(|_| is_partial) else {
+        return Ok(());
+    };
+    let stopped = stopped_definitions(&mut restore.journal, &rollback.before);
+    restore.save()?;
+    log("restoring the definitions from before the rollback");
+    Change::Define(stopped).send(host, stage)
 }
 
 /// Records that all data is written.

@@ -14,9 +14,9 @@ use hive_system::LockFile;
 use super::download::{self, Stored};
 use super::journal::{self, Entry, Journal, Progress};
 use super::place::{self, Place};
-use super::restore::SNAPSHOT;
+use super::step::Kind;
 use super::{fit, undo};
-use crate::backup::checkpoint::rollback::{self, is_rollback};
+use crate::backup::checkpoint::rollback;
 use crate::backup::declared;
 use crate::backup::dump;
 use crate::backup::job::{self, Job, Source};
@@ -28,7 +28,6 @@ use crate::backup::stacks::Targets;
 use crate::backup::state::Lock;
 use crate::backup::storage::catalog;
 use crate::backup::storage::store::Store;
-use crate::backup::transfer::import::is_import;
 use crate::backup::transfer::receiver;
 use crate::backup::{RestoreOptions, RestoreStep, sets, volume};
 use crate::error::{Context as _, Error, Result, fail, log};
@@ -82,6 +81,7 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
         fail!("there is no unfinished restore of these targets; see `hive status`");
     }
     let stage = declared::gather(host);
+    rollback::abandon(host, &stage, &mut restore)?;
     for index in restore.indices() {
         let entry = &restore.journal.entries[index];
         if let (Some(place), Progress::Writing) = (&entry.place, entry.progress) {
@@ -242,10 +242,10 @@ impl<'a> Restore<'a> {
                 Source::Volume(name) => fit::capacity(&stage, name),
                 _ => None,
             };
-            sizes.push(match step.file.as_str() {
-                SNAPSHOT => 0,
-                _ if is_rollback(step) => 0,
-                file => download::verify(
+            sizes.push(match step.kind() {
+                Kind::Undo | Kind::Rollback { .. } => 0,
+                Kind::Import(_) => fail!("{}", self.journal.entries[index].message()),
+                Kind::Backup(file) => download::verify(
                     self.host,
                     &self.store,
                     file,
@@ -257,7 +257,7 @@ impl<'a> Restore<'a> {
             });
         }
         let pending = self.prepare(pending, sizes)?;
-        if (pending.iter()).any(|&index| is_rollback(&self.journal.entries[index].step)) {
+        if (pending.iter()).any(|&index| self.journal.entries[index].step.is_rollback()) {
             rollback::begin(self.host, self)?;
         }
         for index in pending {
@@ -338,7 +338,7 @@ impl<'a> Restore<'a> {
         let entry = &mut self.journal.entries[index];
         let capacities = entry.volumes.iter().map(|name| fit::capacity(stage, name));
         let applies =
-            entry.place.as_ref().is_some_and(Place::is_mirrored) && !is_import(&entry.step);
+            entry.place.as_ref().is_some_and(Place::is_mirrored) && !entry.step.is_import();
         let Some(capacity) = capacities.sum::<Option<u64>>().filter(|_| applies) else {
             return Ok(());
         };
@@ -405,11 +405,11 @@ impl<'a> Restore<'a> {
                     .extend(Place::of_volume(volume).users(&services));
             }
         }
-        if is_rollback(&entry.step) {
+        if entry.step.is_rollback() {
             let services = rollback::recorded(&self.journal)?.target.services.keys();
             entry.services.extend(services.cloned());
         }
-        let is_undo = entry.step.file == SNAPSHOT;
+        let is_undo = entry.step.is_undo();
         if is_undo {
             undo::check_exists(host, &self.journal, &entry.volumes)?;
         }
@@ -435,7 +435,7 @@ impl<'a> Restore<'a> {
         let mut snapshots = BTreeMap::new();
         for entry in pending.iter().map(|&index| &entries[index]) {
             for name in &entry.volumes {
-                if entry.step.file != SNAPSHOT && !is_touched(name) {
+                if !entry.step.is_undo() && !is_touched(name) {
                     *snapshots.entry(name.clone()).or_default() |= !entry.options.no_undo;
                 }
             }
@@ -557,12 +557,12 @@ impl<'a> Restore<'a> {
             self.store.link_latest(&job.script, file)?;
         }
         for (position, other) in self.journal.entries.iter_mut().enumerate() {
-            let is_undone = file == SNAPSHOT && other.volumes == entry.volumes;
+            let is_undone = entry.step.is_undo() && other.volumes == entry.volumes;
             if position == index || is_undone {
                 other.progress = Progress::Written;
             }
         }
-        let is_undo = |it: &&Entry| it.step.file == SNAPSHOT && it.progress == Progress::Written;
+        let is_undo = |it: &&Entry| it.step.is_undo() && it.progress == Progress::Written;
         let undone = self.journal.entries.iter().filter(is_undo);
         let undone = BTreeSet::from_iter(undone.flat_map(|it| it.volumes.clone()));
         for other in self
@@ -591,7 +591,7 @@ impl<'a> Restore<'a> {
         }
         let volumes = entry.place.iter().flat_map(Place::volumes);
         for name in volumes.filter(|name| self.journal.undo.contains_key(name)) {
-            if entry.step.file != SNAPSHOT {
+            if !entry.step.is_undo() {
                 log(format_args!(
                     "`hive backup restore --undo -l volume:{name}` returns the volume to its state before the restore"
                 ));
@@ -617,7 +617,7 @@ impl<'a> Restore<'a> {
             let held = place.mount_points();
             let mut args = vec![place::ROOT, &place.directory, method, attempt];
             args.extend(held.iter().map(String::as_str));
-            let snapshot = match is_rollback(&entry.step) {
+            let snapshot = match entry.step.is_rollback() {
                 true => None,
                 false => Stored::find(host, &self.store, &entry.step.file)?,
             };
@@ -631,8 +631,8 @@ impl<'a> Restore<'a> {
                 return snapshot.with_archive(|input| shell.run(tools::UNPACK, &args, input));
             }
             return match &job.source {
-                Source::Volume(name) if entry.step.file == SNAPSHOT || is_rollback(&entry.step) => {
-                    let (mut archive, has_clones) = match is_rollback(&entry.step) {
+                Source::Volume(name) if entry.step.is_undo() || entry.step.is_rollback() => {
+                    let (mut archive, has_clones) = match entry.step.is_rollback() {
                         true => (rollback::archive(host, &self.journal, name)?, true),
                         false => undo::archive(host, stage, &self.journal, name, peer)?,
                     };
@@ -686,7 +686,7 @@ impl<'a> Restore<'a> {
             self.journal.supersede(entry);
         }
         let of_rollback = |all: &[Entry]| {
-            let own = all.iter().filter(|entry| is_rollback(&entry.step));
+            let own = all.iter().filter(|entry| entry.step.is_rollback());
             own.map(|entry| entry.progress).min()
         };
         if of_rollback(&open).is_none() && of_rollback(&closed) == Some(Progress::Written) {

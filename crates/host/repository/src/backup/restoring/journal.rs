@@ -74,16 +74,21 @@ impl Entry {
             }
     }
 
+    /// What has to be done before it can resume, as the start of a sentence.
+    pub fn first_step(&self) -> &'static str {
+        match self.lacks_space {
+            true => "it does not fit, so raise the volume's `size`, run `hive build-volumes` and ",
+            false => "",
+        }
+    }
+
     pub fn message(&self) -> String {
         let import = crate::backup::transfer::import::message(self);
         if let Some(message) = import.or_else(|| rollback::message(self)) {
             return message;
         }
         let RestoreStep { target, file, .. } = &self.step;
-        let first = match self.lacks_space {
-            true => "it does not fit, so raise the volume's `size`, run `hive build-volumes` and ",
-            false => "",
-        };
+        let first = self.first_step();
         format!(
             "the restore of {target} from {file} is unfinished; {first}resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
         )
@@ -150,6 +155,12 @@ pub fn mark_running(root: &Path) -> Result<LockFile> {
         file.lock()?;
     }
     Ok(file)
+}
+
+/// The volumes of the restores that are running or unfinished, whose snapshots must not expire.
+pub fn volumes(root: &Path) -> Result<BTreeSet<String>> {
+    let entries = Journal::load(root)?.entries;
+    Ok(entries.into_iter().flat_map(|it| it.volumes).collect())
 }
 
 /// The restores that failed or were interrupted.

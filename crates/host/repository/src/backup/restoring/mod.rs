@@ -11,4 +11,5 @@ pub(crate) mod journal;
 pub(crate) mod place;
 pub(crate) mod restore;
 pub(crate) mod retrieve;
+pub(crate) mod step;
 pub(crate) mod undo;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::choice::{self, Candidates, Origin};
 use super::journal::{Journal, Undo};
-use crate::backup::checkpoint::rollback::is_rollback;
+use super::step::{Kind, RestoreStep};
 use crate::backup::job::{self, Job, Source};
 use crate::backup::saving::coverage::Survey;
 use crate::backup::services::Swarm;
@@ -12,13 +12,9 @@ use crate::backup::sets::{self, Scope};
 use crate::backup::stacks::Targets;
 use crate::backup::storage::offsite;
 use crate::backup::storage::store::Store;
-use crate::backup::transfer::import::is_import;
 use crate::error::{Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
-
-/// The `file` of a step that returns a volume to its snapshot.
-pub(crate) const SNAPSHOT: &str = "the snapshot taken before its last restore";
 
 /// What to restore.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -27,27 +23,6 @@ pub struct Selection {
     pub targets: Vec<String>,
     /// One file to restore instead of the latest ones.
     pub file: Option<String>,
-}
-
-/// One file to restore.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RestoreStep {
-    /// The service or other target whose data is replaced.
-    pub target: String,
-    /// The backup's name.
-    pub name: String,
-    /// The file in the backup directory.
-    pub file: String,
-}
-
-impl RestoreStep {
-    pub(crate) fn new(job: &Job, file: String) -> Self {
-        Self {
-            target: job.target(),
-            name: job.script.name.clone(),
-            file,
-        }
-    }
 }
 
 /// How to restore.
@@ -73,15 +48,16 @@ pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreS
 /// The same, with those of the other volumes in their sets.
 pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
     let (store, journal) = (Store::open(host)?, Journal::load(&host.root)?);
-    let key = |step: &RestoreStep| match step.file.as_str() {
-        _ if is_rollback(step) => Some(step.file.clone()),
+    let key = |step: &RestoreStep| match step.kind() {
+        Kind::Rollback { .. } => Some(step.file.clone()),
         _ if scope == Scope::Only => None,
-        SNAPSHOT => journal
+        Kind::Undo => journal
             .undo
             .get(step.target.strip_prefix("volume:")?)?
             .set
             .clone(),
-        file => sets::key(&store, file),
+        Kind::Backup(file) => sets::key(&store, file),
+        Kind::Import(_) => None,
     };
     let (named, mut steps) = (unfinished(host, targets)?, unfinished(host, &[])?);
     let keys = Vec::from_iter(named.iter().filter_map(key));
@@ -91,7 +67,7 @@ pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result
 
 /// Omits imports, which need their source to resume. Fails with the ways to end one if nothing else is unfinished.
 pub(crate) fn without_imports(host: &Host, steps: Vec<RestoreStep>) -> Result<Vec<RestoreStep>> {
-    let (imports, restores): (Vec<_>, Vec<_>) = steps.into_iter().partition(is_import);
+    let (imports, restores): (Vec<_>, Vec<_>) = steps.into_iter().partition(RestoreStep::is_import);
     let entries = Journal::load(&host.root)?.entries;
     match entries.iter().find(|entry| imports.contains(&entry.step)) {
         Some(entry) if restores.is_empty() => fail!("{}", entry.message()),
@@ -157,7 +133,7 @@ pub(crate) fn with_ages(steps: Vec<RestoreStep>) -> Vec<RestoreStep> {
     let now = jiff::Zoned::now().datetime();
     for step in steps
         .iter()
-        .filter(|step| step.file != SNAPSHOT && !is_rollback(step))
+        .filter(|step| matches!(step.kind(), Kind::Backup(_)))
     {
         log(choice::age(step, now));
     }
@@ -213,7 +189,7 @@ pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result
             undo.host,
             undo.time
         ));
-        Ok(RestoreStep::new(job, SNAPSHOT.into()))
+        Ok(RestoreStep::new(job, Kind::Undo))
     };
     let set = |target: &String| {
         journal

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::journal::{Journal, Undo};
-use crate::agent::client::Stream;
+use crate::agent::client::{self, Stream};
 use crate::agent::operations;
 use crate::backup::saving::freeze;
 use crate::backup::saving::snapshot::{self, MAX_POOL_USAGE, Replica};
@@ -41,6 +41,18 @@ pub enum Action {
 
 /// Refuses unless each pool can take the given bytes of its volumes while snapshots keep the old ones.
 pub(crate) fn check_space(stage: &Stage, needed: impl Iterator<Item = (String, u64)>) -> Result {
+    match check_limit(stage, needed, MAX_POOL_USAGE) {
+        Err(error) => fail!("{error}, or pass --no-undo"),
+        fits => fits,
+    }
+}
+
+/// The same for a pool that may be filled up to `limit`, in hundredths of a percent.
+pub(crate) fn check_limit(
+    stage: &Stage,
+    needed: impl Iterator<Item = (String, u64)>,
+    limit: u32,
+) -> Result {
     let needed = Vec::from_iter(needed);
     let mut by_host = BTreeMap::<&str, (&Peer, Vec<_>)>::new();
     for (name, bytes) in &needed {
@@ -49,9 +61,7 @@ pub(crate) fn check_space(stage: &Stage, needed: impl Iterator<Item = (String, u
         own.push((name.as_str(), *bytes));
     }
     for (peer, needed) in by_host.into_values() {
-        if let Err(error) = check_pools(stage, peer, needed.into_iter()) {
-            fail!("{error}, or pass --no-undo");
-        }
+        check_pools(stage, peer, needed.into_iter(), limit)?;
     }
     Ok(())
 }
@@ -61,6 +71,7 @@ pub(crate) fn check_pools<'a>(
     stage: &Stage,
     peer: &Peer,
     needed: impl Iterator<Item = (&'a str, u64)>,
+    limit: u32,
 ) -> Result {
     let mut totals = BTreeMap::<[&str; 2], u64>::new();
     for (name, bytes) in needed {
@@ -77,8 +88,8 @@ pub(crate) fn check_pools<'a>(
         else {
             continue;
         };
-        let free = pool.bytes / 10_000 * u64::from(MAX_POOL_USAGE.saturating_sub(pool.used));
-        if *total > free || pool.used.max(pool.notes_used) > MAX_POOL_USAGE {
+        let free = pool.bytes / 10_000 * u64::from(limit.saturating_sub(pool.used));
+        if *total > free || pool.used.max(pool.notes_used) > limit {
             fail!(
                 "the thin pool {}/{} on {} has {} MiB to spare, and keeping a snapshot of volume {name} needs {} MiB; free space in it",
                 pool.group,
@@ -231,6 +242,15 @@ pub fn serve(host: &Host, volume: &str, action: Action, out: &mut dyn Write) -> 
     }
 }
 
+/// Whether an unfinished restore or rollback may need the snapshots of a volume. Without the repository host's response,
+/// they are given up, since a full pool would fail all of its volumes.
+pub(crate) fn is_needed(host: &Host, volume: &str) -> bool {
+    let report = host
+        .repository()
+        .and_then(|peer| client::report(host, peer));
+    report.is_ok_and(|report| report.restoring.contains(volume))
+}
+
 /// Removes this host's snapshots when they are old or endanger the pool.
 pub fn expire(host: &Host) -> Result {
     for volume in files::names(&host.path(MARKERS))? {
@@ -239,6 +259,7 @@ pub fn expire(host: &Host) -> Result {
         let group = files::read(&host.path(MARKERS).join(&volume))?.unwrap_or_default();
         if !volume.starts_with('.')
             && (is_old || snapshot::pool_is_critical(host, &group, &snapshot_name(&volume))?)
+            && !is_needed(host, &volume)
         {
             remove(host, &volume)?;
             log(format_args!(

@@ -7,23 +7,18 @@ use crate::backup::declared;
 use crate::backup::job::Job;
 use crate::backup::restoring::apply::Restore;
 use crate::backup::restoring::journal::{Entry, Journal, Progress};
+use crate::backup::restoring::step::Kind;
 use crate::backup::{RestoreOptions, RestoreStep, volume};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
 
-/// Precedes [`Source::options`] in the `file` of a step. An older image takes the step for the restore of a missing
-/// file, which it can undo or abort but not complete.
-const PREFIX: &str = "an import with ";
-
-pub fn is_import(step: &RestoreStep) -> bool {
-    step.file.starts_with(PREFIX)
-}
-
 /// The ways to end this entry, if it is an import.
 pub fn message(entry: &Entry) -> Option<String> {
-    let RestoreStep { target, file, .. } = &entry.step;
-    let (name, options) = (target.strip_prefix("volume:")?, file.strip_prefix(PREFIX)?);
+    let (target, Kind::Import(options)) = (&entry.step.target, entry.step.kind()) else {
+        return None;
+    };
+    let name = target.strip_prefix("volume:")?;
     let alternative = match entry.progress == Progress::Planned || entry.options.no_undo {
         true => "keep the data as it is with `hive backup restore --abort",
         false => "return to the previous data with `hive backup restore --undo",
@@ -68,13 +63,13 @@ pub fn begin(
     let mut steps = Vec::new();
     for (name, source) in sources {
         check(&stage, name, source)?;
-        let file = format!("{PREFIX}{}", source.options);
-        steps.push(RestoreStep::new(&Job::volume(&config, name), file));
+        let kind = Kind::Import(&source.options);
+        steps.push(RestoreStep::new(&Job::volume(&config, name), kind));
     }
     let mut restore = Restore::beside_backups(host, &steps)?;
     for index in restore.indices() {
         let entry = &mut restore.journal.entries[index];
-        if !is_import(&entry.step) {
+        if !entry.step.is_import() {
             fail!("{}", entry.message());
         }
         entry.progress = entry.progress.min(Progress::Writing);
@@ -130,7 +125,7 @@ pub fn finish(host: &Host, receivers: &[Receiver]) -> Result {
 }
 
 fn position(journal: &Journal, volume: &str) -> Result<usize> {
-    let matches = |entry: &Entry| is_import(&entry.step) && entry.volumes.contains(volume);
+    let matches = |entry: &Entry| entry.step.is_import() && entry.volumes.contains(volume);
     match journal.entries.iter().position(matches) {
         Some(index) => Ok(index),
         None => fail!("another command has ended the import into volume {volume}"),
