@@ -2,6 +2,7 @@
 
 mod application;
 mod checkout;
+mod dumps;
 mod files;
 mod finding;
 mod firewall;

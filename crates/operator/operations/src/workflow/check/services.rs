@@ -34,7 +34,12 @@ impl Stage<'_> {
     /// Checks one service, given as the swarm gets it.
     pub fn service(&self, desired: &DesiredService) -> Vec<Finding> {
         let service = &self.services.services[&desired.name];
-        let errors = [Self::templates, Self::patterns, Self::virtual_ips];
+        let errors = [
+            Self::templates,
+            Self::patterns,
+            Self::virtual_ips,
+            Self::lossy_dumps,
+        ];
         let errors = errors.iter().flat_map(|check| check(self, service));
         errors.chain(self.reservations(service, desired)).collect()
     }

@@ -205,6 +205,7 @@ impl Run<'_> {
         } = &self.wanted;
         https::checks::refuse_shared_names(plan, actual)?;
         declared::refuse_unsupported(plan)?;
+        super::passwords::refuse_unapplied(plan, actual)?;
         closed_ports::check(plan, actual, self.context.stage)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
