@@ -27,7 +27,7 @@ use crate::workloads::deployment::first_mount;
 use crate::workloads::deployment::local_data::LocalData;
 use crate::workloads::deployment::missing::{self, Needs};
 use crate::workloads::deployment::safeguards::Obstacles;
-use crate::workloads::deployment::{missing_images, waiting};
+use crate::workloads::deployment::{missing_images, passwords, waiting};
 use crate::workloads::desired::{self, Purpose, Wanted};
 use crate::workloads::https::{Proxy, action};
 use crate::workloads::jobs::follow::call;
@@ -105,6 +105,12 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
             }
         }
         let services = add_services(plan, context, &mut wanted, state, options)?;
+        if let Err(error) = passwords::refuse_unapplied(&services, &actual) {
+            let text = error.text();
+            let lines = text.trim_start_matches("error: ").lines().map(str::trim);
+            (plan.changes)
+                .push(Change::new(Action::Blocked, Kind::Service, "(password)").with(lines));
+        }
         let planned = (&services, &wanted.desired, &actual, &images);
         plan.facts.reverts = selection.reverts(&cluster, planned, &rebuilt).await?;
         let repeats = checkpoints::repeats(&cluster, &services, &actual, &rebuilt).await?;
