@@ -11,7 +11,7 @@ use hive_builder::oci;
 use hive_providers::cloud::Spec;
 use hive_roles::hosts::addons;
 use hive_site::Provider;
-use hive_site::service::model::{Material, Services};
+use hive_site::service::model::{ImageBuild, Material, Services};
 use hive_site::service::{ImageBase, https};
 use ring::digest::{SHA256, digest};
 
@@ -185,7 +185,8 @@ impl Inputs {
                     inputs
                 }
             };
-            self.add(name, (build, base, role_files(context, &build.roles)));
+            let text = image_text(build, &base, &role_files(context, &build.roles));
+            self.0.insert(name, hash(text.as_bytes()));
         }
         Ok(())
     }
@@ -227,6 +228,12 @@ impl Inputs {
         }
         Ok(())
     }
+}
+
+/// The inputs of an image. Every release must format them alike, since a rebuild restarts the service.
+fn image_text(build: &ImageBuild, base: &[String], roles: &[String]) -> String {
+    let unused = format!(", dockerfile: {:?}", ImageBuild::default().dockerfile);
+    format!("{:?}", (build, base, roles)).replace(&unused, "")
 }
 
 /// What the lock contributes to an image that is built from packages.
@@ -302,4 +309,18 @@ fn files(context: &Context<'_>, mut paths: Vec<PathBuf>) -> Vec<String> {
     }
     lines.sort();
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_inputs_of_an_image_are_formatted_as_by_0_5_0() {
+        assert_eq!(
+            image_text(&ImageBuild::default(), &["a".into()], &[]),
+            "(ImageBuild { from: \"\", roles: [], standalone: false, env: {}, stop_signal: None, user: None, working_dir: None, \
+             entrypoint: None, command: None, privileged: false, expose: [], pull_on: [], pull_from: None }, [\"a\"], [])"
+        );
+    }
 }
