@@ -82,12 +82,13 @@ impl Facts {
                 let own = self
                     .own(member)
                     .filter(|(old, _)| mounts_any(old, &member.volumes));
-                let choice = match own
-                    .map_or(common.clone(), |(_, host)| Choice::Host(host.clone()))
-                {
-                    Choice::Host(host) if !self.allows(member, &host) => self.moved(member, &host),
-                    choice => choice,
-                };
+                let choice =
+                    match own.map_or(common.clone(), |(_, host)| Choice::Host(host.clone())) {
+                        Choice::Host(host) if !self.allows(member, &host) => {
+                            self.moved(member, &host, &load)
+                        }
+                        choice => choice,
+                    };
                 if let (Choice::Host(host), None) = (&choice, self.own(member)) {
                     *load.entry(host.clone()).or_default() += 1;
                 }
@@ -153,7 +154,13 @@ impl Facts {
                 "the local volume {names} may have files on {hosts}, which is unreachable"
             ));
         }
-        let candidates = self.nodes.iter().filter(|it| is_allowed(&it.host));
+        self.new_host(group, load)
+    }
+
+    /// The host for volumes that have no content anywhere.
+    fn new_host(&self, group: &[&Member<'_>], load: &BTreeMap<String, usize>) -> Choice {
+        let is_allowed = |node: &&Node| group.iter().all(|member| self.allows(member, &node.host));
+        let candidates = self.nodes.iter().filter(is_allowed);
         let rank = |node: &&Node| {
             let is_current = group
                 .iter()
@@ -172,7 +179,8 @@ impl Facts {
             (None, [_]) => Choice::None,
             (None, _) => Choice::Blocked(
                 format!(
-                    "no node satisfies the constraints of all services that mount the local volume {names}"
+                    "no node satisfies the constraints of {}, which share local volumes",
+                    list(group.iter().map(|it| it.service.name.as_str()))
                 ),
                 "give them the same placement, or use a mirrored volume".into(),
             ),
@@ -180,10 +188,19 @@ impl Facts {
     }
 
     /// The choice for a service that may no longer run on `host`, which has its data.
-    fn moved(&self, member: &Member<'_>, host: &str) -> Choice {
+    fn moved(&self, member: &Member<'_>, host: &str, load: &BTreeMap<String, usize>) -> Choice {
         let Some(filled) = &self.filled else {
             return Choice::Unknown;
         };
+        let is_listed = self.hosts.contains(host) && self.unreachable.iter().all(|it| it != host);
+        if is_listed
+            && member
+                .volumes
+                .iter()
+                .all(|name| !filled.contains_key(*name))
+        {
+            return self.new_host(&[member], load);
+        }
         let has_all = |other: &&String| {
             let mut volumes = member.volumes.iter();
             volumes.all(|name| {
@@ -330,6 +347,13 @@ mod tests {
                 "its local volume x is on c",
             ),
             (&["db x @c"], "x@a x@c", &["db x ==a"], "a"),
+            (&["db x @c"], "", &["db x ==b"], "b"),
+            (
+                &["db x @c"],
+                "?c",
+                &["db x ==b"],
+                "its local volume x is on c",
+            ),
             (
                 &["db x @d"],
                 "x@a",
