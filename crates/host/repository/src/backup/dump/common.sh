@@ -24,9 +24,11 @@ part() {
 
 # Calls `find_login` until it succeeds. It sets `is_starting` if another attempt may succeed, and `problem` to the cause.
 log_in() {
-    waited=0
+    waited=0 refusals=0
     until is_starting=; find_login; do
-        [ -n "$is_starting" ] && [ $((waited += 1)) -le $start_limit ] || fail "$problem"
+        # The temporary server of an initialization may stop between the check of its port and the login.
+        [ -n "$is_starting" ] || [ $((refusals += 1)) -le 2 ] || fail "$problem"
+        [ $((waited += 1)) -le $start_limit ] || fail "$problem"
         sleep 1
     done
 }
