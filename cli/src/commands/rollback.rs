@@ -157,6 +157,14 @@ impl Rollback {
                     CommandError::from(error).hint("revert its definition, and deploy that")
                 );
             }
+            Ok(found) if only_loses_placement(&found) => {
+                let error = anyhow::anyhow!(
+                    "the previous definition of {name} has no placement, and rolling back to it could crash the manager's Docker"
+                );
+                return Err(
+                    CommandError::from(error).hint("revert its definition, and deploy that")
+                );
+            }
             Ok(_) => {}
             Err(error) => return Err(link.explain(error).await.into()),
         }
@@ -206,6 +214,13 @@ fn loses_data_host(service: &Value) -> bool {
     new.data_host.is_some() && old.data_host != new.data_host && old.mounts.iter().any(is_kept)
 }
 
+/// dockerd crashes when it compares a task with a service that differs from it only by lacking a placement.
+fn only_loses_placement(service: &Value) -> bool {
+    let mut task = service["Spec"]["TaskTemplate"].clone();
+    let placement = task.as_object_mut().and_then(|it| it.remove("Placement"));
+    placement.is_some() && task == service["PreviousSpec"]["TaskTemplate"]
+}
+
 /// Whether the last update only started the tasks anew: docker remembers one definition, and that is the same.
 fn leads_nowhere(service: &Value) -> bool {
     let definition = |name: &str| {
@@ -230,6 +245,23 @@ fn nowhere(name: &str) -> CommandError {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_rollback_that_would_crash_dockerd_is_recognized() {
+        let service = |previous| {
+            let task = serde_json::json!({"Runtime": "a", "Placement": {}});
+            serde_json::json!({"Spec": {"TaskTemplate": task}, "PreviousSpec": {"TaskTemplate": previous}})
+        };
+        assert!(only_loses_placement(&service(
+            serde_json::json!({"Runtime": "a"})
+        )));
+        assert!(!only_loses_placement(&service(
+            serde_json::json!({"Runtime": "b"})
+        )));
+        assert!(!only_loses_placement(&service(
+            serde_json::json!({"Runtime": "a", "Placement": {}})
+        )));
+    }
 
     #[test]
     fn a_service_that_was_only_started_anew_has_nothing_to_go_back_to() {

@@ -134,7 +134,12 @@ pub fn define(engine: &Engine, name: &str, spec: Option<&Value>) -> Result<()> {
                 continue;
             }
         };
-        let body = spec.map(Value::to_string).unwrap_or_default();
+        let mut body = spec.cloned().unwrap_or_default();
+        // dockerd crashes when it compares a task that has a placement with a service that has none.
+        if body["TaskTemplate"]["Placement"].is_null() {
+            body["TaskTemplate"]["Placement"] = json!({});
+        }
+        let body = body.to_string();
         match engine.call::<Value>(&format!("POST /services/{request}"), &body) {
             Err(Error::Docker(_, message))
                 if message.contains("out of sequence") && attempts.next().is_some() => {}
