@@ -35,7 +35,7 @@ pub fn run(args: Args, subcommand: &Subcommand) -> Result<ExitCode> {
         need,
         phase_options: subcommand.phase_options(),
     };
-    guard.run(|| call(command, global.clone(), guard.options.lock_timeout))
+    guard.run(|global| call(command, global.clone(), guard.options.lock_timeout))
 }
 
 fn call(command: Command, global: Global, lock_timeout: u64) -> Result<ExitCode> {

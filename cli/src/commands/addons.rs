@@ -81,6 +81,7 @@ impl Addons {
             Self::Reset { yes, .. } => {
                 let hosts = Vec::from_iter(paths.into_keys());
                 confirmation::ask(
+                    global,
                     &format!(
                         "This reverts the addon roles' changes to /etc on {}.",
                         hosts.join(", ")

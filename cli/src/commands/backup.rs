@@ -144,7 +144,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    fn run(self, remote: &Remote, stage: &str) -> Result<ExitCode> {
+    fn run(self, global: &Global, remote: &Remote, stage: &str) -> Result<ExitCode> {
         let is_plain = !(self.offsite || self.undo || self.abort || self.no_undo);
         let capabilities = remote.capabilities();
         let has_sets = capabilities.as_ref().is_ok_and(|host| host.sets);
@@ -164,8 +164,8 @@ impl Restore {
         if self.abort {
             let consequence =
                 format!("Services in stage {stage} may start with partly restored data.");
-            confirmation::ask(&consequence, stage, self.yes)?;
-            history::announce(["restore aborted".to_owned()]);
+            confirmation::ask(global, &consequence, stage, self.yes)?;
+            history::announce(global, ["restore aborted".to_owned()]);
             return remote.run(&Request::AbortRestore(targets));
         }
         let mut plan = match self.file {
@@ -193,7 +193,7 @@ impl Restore {
             return Ok(ExitCode::SUCCESS);
         }
         if let Some(name) = self.new_name {
-            history::announce([format!("restore of a dump as database {name}")]);
+            history::announce(global, [format!("restore of a dump as database {name}")]);
             let database = self.database;
             return remote.run(&Request::RestoreBeside(steps, Beside { database, name }));
         }
@@ -203,9 +203,9 @@ impl Restore {
             .collect();
         let consequence =
             format!("Data in stage {stage} will be replaced with these backups:{list}\n{services}");
-        confirmation::ask(&consequence, stage, self.yes)?;
+        confirmation::ask(global, &consequence, stage, self.yes)?;
         let restore = |step: &RestoreStep| format!("restore of {} from {}", step.target, step.file);
-        history::announce(steps.iter().map(restore));
+        history::announce(global, steps.iter().map(restore));
         if is_plain {
             return remote.run(&Request::Restore(steps));
         }
@@ -311,7 +311,7 @@ impl Backup {
                 path,
                 output,
             } => fetch(&remote, limit, file.as_deref(), path.as_deref(), &output),
-            Action::Restore(restore) => restore.run(&remote, context.stage.name.name()),
+            Action::Restore(restore) => restore.run(global, &remote, context.stage.name.name()),
             Action::Accept { limit, offsite } => {
                 remote.capabilities()?;
                 if offsite {

@@ -80,7 +80,7 @@ impl Found {
              or its disk is permanently lost.",
             stage.name, stage.site
         );
-        confirmation::ask(&consequence, &without[0], self.yes)?;
+        confirmation::ask(global, &consequence, &without[0], self.yes)?;
         let mut words = vec!["found"];
         for name in &without {
             words.extend(["--without", name]);
@@ -110,7 +110,7 @@ impl Recover {
              service must be deployed again.",
             host.name, stage.name, stage.site, host.name, host.name, host.name
         );
-        confirmation::ask(&consequence, host.short_name(), self.yes)?;
+        confirmation::ask(global, &consequence, host.short_name(), self.yes)?;
         let status = tell(&context, &host.name, &["recover"])?;
         if status == ExitCode::SUCCESS {
             output::say(
@@ -135,7 +135,7 @@ impl Rejoin {
             "{} will rejoin the swarm of stage {} of {} and can be assigned tasks.",
             host.name, stage.name, stage.site
         );
-        confirmation::ask(&consequence, host.short_name(), self.yes)?;
+        confirmation::ask(global, &consequence, host.short_name(), self.yes)?;
         tell(&context, &host.name, &["rejoin"])
     }
 }

@@ -99,12 +99,17 @@ impl Doctor {
         let folder = SiteFolder::open(global)?;
         let stage = folder.stage(global)?;
         let context = folder.context();
-        session::run(volumes.examine(&context, stage))
+        session::run(volumes.examine(global, &context, stage))
     }
 }
 
 impl DoctorVolumes {
-    async fn examine(&self, context: &ContextFolder, stage: &Stage) -> Result<ExitCode> {
+    async fn examine(
+        &self,
+        global: &Global,
+        context: &ContextFolder,
+        stage: &Stage,
+    ) -> Result<ExitCode> {
         let admin = Admin::connect(context, stage).await?;
         let found = look(&admin, true).await;
         match self.json {
@@ -119,8 +124,7 @@ impl DoctorVolumes {
         }
         let what = format!("The `safe` steps of {count} findings will be run.");
         let (word, yes) = (stage.name.to_string(), self.yes);
-        let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &word, yes));
-        asked.await??;
+        confirmation::ask_async(global, &what, &word, yes).await?;
         // Hosts report at different moments, and people take their time: only what is still so is mended.
         let again = look(&admin, false).await;
         let still = |finding: &&Finding| {

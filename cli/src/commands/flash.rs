@@ -55,7 +55,7 @@ impl Flash {
             .hint("`hive flash` lists removable drives; pass --allow-fixed to use this one"));
         }
         install_media::check_usb_support(stage)?;
-        let file = install_media::claim(&drive, self.yes)?;
+        let file = install_media::claim(global, &drive, self.yes)?;
         install_media::seeded_iso(global, &folder, stage, &hosts)?
             .write_drive(&file, &Reporter::new())
             .with_context(|| install_media::cannot_write(device))?;

@@ -92,9 +92,7 @@ impl Rebalance {
             ),
             self.yes,
         );
-        // Beside it Ctrl-C works.
-        let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, "yes", yes));
-        asked.await??;
+        confirmation::ask_async(global, &what, "yes", yes).await?;
         let reporter = Reporter::new();
         let mut failed = Vec::new();
         for name in names {

@@ -129,7 +129,7 @@ impl Secret {
                     "{name} will get a new value. Data that was encrypted with the old one becomes unreadable, and a database keeps its old password until you change that."
                 );
                 generated::rotate(&context, &name, || {
-                    confirmation::ask(&consequence, &name, yes)
+                    confirmation::ask(global, &consequence, &name, yes)
                 })?;
                 let stage = context.stage.name;
                 output::say(&format!(
@@ -155,7 +155,7 @@ impl Secret {
                     "The value of {name} will be deleted. Running services keep it, but cannot be deployed again while they use it."
                 );
                 secrets::remove(&context, &name, || {
-                    confirmation::ask(&consequence, &name, yes)
+                    confirmation::ask(global, &consequence, &name, yes)
                 })?;
             }
         }

@@ -169,8 +169,8 @@ impl Confirmation {
             } else if self.plan {
                 output::data(&(plan.summary.join("\n") + "\n"))?;
             } else {
-                Admin::confirm(&plan, word, self.yes).await?;
-                history::announce(plan.summary.iter().cloned());
+                Admin::confirm(context.global, &plan, word, self.yes).await?;
+                history::announce(context.global, plan.summary.iter().cloned());
                 admin.apply(&plan.operations).await?;
                 let timeout = Duration::from_secs(timeout.into());
                 admin.wait(&plan.goals, timeout).await?;

@@ -1,8 +1,8 @@
 //! `networks:` of a service.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
-use bollard::models::NetworkAttachmentConfig;
+use hive_site::service::model::Service;
 
 use crate::fields::Fields;
 use crate::ignored;
@@ -12,13 +12,14 @@ use hive_site::yaml::report::{Place, Report};
 use hive_site::yaml::spelling;
 use hive_site::yaml::tree::{Node, Value};
 
-/// The networks' names in the file, and what docker is told.
+/// Attaches `target` to its networks, and returns their names in the file.
 pub(crate) fn read(
     service: &Fields<'_>,
     name: &str,
     context: &Context<'_>,
+    target: &mut Service,
     report: &mut Report<'_>,
-) -> (Vec<String>, Vec<NetworkAttachmentConfig>) {
+) -> Vec<String> {
     let mut wanted: Vec<(String, Place, Option<&Node>)> = Vec::new();
     match service.get("networks").map(|node| &node.value) {
         Some(Value::Map(entries)) => {
@@ -43,7 +44,6 @@ pub(crate) fn read(
         wanted.push((DEFAULT.to_owned(), service.place, None));
     }
     let mut keys = Vec::new();
-    let mut attachments: Vec<NetworkAttachmentConfig> = Vec::new();
     for (key, place, node) in wanted {
         let Some(network) = context.networks.get(&key) else {
             let known: Vec<&str> = context.networks.keys().map(String::as_str).collect();
@@ -58,13 +58,13 @@ pub(crate) fn read(
             continue;
         };
         let mut aliases = Vec::new();
-        let mut options = HashMap::new();
+        let mut options = BTreeMap::new();
         if let Some(node) = node {
             let what = format!("network `{key}` of service `{name}`");
             let known = ["aliases", "driver_opts"];
             if let Some(fields) = Fields::of(node, what, &known, &ignored::ATTACHMENT, report) {
                 aliases = fields.texts("aliases", report);
-                options = fields.labels("driver_opts", report).into_iter().collect();
+                options = fields.labels("driver_opts", report);
             }
         }
         // By its name in the file, too; networks of one host have no names.
@@ -74,13 +74,13 @@ pub(crate) fn read(
         if keys.contains(&key) {
             continue;
         }
-        attachments.push(NetworkAttachmentConfig {
-            target: Some(network.name.clone()),
-            aliases: (!aliases.is_empty()).then_some(aliases),
-            driver_opts: (!options.is_empty()).then_some(options),
-        });
+        target.networks.push(network.name.clone());
+        if !aliases.is_empty() {
+            target.network_aliases.insert(network.name.clone(), aliases);
+        }
+        target.network_options.insert(network.name.clone(), options);
         keys.push(key);
     }
-    attachments.sort_by(|a, b| a.target.cmp(&b.target));
-    (keys, attachments)
+    target.networks.sort();
+    keys
 }

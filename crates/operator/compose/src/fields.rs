@@ -1,6 +1,7 @@
 //! A mapping of the file with the keys that are known in it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::ignored::Ignored;
 use crate::number;
@@ -112,15 +113,19 @@ impl<'n> Fields<'n> {
         self.parsed(key, "a text", |text| Some(text.to_owned()), report)
     }
 
-    pub fn number(&self, key: &str, report: &mut Report<'_>) -> Option<i64> {
+    pub fn number<T: TryFrom<i64>>(&self, key: &str, report: &mut Report<'_>) -> Option<T> {
         let text = number::string(self.get(key)?, report);
-        let parse = |_: &str| text?.trim().parse().ok().filter(|number| *number >= 0);
+        let parse = |_: &str| {
+            let number = text?.trim().parse::<i64>().ok();
+            number.filter(|number| *number >= 0)?.try_into().ok()
+        };
         self.parsed(key, "a whole number", parse, report)
     }
 
-    pub fn duration(&self, key: &str, report: &mut Report<'_>) -> Option<i64> {
+    pub fn duration(&self, key: &str, report: &mut Report<'_>) -> Option<Duration> {
         let shall = "a duration with its unit: 1m30s, 10s, 500ms";
-        self.parsed(key, shall, scalar::duration, report)
+        let nanoseconds = self.parsed(key, shall, scalar::duration, report)?;
+        Some(Duration::from_nanos(nanoseconds.unsigned_abs()))
     }
 
     pub fn bytes(&self, key: &str, report: &mut Report<'_>) -> Option<i64> {

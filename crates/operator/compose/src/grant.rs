@@ -1,5 +1,7 @@
 //! `secrets:` and `configs:` of a service.
 
+use hive_site::service::model::Grant;
+
 use crate::fields::Fields;
 use crate::ignored::Ignored;
 use crate::material::Materials;
@@ -11,29 +13,27 @@ use hive_site::yaml::tree::Value;
 const KNOWN: [&str; 5] = ["source", "target", "uid", "gid", "mode"];
 const NOTHING: [Ignored; 0] = [];
 
-/// What a service may read, and as which file.
-pub(crate) struct Grant {
-    /// Name in the swarm.
-    pub name: String,
-    pub target: String,
-    pub uid: String,
-    pub gid: String,
-    pub mode: u32,
-    place: Place,
-}
-
 pub(crate) fn read(
     service: &Fields<'_>,
     what: &str,
+    stack: &str,
     materials: &Materials,
     report: &mut Report<'_>,
 ) -> Vec<Grant> {
     let kind = materials.what;
     let key = format!("{kind}s");
-    let mut grants: Vec<Grant> = Vec::new();
+    let mut grants: Vec<(Grant, Place)> = Vec::new();
+    let of = |source: &str| Grant {
+        source: source.to_owned(),
+        stack: Some(stack.to_owned()),
+        target: source.to_owned(),
+        uid: "0".into(),
+        gid: "0".into(),
+        mode: 0o444,
+    };
     for node in service.list(&key, report) {
         let what = format!("a {kind} of {what}");
-        let (source, grant) = if let Value::Map(_) = node.value {
+        let (grant, place) = if let Value::Map(_) = node.value {
             let Some(fields) = Fields::of(node, &what, &KNOWN, &NOTHING, report) else {
                 continue;
             };
@@ -59,27 +59,17 @@ pub(crate) fn read(
                     format!("write 0{written} if these are the digits of chmod"),
                 );
             }
-            let grant = Grant {
-                name: String::new(),
-                target: fields
-                    .text("target", report)
-                    .unwrap_or_else(|| source.clone()),
-                uid: fields.text("uid", report).unwrap_or_else(|| "0".into()),
-                gid: fields.text("gid", report).unwrap_or_else(|| "0".into()),
-                mode: mode.unwrap_or(0o444),
-                place: fields.get("source").map_or(node.place, |node| node.place),
-            };
-            (source, grant)
+            let mut grant = of(&source);
+            grant.target = fields.text("target", report).unwrap_or(grant.target);
+            grant.uid = fields.text("uid", report).unwrap_or(grant.uid);
+            grant.gid = fields.text("gid", report).unwrap_or(grant.gid);
+            grant.mode = mode.unwrap_or(grant.mode);
+            (
+                grant,
+                fields.get("source").map_or(node.place, |node| node.place),
+            )
         } else if let Some(source) = node.as_text() {
-            let grant = Grant {
-                name: String::new(),
-                target: source.to_owned(),
-                uid: "0".into(),
-                gid: "0".into(),
-                mode: 0o444,
-                place: node.place,
-            };
-            (source.to_owned(), grant)
+            (of(source), node.place)
         } else {
             let message = format!("{what} is {}", node.kind());
             report.error(
@@ -89,35 +79,38 @@ pub(crate) fn read(
             );
             continue;
         };
-        let name = match materials.name(&source) {
-            Some(Some(name)) => name.to_owned(),
+        let source = &grant.source;
+        match materials.name(source) {
+            Some(Some(_)) => {}
             Some(None) => continue,
             None => {
                 report.error(
-                    grant.place,
+                    place,
                     format!("{kind} `{source}` is not defined"),
                     match materials.names().next() {
-                        Some(_) => spelling::advice(&source, materials.names()),
+                        Some(_) => spelling::advice(source, materials.names()),
                         None => format!("define it below `{kind}s:` at the top of the file"),
                     },
                 );
                 continue;
             }
-        };
-        let grant = Grant { name, ..grant };
-        if let Some(same) = grants.iter().position(|other| other.target == grant.target) {
+        }
+        if let Some(same) = grants
+            .iter()
+            .position(|(other, _)| other.target == grant.target)
+        {
             // A later file has the last word.
-            if grants[same].place.file == grant.place.file {
+            if grants[same].1.file == place.file {
                 report.error(
-                    grant.place,
+                    place,
                     format!("two {kind}s of {what} are the file `{}`", grant.target),
                     "remove one, or give it another target",
                 );
             }
             grants.remove(same);
         }
-        grants.push(grant);
+        grants.push((grant, place));
     }
-    grants.sort_by(|a, b| a.name.cmp(&b.name));
-    grants
+    grants.sort_by_key(|(grant, _)| materials.name(&grant.source));
+    grants.into_iter().map(|(grant, _)| grant).collect()
 }

@@ -1,7 +1,7 @@
 //! Compose files as what is wanted of a swarm.
 //!
 //! ```text
-//! texts ─► load (interpolation, include, extends, merge) ─► service, network, material ─► hive_deploy::Desired
+//! texts ─► load (interpolation, include, extends, merge) ─► service, network, material ─► hive_site's `Service`
 //! ```
 //!
 //! [`map`] does all of it; files and variables come through [`Surroundings`]. What docker does with a
@@ -30,7 +30,7 @@ mod shell;
 mod stack;
 mod volume;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -95,8 +95,6 @@ pub struct Stack {
     pub desired: Desired,
     /// What has no effect, or surprises.
     pub warnings: Vec<Diagnostic>,
-    /// Services by their names in the swarm, with the images of the file.
-    pub images: BTreeMap<String, String>,
     /// Names of volumes that somebody else makes.
     pub external_volumes: BTreeSet<String>,
 }

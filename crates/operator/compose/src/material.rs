@@ -53,8 +53,11 @@ impl Materials {
         Some(found.as_ref().map(|material| material.name.as_str()))
     }
 
-    pub fn into_desired(self) -> Vec<DesiredMaterial> {
-        self.found.into_values().flatten().collect()
+    pub fn into_valid(self) -> BTreeMap<String, DesiredMaterial> {
+        let found = self.found.into_iter();
+        found
+            .filter_map(|(key, material)| Some((key, material?)))
+            .collect()
     }
 }
 

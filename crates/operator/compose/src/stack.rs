@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_deploy::desired::{Desired, Owner};
+use hive_deploy::from_site::{self, StackObjects};
 use hive_site::SourceFile;
+use hive_site::service::model::Service;
 
 use crate::dotenv::Unset;
 use crate::fields::Fields;
@@ -60,17 +61,32 @@ pub(crate) fn map(
     let mut report = Report::new(files);
     let recorder = Unset::record(surroundings);
     let whole = load::stack(files, Mode::Resolve(&recorder), &mut report);
-    let stack = whole.and_then(|whole| convert(name, &whole, &recorder, key, &mut report));
+    let read = whole.and_then(|whole| convert(name, &whole, &recorder, key, &mut report));
+    let Converted {
+        mut services,
+        objects,
+        external_volumes,
+    } = read.unwrap_or_default();
+    for service in &mut services {
+        let image = service.image.reference().to_owned();
+        service.labels.insert(IMAGE_LABEL.to_owned(), image);
+    }
+    let desired = from_site::stack(&services, objects)
+        .inspect_err(|error| report.error_anywhere(error.to_string(), "define it in the file"));
     recorder.warn_of_dotenv(&mut report);
-    let warnings = report.finish_with_warnings()?;
-    let mut stack = stack.unwrap_or_else(|| Stack {
-        desired: Desired::default(),
-        warnings: Vec::new(),
-        images: BTreeMap::new(),
-        external_volumes: BTreeSet::new(),
-    });
-    stack.warnings = warnings;
-    Ok(stack)
+    Ok(Stack {
+        warnings: report.finish_with_warnings()?,
+        desired: desired.unwrap_or_default(),
+        external_volumes,
+    })
+}
+
+/// What the files of a stack define.
+#[derive(Default)]
+pub(crate) struct Converted {
+    pub services: Vec<Service>,
+    pub objects: StackObjects,
+    pub external_volumes: BTreeSet<String>,
 }
 
 /// Converts the merged files.
@@ -80,7 +96,7 @@ pub(crate) fn convert(
     surroundings: &dyn Surroundings,
     key: &[u8],
     report: &mut Report<'_>,
-) -> Option<Stack> {
+) -> Option<Converted> {
     let good = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(good) {
         report.error_anywhere(
@@ -127,13 +143,9 @@ pub(crate) fn convert(
         );
         return None;
     }
-    let mut desired = Desired {
-        owner: Owner::stack(name),
-        ..Desired::default()
-    };
+    let (mut all, mut networks) = (Vec::new(), Vec::new());
     let mut used = BTreeSet::new();
     let mut ports = BTreeMap::new();
-    let mut images = BTreeMap::new();
     for entry in services.entries() {
         // To docker every name here is a service's; but what only others refer to has none of its own.
         let is_service = ["image", "build"]
@@ -146,8 +158,8 @@ pub(crate) fn convert(
             continue;
         };
         for (port, place) in &read.ports {
-            if let Some(other) = ports.insert(port.clone(), entry.key.clone()) {
-                let (number, protocol) = port;
+            let (number, protocol) = (port.published, port.protocol.name());
+            if let Some(other) = ports.insert((number, protocol), entry.key.clone()) {
                 report.error(
                     *place,
                     format!("port {number}/{protocol} is published by service `{other}` already"),
@@ -155,14 +167,13 @@ pub(crate) fn convert(
                 );
             }
         }
-        one_shot::warn(entry, &read.service.spec, services, report);
+        one_shot::warn(entry, &read.service, services, report);
         used.extend(read.networks);
-        images.insert(read.service.name.clone(), read.service.image().to_owned());
-        desired.services.push(read.service);
+        all.push(read.service);
     }
     for (key, network) in &context.networks {
         match (used.contains(key), network.external) {
-            (true, false) => desired.networks.push(network.desired.clone()),
+            (true, false) => networks.push(network.desired.clone()),
             (false, _) if network.written => report.warn(
                 network.place,
                 format!("no service uses network `{key}`, so it is not created"),
@@ -171,19 +182,16 @@ pub(crate) fn convert(
             _ => {}
         }
     }
-    desired.secrets = context.secrets.into_desired();
-    desired.configs = context.configs.into_desired();
-    for service in &mut desired.services {
-        let image = service.image().to_owned();
-        let labels = service.spec.labels.get_or_insert_default();
-        labels.insert(IMAGE_LABEL.to_owned(), image);
-    }
     let volumes = context.volumes.into_values();
     let external = volumes.filter(|volume| volume.external);
-    Some(Stack {
-        desired,
-        warnings: Vec::new(),
-        images,
+    Some(Converted {
+        services: all,
+        objects: StackObjects {
+            name: name.to_owned(),
+            networks,
+            secrets: context.secrets.into_valid(),
+            configs: context.configs.into_valid(),
+        },
         external_volumes: external.map(|volume| volume.name).collect(),
     })
 }

@@ -72,7 +72,7 @@ fn plan_twice(files: &[SourceFile], count: usize) -> Result<()> {
     let reading = site
         .services(&evaluation, &HiveWide::of_stage(stage))
         .ok_or("no stage")??;
-    let desired = from_site::desired(&reading.services, &Contents::default())?;
+    let desired = from_site::desired(&reading.services, &Contents::default(), &[])?;
     let plan =
         |actual: &Actual| plan::plan(&desired, actual, &Images::default(), &Request::everything());
     let mut actual = Actual::default();

@@ -103,7 +103,7 @@ fn contents() -> Contents {
 }
 
 fn desired(site: &Services, contents: &Contents) -> Desired {
-    from_site::desired(site, contents).unwrap()
+    from_site::desired(site, contents, &[]).unwrap()
 }
 
 fn all_converged(states: &[ServiceState]) {

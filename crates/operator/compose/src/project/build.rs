@@ -1,31 +1,17 @@
-//! Turns `build` of a service into `image.build` of the inventory.
+//! Reads `build` of a service.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
+use hive_site::service::model::ImageBuild;
+use hive_site::service::{BUILD_KEYS, BuildSecret, DockerfileOptions};
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Entry, Node, Value};
-use serde_json::{Map, json};
 
 use super::{Files, text};
 use crate::Surroundings as _;
 use crate::fields::Fields;
 use crate::load::{child, items, refers_to, take};
 
-const CONVERTED: [&str; 12] = [
-    "args",
-    "context",
-    "dockerfile",
-    "dockerfile_inline",
-    "extra_hosts",
-    "labels",
-    "network",
-    "no_cache",
-    "secrets",
-    "shm_size",
-    "tags",
-    "target",
-];
 /// hive builds for the stage's architecture, with the repository host's cache and the bases in `hive.lock`.
 const IRRELEVANT: [&str; 7] = [
     "cache_from",
@@ -103,13 +89,13 @@ pub(super) fn take_secrets(whole: &mut Node) -> Vec<Entry> {
     secrets
 }
 
-/// Takes `build`, and returns the setting for each name of the image that it builds.
+/// Takes `build`, and returns it for each name of the image that it builds.
 pub(super) fn take_from(
     service: &mut Entry,
     secrets: &[Entry],
     files: &Files<'_>,
     report: &mut Report<'_>,
-) -> Vec<(String, serde_json::Value)> {
+) -> Vec<(String, ImageBuild)> {
     let (source, name) = (source(&service.node, files), &service.key);
     let Some(build) = take(&mut service.node, "build") else {
         return Vec::new();
@@ -139,8 +125,8 @@ pub(super) fn take_from(
             format!("under `services`, give it `image: {image}` to pull that; to build it, add `pull_policy: build` to the file"),
         );
     }
-    let mut settings = Map::new();
-    let known = [&CONVERTED[..], &IRRELEVANT, &REFUSED].concat();
+    let mut options = DockerfileOptions::default();
+    let known = [BUILD_KEYS, &["tags"], &IRRELEVANT, &REFUSED].concat();
     let what = format!("`build` of service `{name}`");
     if build.as_text().is_none()
         && let Some(fields) = Fields::of(&build, what, &known, &[], report)
@@ -153,28 +139,22 @@ pub(super) fn take_from(
             );
         }
         names.extend(fields.texts("tags", report));
-        settings = convert(&fields, secrets, files, report);
+        options = convert(&fields, secrets, files, report);
+        options.check(build.place, report);
     }
-    let setting = match settings.is_empty() {
-        true => json!(source.context),
-        false => {
-            settings.insert("context".into(), json!(source.context));
-            settings.into()
-        }
-    };
+    let image = ImageBuild::from_dockerfile(&source.context, options);
     names
         .into_iter()
-        .map(|name| (name, setting.clone()))
+        .map(|name| (name, image.clone()))
         .collect()
 }
 
-/// The settings that differ from the defaults.
 fn convert(
     fields: &Fields<'_>,
     secrets: &[Entry],
     files: &Files<'_>,
     report: &mut Report<'_>,
-) -> Map<String, serde_json::Value> {
+) -> DockerfileOptions {
     let args = fields.pairs("args", '=', report).into_iter().flatten();
     // A name without a value takes the variable's, or else the Dockerfile's default.
     let args = args.filter_map(|(name, value)| {
@@ -187,28 +167,21 @@ fn convert(
         (name.to_owned(), address.trim_matches(['[', ']']).to_owned())
     });
     let grants = fields.get("secrets").map_or(&[][..], items).iter();
-    let grants = Map::from_iter(grants.filter_map(|grant| secret(grant, secrets, files, report)));
-    let dockerfile = fields.text("dockerfile", report);
-    let all = [
-        ("args", json!(BTreeMap::from_iter(args))),
-        (
-            "dockerfile",
-            json!(dockerfile.filter(|name| name.trim_start_matches("./") != "Dockerfile")),
-        ),
-        (
-            "dockerfile_inline",
-            json!(fields.text("dockerfile_inline", report)),
-        ),
-        ("extra_hosts", json!(BTreeMap::from_iter(hosts))),
-        ("labels", json!(fields.labels("labels", report))),
-        ("network", json!(fields.text("network", report))),
-        ("no_cache", json!(fields.flag("no_cache", report))),
-        ("secrets", grants.into()),
-        ("shm_size", json!(fields.bytes("shm_size", report))),
-        ("target", json!(fields.text("target", report))),
-    ];
-    let set = (all.into_iter()).filter(|(_, value)| !value.is_null() && *value != json!({}));
-    set.map(|(key, value)| (key.to_owned(), value)).collect()
+    DockerfileOptions {
+        file: (fields.text("dockerfile", report))
+            .filter(|name| name.trim_start_matches("./") != "Dockerfile"),
+        inline: fields.text("dockerfile_inline", report),
+        target: (fields.text("target", report)).filter(|name| !name.is_empty()),
+        args: args.collect(),
+        labels: fields.labels("labels", report),
+        network: fields.text("network", report),
+        extra_hosts: hosts.collect(),
+        shm_size: fields.bytes("shm_size", report).map(i64::unsigned_abs),
+        no_cache: fields.flag("no_cache", report).unwrap_or(false),
+        secrets: grants
+            .filter_map(|grant| secret(grant, secrets, files, report))
+            .collect(),
+    }
 }
 
 /// The `id` of a build secret, and its source. The value stays out of the inventory.
@@ -217,7 +190,7 @@ fn secret(
     secrets: &[Entry],
     files: &Files<'_>,
     report: &mut Report<'_>,
-) -> Option<(String, serde_json::Value)> {
+) -> Option<(String, BuildSecret)> {
     let name = grant
         .as_text()
         .or(text(grant, "source"))
@@ -233,7 +206,7 @@ fn secret(
             let help = format!("paths start from {}", files.folder().display());
             report.error(place, format!("secret `{name}`: {path}: {error}"), help);
         }
-        json!({"file": files.resolve(path).ok()?})
+        BuildSecret::File(files.resolve(path).ok()?)
     } else if let Some(variable) = text(node, "environment") {
         if files.variable(variable).is_none() {
             report.error(
@@ -242,9 +215,12 @@ fn secret(
                 format!("set {variable} in `variables` of the stack, or in its variable file"),
             );
         }
-        json!({"stack": files.stack.name, "variable": variable})
+        BuildSecret::Variable {
+            stack: files.stack.name.clone(),
+            name: variable.to_owned(),
+        }
     } else {
-        json!({"stored": text(node, "name").unwrap_or(name)})
+        BuildSecret::Stored(text(node, "name").unwrap_or(name).to_owned())
     };
     Some((text(grant, "target").unwrap_or(name).to_owned(), source))
 }

@@ -1,12 +1,6 @@
 //! The keys of a service that have no place in Swarm: each is irrelevant, or reported until the site lists it in
 //! `ignore`.
 
-use bollard::models::{
-    TaskSpecContainerSpecPrivilegesAppArmor as AppArmor,
-    TaskSpecContainerSpecPrivilegesAppArmorModeEnum as AppArmorMode,
-    TaskSpecContainerSpecPrivilegesSeccomp as Seccomp,
-    TaskSpecContainerSpecPrivilegesSeccompModeEnum as SeccompMode,
-};
 use hive_site::stacks::Stack;
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Entry, Node, Value};
@@ -130,19 +124,9 @@ fn security_options(service: &mut Node, facts: &mut Facts) {
         let option = item.as_text().unwrap_or_default();
         let privileges = &mut facts.privileges;
         match option.split_once([':', '=']).unwrap_or((option, "true")) {
-            ("no-new-privileges", "true") => {
-                privileges.get_or_insert_default().no_new_privileges = Some(true)
-            }
-            ("seccomp", "unconfined") => {
-                privileges.get_or_insert_default().seccomp = Some(Seccomp {
-                    mode: Some(SeccompMode::UNCONFINED),
-                    profile: None,
-                });
-            }
-            ("apparmor", "unconfined") => {
-                let mode = Some(AppArmorMode::DISABLED);
-                privileges.get_or_insert_default().app_armor = Some(AppArmor { mode });
-            }
+            ("no-new-privileges", "true") => privileges.no_new_privileges = true,
+            ("seccomp", "unconfined") => privileges.seccomp_unconfined = true,
+            ("apparmor", "unconfined") => privileges.apparmor_unconfined = true,
             // The hosts have no SELinux.
             ("label", _) | ("no-new-privileges", "false") => {}
             _ => append(service, "security_opt", item.clone()),

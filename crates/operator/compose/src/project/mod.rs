@@ -1,23 +1,17 @@
 //! A stack that the site declares. Unlike `hive stack deploy`, it follows Docker Compose.
 //!
 //! ```text
-//! files ─► rewrite, keys, ports, mounts ─► stack::convert ─► overlay ─► names
-//!                                                │              ▲
-//!                                           attributes ─► the site's logic
+//! files ─► rewrite, keys, ports, mounts ─► stack::convert ─► the site's attributes
 //! ```
 //!
-//! The file's specification reaches the swarm whole: `overlay` has a rule for every field, and `keys` reports each key
-//! that is not converted.
+//! `keys` reports each key that is not converted.
 
-mod attributes;
 mod build;
 mod files;
 mod image_volumes;
 mod keys;
 pub mod local_urls;
 mod mounts;
-mod names;
-mod overlay;
 pub mod passwords;
 mod ports;
 pub mod proposal;
@@ -26,9 +20,11 @@ mod shipped;
 
 use std::collections::BTreeMap;
 
-use bollard::models::TaskSpecContainerSpecPrivileges;
-use hive_deploy::desired::Desired;
-use hive_site::stacks::{Expansion, Stack};
+use hive_deploy::from_site::StackObjects;
+use hive_site::service::model::{Image, ImageBuild, Mode as Tasks, Privileges, Service};
+use hive_site::stacks::{
+    DEPENDS_ON_LABEL, Expansion, ONE_SHOT_LABEL, STARTED_LABEL, Stack, UNSUPPORTED_LABEL,
+};
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{Node, Value};
 use hive_site::{Diagnostics, Severity};
@@ -38,19 +34,19 @@ use crate::load::{self, Mode, child};
 use crate::{Surroundings as _, profiles};
 pub use files::{NAMES as COMPOSE_NAMES, override_file, variable};
 pub use mounts::slug;
-pub use overlay::overlay;
 
-/// What the rewriting of a service found out, and its specification has no place for.
+const LOCAL_DATA_LABEL: &str = "hive.local-data";
+
+/// What the rewriting of a service found out, and a file for Swarm has no place for.
 #[derive(Default)]
 struct Facts {
-    /// `build` of its image, as the inventory writes it.
-    build: Option<serde_json::Value>,
+    build: Option<ImageBuild>,
     aliases: Vec<String>,
     depends_on: Vec<String>,
     /// Those of `depends_on` with the condition `service_started`.
     depends_on_start: Vec<String>,
     is_one_shot: bool,
-    privileges: Option<TaskSpecContainerSpecPrivileges>,
+    privileges: Privileges,
     /// The keys that Swarm lacks, and without which the service may not work.
     unsupported: Vec<String>,
     http_port: Option<u16>,
@@ -58,35 +54,70 @@ struct Facts {
     local_data: Vec<String>,
 }
 
+impl Facts {
+    fn complete(self, service: &mut Service) {
+        let local = service.labels.remove(LOCAL_DATA_LABEL).into_iter();
+        let local = Vec::from_iter(local.chain(self.local_data));
+        for (key, value) in [
+            (DEPENDS_ON_LABEL, self.depends_on.join(" ")),
+            (STARTED_LABEL, self.depends_on_start.join(" ")),
+            (UNSUPPORTED_LABEL, self.unsupported.join(" ")),
+            (LOCAL_DATA_LABEL, local.join(",")),
+        ] {
+            if !value.is_empty() {
+                service.labels.insert(key.into(), value);
+            }
+        }
+        if self.is_one_shot {
+            service.labels.insert(ONE_SHOT_LABEL.into(), "true".into());
+            service.mode = Tasks::Replicated(Some(0));
+        }
+        for aliases in service.network_aliases.values_mut() {
+            aliases.extend(self.aliases.clone());
+            aliases.sort();
+            aliases.dedup();
+        }
+        if let Some(build) = self.build {
+            // The site names it.
+            let (reference, build) = (String::new(), Box::new(build));
+            service.image = Image::Built { reference, build };
+        }
+        if let Some(member) = &mut service.stack {
+            member.http_port = self.http_port;
+        }
+        service.privileges = self.privileges;
+    }
+}
+
 /// The implementation of [`hive_site::stacks::Expand`].
 pub fn expand(stack: &Stack, site: &dyn hive_site::Surroundings) -> Expansion {
     read(stack, site, &[]).0
 }
 
-/// The objects of the Compose files, for [`overlay`]. `key` is that of the hash in the names of secrets and configs.
-pub fn desired(
+/// The networks, secrets and configs of the Compose files. `key` is that of the hash in the names of the last two.
+pub fn objects(
     stack: &Stack,
     site: &dyn hive_site::Surroundings,
     key: &[u8],
-) -> Result<Desired, Diagnostics> {
-    let (Expansion { findings, .. }, desired) = read(stack, site, key);
+) -> Result<StackObjects, Diagnostics> {
+    let (Expansion { findings, .. }, objects) = read(stack, site, key);
     let is_valid = findings
         .iter()
         .all(|finding| finding.severity != Severity::Error);
-    desired.filter(|_| is_valid).ok_or(Diagnostics(findings))
+    objects.filter(|_| is_valid).ok_or(Diagnostics(findings))
 }
 
 fn read(
     stack: &Stack,
     site: &dyn hive_site::Surroundings,
     key: &[u8],
-) -> (Expansion, Option<Desired>) {
+) -> (Expansion, Option<StackObjects>) {
     let (mut expansion, mut report) = (Expansion::default(), Report::new(&[]));
     let files = Files::open(stack, site, &mut report);
-    let desired = files.and_then(|files| {
-        let desired = convert(&files, key, &mut expansion, &mut report);
+    let objects = files.and_then(|files| {
+        let objects = convert(&files, key, &mut expansion, &mut report);
         expansion.files = files.read.take();
-        desired
+        objects
     });
     expansion.findings = report.finish_with_warnings().unwrap_or_else(|all| all.0);
     for help in expansion
@@ -100,7 +131,7 @@ fn read(
             *help = format!("set {name} in `variables` of the stack, or in its variable file");
         }
     }
-    (expansion, desired)
+    (expansion, objects)
 }
 
 fn convert(
@@ -108,7 +139,7 @@ fn convert(
     key: &[u8],
     expansion: &mut Expansion,
     report: &mut Report<'_>,
-) -> Option<Desired> {
+) -> Option<StackObjects> {
     let stack = files.stack;
     let mut whole = load::all_profiles(&files.sources, Mode::Resolve(files), report)?;
     keys::remove_ignored(&mut whole, stack, report);
@@ -156,16 +187,18 @@ fn convert(
         }
     }
     let errors = report.errors();
-    let mut desired = crate::stack::convert(&stack.name, &whole, files, key, report)?.desired;
+    let converted = crate::stack::convert(&stack.name, &whole, files, key, report)?;
     expansion.is_usable = report.errors() == errors;
     files.warn_of_unused_variables(report);
-    for service in &mut desired.services {
-        let name = &service.name[stack.name.len() + 1..];
-        let facts = facts.remove(name).unwrap_or_default();
-        let attributes = attributes::complete(&mut service.spec, &facts);
-        expansion.services.insert(name.to_owned(), attributes);
+    for mut service in converted.services {
+        let key = service.name[stack.name.len() + 1..].to_owned();
+        facts
+            .remove(&key)
+            .unwrap_or_default()
+            .complete(&mut service);
+        expansion.services.insert(key, service);
     }
-    Some(desired)
+    Some(converted.objects)
 }
 
 fn text<'n>(node: &'n Node, key: &str) -> Option<&'n str> {

@@ -287,16 +287,16 @@ fn list<'n>(service: &'n Node, key: &str) -> &'n [Node] {
 fn describe(entry: &Entry, whole: &Node, files: &Files<'_>, report: &mut Report<'_>) -> Service {
     let node = &entry.node;
     let keys = Vec::from_iter(node.entries().iter().map(|entry| entry.key.as_str()));
-    let (mut lines, mut labels) = (Vec::new(), BTreeMap::new());
+    let (mut variables, mut labels) = (BTreeMap::new(), BTreeMap::new());
     let what = format!("service `{}`", entry.key);
     if let Some(fields) = Fields::of(node, &what, &keys, &[], report) {
-        lines = crate::service::environment::read(&fields, &what, files, report);
+        variables = crate::service::environment::read(&fields, &what, files, report);
         labels = fields.labels("labels", report);
     }
-    let pairs = lines.iter().filter_map(|line| line.split_once('='));
-    let pairs = pairs.filter(|(_, value)| !value.is_empty());
-    let environment =
-        BTreeMap::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let pairs = variables
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
+    let environment = BTreeMap::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
     labels.retain(|name, _| name.starts_with("traefik.http."));
     let stated = labels
         .iter()

@@ -1,13 +1,9 @@
-//! What a task's container is told.
+//! The settings of a service's containers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bollard::models::{
-    ResourcesUlimits, TaskSpecContainerSpec, TaskSpecContainerSpecConfigs,
-    TaskSpecContainerSpecDnsConfig, TaskSpecContainerSpecFile, TaskSpecContainerSpecFile1,
-    TaskSpecContainerSpecSecrets,
-};
 use hive_deploy::desired::Owner;
+use hive_site::service::model::{Dns, Service};
 
 use super::{NOTHING, environment, health, mount};
 use crate::fields::Fields;
@@ -19,71 +15,49 @@ use hive_site::yaml::tree::Value;
 pub(super) fn read(
     service: &Fields<'_>,
     what: &str,
-    image: Option<String>,
     context: &Context<'_>,
     report: &mut Report<'_>,
-) -> TaskSpecContainerSpec {
-    let mut labels = service.labels("labels", report);
+) -> Service {
+    let mut container_labels = service.labels("labels", report);
     let owner = Owner::stack(context.name);
-    labels.insert(owner.label, owner.value);
-    let sysctls = service.labels("sysctls", report);
-    let (added, dropped) = capabilities(service, report);
-    let secrets = grant::read(service, what, &context.secrets, report).into_iter();
-    let secrets = secrets.map(|grant| TaskSpecContainerSpecSecrets {
-        file: Some(TaskSpecContainerSpecFile {
-            name: Some(grant.target),
-            uid: Some(grant.uid),
-            gid: Some(grant.gid),
-            mode: Some(grant.mode),
-        }),
-        secret_id: None,
-        secret_name: Some(grant.name),
-    });
-    let configs = grant::read(service, what, &context.configs, report).into_iter();
-    let configs = configs.map(|grant| TaskSpecContainerSpecConfigs {
-        file: Some(TaskSpecContainerSpecFile1 {
-            name: Some(grant.target),
-            uid: Some(grant.uid),
-            gid: Some(grant.gid),
-            mode: Some(grant.mode),
-        }),
-        runtime: None,
-        config_id: None,
-        config_name: Some(grant.name),
-    });
-    TaskSpecContainerSpec {
-        image,
-        labels: Some(labels.into_iter().collect()),
-        command: service.command("entrypoint", report),
-        args: service.command("command", report),
+    container_labels.insert(owner.label, owner.value);
+    let (cap_add, cap_drop) = capabilities(service, report);
+    let variables = environment::read(service, what, context.surroundings, report);
+    let unset = variables.iter().filter(|(_, value)| value.is_none());
+    Service {
+        container_labels,
+        entrypoint: service.command("entrypoint", report),
+        command: service.command("command", report),
         hostname: service.text("hostname", report),
-        env: some(environment::read(
-            service,
-            what,
-            context.surroundings,
-            report,
-        )),
-        dir: service.text("working_dir", report),
+        unset_environment: unset.map(|(name, _)| name.clone()).collect(),
+        environment: (variables.into_iter())
+            .filter_map(|(name, value)| Some((name, value?)))
+            .collect(),
+        working_dir: service.text("working_dir", report),
         user: service.text("user", report),
-        groups: some(service.texts("group_add", report)),
+        groups: service.texts("group_add", report),
         oom_score_adj: oom_score_adj(service, report),
-        tty: service.flag("tty", report).filter(|tty| *tty),
-        open_stdin: service.flag("stdin_open", report).filter(|open| *open),
-        read_only: service.flag("read_only", report).filter(|only| *only),
-        mounts: some(mount::read(service, what, context, report)),
+        tty: service.flag("tty", report).unwrap_or(false),
+        open_stdin: service.flag("stdin_open", report).unwrap_or(false),
+        read_only: service.flag("read_only", report).unwrap_or(false),
+        mounts: mount::read(service, what, context, report),
         stop_signal: service.text("stop_signal", report),
         stop_grace_period: service.duration("stop_grace_period", report),
-        health_check: health::read(service, what, report),
-        hosts: some(hosts(service, report)),
-        dns_config: dns(service, report),
-        secrets: some(secrets.collect()),
-        configs: some(configs.collect()),
+        healthcheck: health::read(service, what, report),
+        hosts: hosts(service, report),
+        dns: Dns {
+            servers: service.texts("dns", report),
+            search: service.texts("dns_search", report),
+            options: service.texts("dns_opt", report),
+        },
+        secrets: grant::read(service, what, context.name, &context.secrets, report),
+        configs: grant::read(service, what, context.name, &context.configs, report),
         init: service.flag("init", report),
-        sysctls: (!sysctls.is_empty()).then(|| sysctls.into_iter().collect()),
-        capability_add: some(added),
-        capability_drop: some(dropped),
-        ulimits: some(ulimits(service, what, report)),
-        ..Default::default()
+        sysctls: service.labels("sysctls", report),
+        cap_add,
+        cap_drop,
+        ulimits: ulimits(service, what, report),
+        ..Service::default()
     }
 }
 
@@ -103,19 +77,12 @@ fn oom_score_adj(service: &Fields<'_>, report: &mut Report<'_>) -> Option<i64> {
     Some(score)
 }
 
-fn some<T>(list: Vec<T>) -> Option<Vec<T>> {
-    (!list.is_empty()).then_some(list)
-}
-
 /// As docker's command does: what is added is not dropped.
 fn capabilities(service: &Fields<'_>, report: &mut Report<'_>) -> (Vec<String>, Vec<String>) {
-    let full = |name: String| match name.to_uppercase() {
-        name if name == "ALL" || name.starts_with("CAP_") => name,
-        name => format!("CAP_{name}"),
-    };
+    let bare = |name: String| name.to_uppercase().trim_start_matches("CAP_").to_owned();
     let mut read = |key: &str| -> BTreeSet<String> {
         let names = service.texts(key, report).into_iter();
-        names.map(full).collect()
+        names.map(bare).collect()
     };
     let mut added = read("cap_add");
     let mut dropped = read("cap_drop");
@@ -129,8 +96,8 @@ fn capabilities(service: &Fields<'_>, report: &mut Report<'_>) -> (Vec<String>, 
     (added.into_iter().collect(), dropped.into_iter().collect())
 }
 
-/// `NAME:ADDRESS` as docker has it: address first.
-fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
+/// The names and addresses of `extra_hosts`.
+fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<(String, String)> {
     let Some(node) = service.get("extra_hosts") else {
         return Vec::new();
     };
@@ -145,7 +112,7 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
                 "write an address, or `host-gateway`",
             );
         }
-        lines.push(format!("{address} {}", name.trim()));
+        lines.push((name.trim().to_owned(), address.to_owned()));
     };
     if let Value::Map(entries) = &node.value {
         for entry in entries {
@@ -182,25 +149,20 @@ fn hosts(service: &Fields<'_>, report: &mut Report<'_>) -> Vec<String> {
     lines
 }
 
-fn dns(service: &Fields<'_>, report: &mut Report<'_>) -> Option<TaskSpecContainerSpecDnsConfig> {
-    let config = TaskSpecContainerSpecDnsConfig {
-        nameservers: some(service.texts("dns", report)),
-        search: some(service.texts("dns_search", report)),
-        options: some(service.texts("dns_opt", report)),
-    };
-    (config != TaskSpecContainerSpecDnsConfig::default()).then_some(config)
-}
-
-fn ulimits(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Vec<ResourcesUlimits> {
+fn ulimits(
+    service: &Fields<'_>,
+    what: &str,
+    report: &mut Report<'_>,
+) -> BTreeMap<String, (i64, i64)> {
     let Some(node) = service.get("ulimits") else {
-        return Vec::new();
+        return BTreeMap::new();
     };
     let shall = "write NAME: NUMBER, or NAME: with soft: and hard: below it";
     if !matches!(node.value, Value::Map(_)) {
         let message = format!("`ulimits` of {what} is {}", node.kind());
         report.error(node.place, message, shall);
     }
-    let mut limits = Vec::new();
+    let mut limits = BTreeMap::new();
     for entry in node.entries() {
         let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number >= -1);
         let (soft, hard) = if let Value::Map(_) = entry.node.value {
@@ -244,13 +206,8 @@ fn ulimits(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Vec<Res
                     "raise `hard`, or lower `soft`",
                 );
             }
-            limits.push(ResourcesUlimits {
-                name: Some(entry.key.clone()),
-                soft: Some(soft),
-                hard: Some(hard),
-            });
+            limits.insert(entry.key.clone(), (soft, hard));
         }
     }
-    limits.sort_by(|a, b| a.name.cmp(&b.name));
     limits
 }

@@ -1,16 +1,8 @@
 //! `deploy:` and `restart:` of a service.
 
-use std::collections::HashMap;
-
-use bollard::models::{
-    EndpointSpecModeEnum, GenericResourcesInner, GenericResourcesInnerDiscreteResourceSpec, Limit,
-    ResourceObject, ServiceSpecMode, ServiceSpecModeReplicated, ServiceSpecModeReplicatedJob,
-    ServiceSpecRollbackConfig, ServiceSpecRollbackConfigFailureActionEnum as RollbackAction,
-    ServiceSpecRollbackConfigOrderEnum as RollbackOrder, ServiceSpecUpdateConfig,
-    ServiceSpecUpdateConfigFailureActionEnum as UpdateAction,
-    ServiceSpecUpdateConfigOrderEnum as UpdateOrder, TaskSpecPlacement,
-    TaskSpecPlacementPreferences, TaskSpecPlacementSpread, TaskSpecResources,
-    TaskSpecRestartPolicy, TaskSpecRestartPolicyConditionEnum as Condition,
+use hive_site::service::model::{
+    EndpointMode, FailureAction, Mode, Placement, Resources, Restart,
+    RestartCondition as Condition, Rollout, Service, UpdateOrder,
 };
 
 use super::NOTHING;
@@ -39,149 +31,92 @@ const ROLLOUT: [&str; 6] = [
     "max_failure_ratio",
     "order",
 ];
-const ACTIONS: [(&str, UpdateAction); 3] = [
-    ("continue", UpdateAction::CONTINUE),
-    ("rollback", UpdateAction::ROLLBACK),
-    ("pause", UpdateAction::PAUSE),
+const ACTIONS: [(&str, FailureAction); 3] = [
+    ("continue", FailureAction::Continue),
+    ("rollback", FailureAction::Rollback),
+    ("pause", FailureAction::Pause),
 ];
 const ORDERS: [(&str, UpdateOrder); 2] = [
-    ("start-first", UpdateOrder::START_FIRST),
-    ("stop-first", UpdateOrder::STOP_FIRST),
+    ("start-first", UpdateOrder::StartFirst),
+    ("stop-first", UpdateOrder::StopFirst),
 ];
 const CONDITIONS: [(&str, Condition); 3] = [
-    ("none", Condition::NONE),
-    ("on-failure", Condition::ON_FAILURE),
-    ("any", Condition::ANY),
+    ("none", Condition::None),
+    ("on-failure", Condition::OnFailure),
+    ("any", Condition::Any),
 ];
 
-/// What it says, with docker's defaults.
-pub(super) struct Deploy {
-    pub labels: HashMap<String, String>,
-    pub mode: ServiceSpecMode,
-    pub resources: Option<TaskSpecResources>,
-    pub restart: Option<TaskSpecRestartPolicy>,
-    pub placement: Option<TaskSpecPlacement>,
-    pub update: Option<ServiceSpecUpdateConfig>,
-    pub rollback: Option<ServiceSpecRollbackConfig>,
-    pub endpoint_mode: EndpointSpecModeEnum,
-}
+const MODES: [(&str, Mode); 4] = [
+    ("replicated", Mode::Replicated(None)),
+    ("global", Mode::Global),
+    ("replicated-job", Mode::ReplicatedJob(1)),
+    ("global-job", Mode::GlobalJob),
+];
+const ENDPOINT_MODES: [(&str, EndpointMode); 2] =
+    [("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)];
 
-pub(super) fn read(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Deploy {
-    let mut deploy = Deploy {
-        labels: HashMap::new(),
-        mode: replicated(1),
-        resources: None,
-        restart: None,
-        placement: None,
-        update: None,
-        rollback: None,
-        endpoint_mode: EndpointSpecModeEnum::VIP,
-    };
-    let mut policy = false;
+/// Adds these settings to `target`.
+pub(super) fn read(
+    service: &Fields<'_>,
+    what: &str,
+    target: &mut Service,
+    report: &mut Report<'_>,
+) {
+    target.mode = Mode::Replicated(Some(1));
+    let mut has_policy = false;
     let what = format!("`deploy` of {what}");
     let node = service.get("deploy");
-    let fields = node.and_then(|node| Fields::of(node, &what, &KNOWN, &NOTHING, report));
-    if let Some(fields) = fields {
-        deploy.labels = fields.labels("labels", report).into_iter().collect();
-        if let Some(mode) = mode(&fields, &what, report) {
-            deploy.mode = mode;
+    if let Some(fields) = node.and_then(|node| Fields::of(node, &what, &KNOWN, &NOTHING, report)) {
+        target.labels = fields.labels("labels", report);
+        if let Some(node) = fields.get("labels") {
+            hive_site::service::validate::hive_labels(&target.labels, node, report);
         }
-        let choices = [
-            ("vip", EndpointSpecModeEnum::VIP),
-            ("dnsrr", EndpointSpecModeEnum::DNSRR),
-        ];
-        if let Some(mode) = fields.choice("endpoint_mode", &choices, report) {
-            deploy.endpoint_mode = mode;
-        }
-        deploy.update = fields
+        target.mode = mode(&fields, &what, report);
+        target.endpoint_mode = fields
+            .choice("endpoint_mode", &ENDPOINT_MODES, report)
+            .unwrap_or_default();
+        target.update = fields
             .get("update_config")
             .and_then(|node| update(node, "update_config", &what, report));
-        deploy.rollback = fields
+        target.rollback = fields
             .get("rollback_config")
             .and_then(|node| rollback(node, &what, report));
-        deploy.resources = fields
-            .get("resources")
-            .and_then(|node| resources(node, &what, report));
-        deploy.placement = fields
+        if let Some(node) = fields.get("resources") {
+            resources(node, &what, target, report);
+        }
+        target.placement = fields
             .get("placement")
-            .and_then(|node| placement(node, &what, report));
-        policy = fields.get("restart_policy").is_some();
-        deploy.restart = fields
+            .and_then(|node| placement(node, &what, report))
+            .unwrap_or_default();
+        has_policy = fields.get("restart_policy").is_some();
+        target.restart = fields
             .get("restart_policy")
             .and_then(|node| restart_policy(node, &what, report));
     }
     if let Some(word) = service.text("restart", report) {
-        let policy = restart(&word, service, policy, report);
-        deploy.restart = deploy.restart.or(policy);
-    }
-    deploy
-}
-
-pub(crate) fn replicated(replicas: i64) -> ServiceSpecMode {
-    ServiceSpecMode {
-        replicated: Some(ServiceSpecModeReplicated {
-            replicas: Some(replicas),
-        }),
-        ..Default::default()
+        let policy = restart(&word, service, has_policy, report);
+        target.restart = target.restart.take().or(policy);
     }
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Mode {
-    Replicated,
-    Global,
-    ReplicatedJob,
-    GlobalJob,
-}
-
-const MODES: [(&str, Mode); 4] = [
-    ("replicated", Mode::Replicated),
-    ("global", Mode::Global),
-    ("replicated-job", Mode::ReplicatedJob),
-    ("global-job", Mode::GlobalJob),
-];
-
-fn mode(fields: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Option<ServiceSpecMode> {
-    let mode = fields.choice("mode", &MODES, report);
-    let mode = mode.unwrap_or(Mode::Replicated);
-    let replicas = fields.number("replicas", report);
-    let global = matches!(mode, Mode::Global | Mode::GlobalJob);
-    if global && replicas.is_some() {
-        report.error(
-            fields.place_of("replicas"),
-            format!("{what} has replicas, and is global: one task on each host"),
-            "remove `replicas`, or `mode`",
-        );
-        return None;
+fn mode(fields: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Mode {
+    let mode = fields.choice("mode", &MODES, report).unwrap_or_default();
+    match (mode, fields.number("replicas", report)) {
+        (Mode::Replicated(_), count) => Mode::Replicated(count.or(Some(1))),
+        (Mode::ReplicatedJob(_), Some(count)) => Mode::ReplicatedJob(count),
+        (_, None) => mode,
+        (_, Some(_)) => {
+            report.error(
+                fields.place_of("replicas"),
+                format!("{what} has replicas, and is global: one task on each host"),
+                "remove `replicas`, or `mode`",
+            );
+            mode
+        }
     }
-    let none = ServiceSpecMode::default;
-    Some(match mode {
-        Mode::Replicated => replicated(replicas.unwrap_or(1)),
-        Mode::Global => ServiceSpecMode {
-            global: Some(HashMap::new()),
-            ..none()
-        },
-        // All at once, as docker has it.
-        Mode::ReplicatedJob => ServiceSpecMode {
-            replicated_job: Some(ServiceSpecModeReplicatedJob {
-                max_concurrent: Some(replicas.unwrap_or(1)),
-                total_completions: Some(replicas.unwrap_or(1)),
-            }),
-            ..none()
-        },
-        Mode::GlobalJob => ServiceSpecMode {
-            global_job: Some(HashMap::new()),
-            ..none()
-        },
-    })
 }
 
-fn update(
-    node: &Node,
-    key: &str,
-    what: &str,
-    report: &mut Report<'_>,
-) -> Option<ServiceSpecUpdateConfig> {
+fn update(node: &Node, key: &str, what: &str, report: &mut Report<'_>) -> Option<Rollout> {
     let fields = Fields::of(
         node,
         format!("`{key}` of {what}"),
@@ -194,7 +129,7 @@ fn update(
             .ok()
             .filter(|share| (0.0..=1.0).contains(share))
     };
-    Some(ServiceSpecUpdateConfig {
+    Some(Rollout {
         parallelism: Some(fields.number("parallelism", report).unwrap_or(1)),
         delay: fields.duration("delay", report),
         failure_action: fields.choice("failure_action", &ACTIONS, report),
@@ -209,9 +144,9 @@ fn update(
     })
 }
 
-fn rollback(node: &Node, what: &str, report: &mut Report<'_>) -> Option<ServiceSpecRollbackConfig> {
+fn rollback(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Rollout> {
     let update = update(node, "rollback_config", what, report)?;
-    if update.failure_action == Some(UpdateAction::ROLLBACK) {
+    if update.failure_action == Some(FailureAction::Rollback) {
         let place = node
             .get("failure_action")
             .map_or(node.place, |entry| entry.node.place);
@@ -221,58 +156,43 @@ fn rollback(node: &Node, what: &str, report: &mut Report<'_>) -> Option<ServiceS
             "write pause or continue",
         );
     }
-    Some(ServiceSpecRollbackConfig {
-        parallelism: update.parallelism,
-        delay: update.delay,
-        failure_action: update.failure_action.map(|action| match action {
-            UpdateAction::CONTINUE => RollbackAction::CONTINUE,
-            _ => RollbackAction::PAUSE,
-        }),
-        monitor: update.monitor,
-        max_failure_ratio: update.max_failure_ratio,
-        order: update.order.map(|order| match order {
-            UpdateOrder::START_FIRST => RollbackOrder::START_FIRST,
-            _ => RollbackOrder::STOP_FIRST,
-        }),
-    })
+    Some(update)
 }
 
-fn resources(node: &Node, what: &str, report: &mut Report<'_>) -> Option<TaskSpecResources> {
+fn resources(node: &Node, what: &str, target: &mut Service, report: &mut Report<'_>) {
     let what = format!("`resources` of {what}");
-    let fields = Fields::of(node, &what, &["limits", "reservations"], &NOTHING, report)?;
-    let shall = "a number of CPUs: 0.5";
-    let limits = fields.get("limits").and_then(|node| {
-        let what = format!("`limits` of {what}");
-        let fields = Fields::of(node, what, &["cpus", "memory", "pids"], &NOTHING, report)?;
-        Some(Limit {
-            nano_cpus: fields.parsed("cpus", shall, scalar::nano_cpus, report),
-            memory_bytes: fields.bytes("memory", report),
-            pids: fields.number("pids", report),
-        })
-    });
-    let reservations = fields.get("reservations").and_then(|node| {
-        let what = format!("`reservations` of {what}");
-        let known = ["cpus", "memory", "generic_resources"];
-        let fields = Fields::of(node, &what, &known, &ignored::RESERVATIONS, report)?;
-        let generic: Vec<GenericResourcesInner> = fields
-            .list("generic_resources", report)
-            .iter()
-            .filter_map(|node| generic(node, &what, report))
+    let Some(fields) = Fields::of(node, &what, &["limits", "reservations"], &NOTHING, report)
+    else {
+        return;
+    };
+    let amounts = |fields: &Fields<'_>, report: &mut Report<'_>| Resources {
+        nano_cpus: fields.parsed("cpus", "a number of CPUs: 0.5", scalar::nano_cpus, report),
+        memory: fields.bytes("memory", report),
+        pids: None,
+    };
+    let (name, known) = (format!("`limits` of {what}"), ["cpus", "memory", "pids"]);
+    if let Some(node) = fields.get("limits")
+        && let Some(fields) = Fields::of(node, name, &known, &NOTHING, report)
+    {
+        target.limits = amounts(&fields, report);
+        target.limits.pids = fields.number("pids", report);
+    }
+    let (name, known) = (
+        format!("`reservations` of {what}"),
+        ["cpus", "memory", "generic_resources"],
+    );
+    if let Some(node) = fields.get("reservations")
+        && let Some(fields) = Fields::of(node, &name, &known, &ignored::RESERVATIONS, report)
+    {
+        target.reservations = amounts(&fields, report);
+        let items = fields.list("generic_resources", report).iter();
+        target.generic_resources = items
+            .filter_map(|node| generic(node, &name, report))
             .collect();
-        Some(ResourceObject {
-            nano_cpus: fields.parsed("cpus", shall, scalar::nano_cpus, report),
-            memory_bytes: fields.bytes("memory", report),
-            generic_resources: (!generic.is_empty()).then_some(generic),
-        })
-    });
-    Some(TaskSpecResources {
-        limits,
-        reservations,
-        ..Default::default()
-    })
+    }
 }
 
-fn generic(node: &Node, what: &str, report: &mut Report<'_>) -> Option<GenericResourcesInner> {
+fn generic(node: &Node, what: &str, report: &mut Report<'_>) -> Option<(String, i64)> {
     let known = ["discrete_resource_spec"];
     let what = format!("a generic resource in {what}");
     let fields = Fields::of(node, &what, &known, &NOTHING, report)?;
@@ -282,16 +202,11 @@ fn generic(node: &Node, what: &str, report: &mut Report<'_>) -> Option<GenericRe
         return None;
     };
     let fields = Fields::of(below, what, &["kind", "value"], &NOTHING, report)?;
-    Some(GenericResourcesInner {
-        named_resource_spec: None,
-        discrete_resource_spec: Some(GenericResourcesInnerDiscreteResourceSpec {
-            kind: fields.text("kind", report),
-            value: fields.number("value", report),
-        }),
-    })
+    let kind = fields.text("kind", report).unwrap_or_default();
+    Some((kind, fields.number("value", report).unwrap_or_default()))
 }
 
-fn placement(node: &Node, what: &str, report: &mut Report<'_>) -> Option<TaskSpecPlacement> {
+fn placement(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Placement> {
     let what = format!("`placement` of {what}");
     let known = ["constraints", "preferences", "max_replicas_per_node"];
     let fields = Fields::of(node, &what, &known, &NOTHING, report)?;
@@ -312,40 +227,33 @@ fn placement(node: &Node, what: &str, report: &mut Report<'_>) -> Option<TaskSpe
             ),
         }
     }
-    let mut preferences = Vec::new();
+    let mut spread = Vec::new();
     for node in fields.list("preferences", report) {
         let what = format!("a preference of {what}");
         if let Value::Map(_) = node.value
             && let Some(fields) = Fields::of(node, &what, &["spread"], &NOTHING, report)
             && let Some(label) = fields.text("spread", report)
         {
-            preferences.push(TaskSpecPlacementPreferences {
-                spread: Some(TaskSpecPlacementSpread {
-                    spread_descriptor: Some(label),
-                }),
-            });
+            spread.push(label);
         } else {
             let help = "write `- spread: node.labels.NAME`";
             report.error(node.place, format!("{what} is {}", node.kind()), help);
         }
     }
-    Some(TaskSpecPlacement {
-        constraints: (!constraints.is_empty()).then_some(constraints),
-        preferences: (!preferences.is_empty()).then_some(preferences),
-        max_replicas: fields.number("max_replicas_per_node", report),
-        platforms: None,
+    Some(Placement {
+        constraints,
+        spread,
+        max_replicas_per_node: fields
+            .number("max_replicas_per_node", report)
+            .filter(|most| *most > 0),
     })
 }
 
-fn restart_policy(
-    node: &Node,
-    what: &str,
-    report: &mut Report<'_>,
-) -> Option<TaskSpecRestartPolicy> {
+fn restart_policy(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Restart> {
     let what = format!("`restart_policy` of {what}");
     let known = ["condition", "delay", "max_attempts", "window"];
     let fields = Fields::of(node, what, &known, &NOTHING, report)?;
-    Some(TaskSpecRestartPolicy {
+    Some(Restart {
         condition: fields.choice("condition", &CONDITIONS, report),
         delay: fields.duration("delay", report),
         max_attempts: fields.number("max_attempts", report),
@@ -360,14 +268,14 @@ fn restart(
     service: &Fields<'_>,
     policy: bool,
     report: &mut Report<'_>,
-) -> Option<TaskSpecRestartPolicy> {
+) -> Option<Restart> {
     let place = service.place_of("restart");
     let (name, attempts) = word.split_once(':').unwrap_or((word, ""));
-    let attempts: Option<i64> = attempts.parse().ok();
+    let attempts: Option<u64> = attempts.parse().ok();
     let (condition, instead) = match name {
-        "always" | "unless-stopped" => (Some(Condition::ANY), "any"),
-        "on-failure" => (Some(Condition::ON_FAILURE), "on-failure"),
-        "no" | "false" => (Some(Condition::NONE), "none"),
+        "always" | "unless-stopped" => (Some(Condition::Any), "any"),
+        "on-failure" => (Some(Condition::OnFailure), "on-failure"),
+        "no" | "false" => (Some(Condition::None), "none"),
         "" => (None, "none"),
         _ => {
             report.error(
@@ -396,14 +304,14 @@ fn restart(
             None
         }
         Some(condition) => {
-            if condition == Condition::NONE {
+            if condition == Condition::None {
                 report.warn(
                     place,
                     format!("`restart: {word}` is taken as restart_policy: {instead}"),
                     format!("a swarm has deploy.restart_policy.condition: {instead}"),
                 );
             }
-            Some(TaskSpecRestartPolicy {
+            Some(Restart {
                 condition: Some(condition),
                 max_attempts: attempts,
                 ..Default::default()

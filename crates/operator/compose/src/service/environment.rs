@@ -9,13 +9,13 @@ use hive_site::yaml::tree::{Node, Value};
 
 const KNOWN: [&str; 3] = ["path", "required", "format"];
 
-/// Sorted, as docker's command gives them.
+/// A variable without a value is removed from the image's.
 pub(crate) fn read(
     service: &Fields<'_>,
     what: &str,
     surroundings: &dyn Surroundings,
     report: &mut Report<'_>,
-) -> Vec<String> {
+) -> BTreeMap<String, Option<String>> {
     let mut variables: BTreeMap<String, Option<String>> = BTreeMap::new();
     let own = service
         .pairs("environment", '=', report)
@@ -28,11 +28,7 @@ pub(crate) fn read(
         let value = value.or_else(|| Some(escape_templates(&surroundings.variable(&name)?)));
         variables.insert(name, value);
     }
-    let lines = variables.into_iter().map(|(name, value)| match value {
-        Some(value) => format!("{name}={value}"),
-        None => name,
-    });
-    lines.collect()
+    variables
 }
 
 /// Keeps braces literal unless they are a template that Swarm can expand.

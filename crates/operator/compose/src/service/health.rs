@@ -1,6 +1,6 @@
 //! `healthcheck:` of a service.
 
-use bollard::models::HealthConfig;
+use hive_site::service::model::Healthcheck;
 
 use super::NOTHING;
 use crate::fields::Fields;
@@ -21,7 +21,7 @@ pub(super) fn read(
     service: &Fields<'_>,
     what: &str,
     report: &mut Report<'_>,
-) -> Option<HealthConfig> {
+) -> Option<Healthcheck> {
     let node = service.get("healthcheck")?;
     let what = format!("`healthcheck` of {what}");
     let fields = Fields::of(node, &what, &KNOWN, &NOTHING, report)?;
@@ -34,13 +34,13 @@ pub(super) fn read(
                 "remove one of them",
             );
         }
-        return Some(HealthConfig {
-            test: Some(vec!["NONE".into()]),
+        return Some(Healthcheck {
+            test: vec!["NONE".into()],
             ..Default::default()
         });
     }
-    Some(HealthConfig {
-        test,
+    Some(Healthcheck {
+        test: test.unwrap_or_default(),
         interval: fields.duration("interval", report),
         timeout: fields.duration("timeout", report),
         retries: fields.number("retries", report),

@@ -1,4 +1,4 @@
-//! A service of the file, as docker is told of it.
+//! Reads a service of a Compose file.
 
 mod container;
 mod deploy;
@@ -8,18 +8,15 @@ mod mount;
 pub(crate) mod port;
 mod validate;
 
-use bollard::models::{
-    EndpointSpec, EndpointSpecModeEnum, ServiceSpec, TaskSpec, TaskSpecLogDriver,
-};
-use hive_deploy::desired::{DesiredService, Owner};
+use hive_deploy::desired::Owner;
+use hive_site::service::model::{EndpointMode, Image, Logging, PublishMode, Service, StackMember};
 
-pub(crate) use self::deploy::replicated;
 pub(crate) use self::environment::escape_templates;
 use crate::attachment;
 use crate::fields::Fields;
 use crate::ignored::{self, Ignored};
 use crate::stack::Context;
-use hive_site::yaml::report::{Place, Report};
+use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::Entry;
 
 const KNOWN: [&str; 37] = [
@@ -67,11 +64,11 @@ const LONGEST: usize = 63;
 
 /// A service, and what the stack has to know of it.
 pub(crate) struct Read {
-    pub service: DesiredService,
+    pub service: Service,
     /// Its networks by their names in the file.
     pub networks: Vec<String>,
     /// Ports that it takes on all hosts.
-    pub ports: Vec<((i64, String), Place)>,
+    pub ports: Vec<port::Found>,
 }
 
 pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>) -> Option<Read> {
@@ -90,41 +87,25 @@ pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>
         };
         report.error(entry.place, format!("{what} has no image"), help);
     }
-    let (networks, attachments) = attachment::read(&fields, key, context, report);
-    let deploy = deploy::read(&fields, &what, report);
-    let (ports, taken) = port::read(&fields, &what, report);
-    let mut labels = deploy.labels;
-    if let Some(entry) = fields.get("deploy").and_then(|deploy| deploy.get("labels")) {
-        hive_site::service::validate::hive_labels(
-            &labels.clone().into_iter().collect(),
-            &entry.node,
-            report,
-        );
-    }
-    let owner = Owner::stack(context.name);
-    labels.insert(owner.label, owner.value);
-    let spec = ServiceSpec {
-        name: Some(name.clone()),
-        labels: Some(labels),
-        task_template: Some(TaskSpec {
-            container_spec: Some(container::read(&fields, &what, image, context, report)),
-            resources: deploy.resources,
-            restart_policy: deploy.restart,
-            placement: deploy.placement,
-            networks: Some(attachments),
-            log_driver: logging(&fields, &what, report),
-            ..Default::default()
+    let mut service = Service {
+        name,
+        stack: Some(StackMember {
+            stack: context.name.to_owned(),
+            key: key.clone(),
+            http_port: None,
         }),
-        mode: Some(deploy.mode),
-        update_config: deploy.update,
-        rollback_config: deploy.rollback,
-        networks: None,
-        endpoint_spec: Some(EndpointSpec {
-            mode: Some(deploy.endpoint_mode),
-            ports: (!ports.is_empty()).then_some(ports),
-        }),
+        image: Image::Reference(image.unwrap_or_default()),
+        logging: logging(&fields, &what, report),
+        ..container::read(&fields, &what, context, report)
     };
-    if deploy.endpoint_mode == EndpointSpecModeEnum::DNSRR
+    let networks = attachment::read(&fields, key, context, &mut service, report);
+    deploy::read(&fields, &what, &mut service, report);
+    let owner = Owner::stack(context.name);
+    service.labels.insert(owner.label, owner.value);
+    let mut taken = port::read(&fields, &what, report);
+    service.ports = taken.iter().map(|(port, _)| port.clone()).collect();
+    taken.retain(|(port, _)| port.mode == PublishMode::Ingress && port.published != 0);
+    if service.endpoint_mode == EndpointMode::Dnsrr
         && let Some((_, place)) = taken.first()
     {
         report.error(
@@ -134,11 +115,7 @@ pub(crate) fn read(entry: &Entry, context: &Context<'_>, report: &mut Report<'_>
         );
     }
     Some(Read {
-        service: DesiredService {
-            name,
-            spec,
-            keep_replicas: false,
-        },
+        service,
         networks,
         ports: taken,
     })
@@ -181,13 +158,12 @@ fn refuse(fields: &Fields<'_>, report: &mut Report<'_>) {
     }
 }
 
-fn logging(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Option<TaskSpecLogDriver> {
+fn logging(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Option<Logging> {
     let node = service.get("logging")?;
     let what = format!("`logging` of {what}");
     let fields = Fields::of(node, what, &["driver", "options"], &NOTHING, report)?;
-    let options = fields.labels("options", report);
-    Some(TaskSpecLogDriver {
-        name: fields.text("driver", report),
-        options: (!options.is_empty()).then(|| options.into_iter().collect()),
+    Some(Logging {
+        driver: fields.text("driver", report).unwrap_or_default(),
+        options: fields.labels("options", report),
     })
 }

@@ -1,10 +1,7 @@
 //! `volumes:` and `tmpfs:` of a service.
 
-use bollard::models::{
-    Mount, MountBindOptions, MountBindOptionsPropagationEnum as Propagation, MountTmpfsOptions,
-    MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
-};
 use hive_deploy::desired::Owner;
+use hive_site::service::model::{Mount, MountKind, MountOptions};
 
 use super::NOTHING;
 use crate::fields::Fields;
@@ -47,32 +44,14 @@ const VOLUME: [Ignored; 1] = [Ignored {
     key: "labels",
     instead: "write them at the volume's definition",
 }];
-const TYPES: [(&str, MountType); 3] = [
-    ("volume", MountType::VOLUME),
-    ("bind", MountType::BIND),
-    ("tmpfs", MountType::TMPFS),
+const TYPES: [(&str, MountKind); 3] = [
+    ("volume", MountKind::Volume),
+    ("bind", MountKind::Bind),
+    ("tmpfs", MountKind::Tmpfs),
 ];
-const PROPAGATIONS: [(&str, Propagation); 6] = [
-    ("private", Propagation::PRIVATE),
-    ("rprivate", Propagation::RPRIVATE),
-    ("shared", Propagation::SHARED),
-    ("rshared", Propagation::RSHARED),
-    ("slave", Propagation::SLAVE),
-    ("rslave", Propagation::RSLAVE),
+const PROPAGATIONS: [&str; 6] = [
+    "private", "rprivate", "shared", "rshared", "slave", "rslave",
 ];
-
-/// As written, before names are looked up.
-struct Wanted {
-    kind: MountType,
-    source: String,
-    target: String,
-    read_only: bool,
-    propagation: Option<Propagation>,
-    no_copy: bool,
-    subpath: Option<String>,
-    tmpfs: MountTmpfsOptions,
-    place: Place,
-}
 
 pub(super) fn read(
     service: &Fields<'_>,
@@ -80,7 +59,7 @@ pub(super) fn read(
     context: &Context<'_>,
     report: &mut Report<'_>,
 ) -> Vec<Mount> {
-    let mut wanted: Vec<Wanted> = Vec::new();
+    let mut wanted = Vec::new();
     for node in service.list("volumes", report) {
         let read = match (&node.value, node.as_text()) {
             (Value::Map(_), _) => long(node, what, report),
@@ -91,18 +70,17 @@ pub(super) fn read(
                 None
             }
         };
-        wanted.extend(read);
+        wanted.extend(read.map(|mount| (mount, node.place)));
     }
     for node in service.list("tmpfs", report) {
         wanted.extend(
             node.as_text()
-                .and_then(|text| memory(text, node.place, report)),
+                .map(|text| (memory(text, node.place, report), node.place)),
         );
     }
     let mut mounts: Vec<(Mount, Place)> = Vec::new();
-    for one in wanted {
-        let place = one.place;
-        let target = one.target.clone();
+    for (mut mount, place) in wanted {
+        let target = mount.target.clone();
         if !target.starts_with('/') {
             report.error(
                 place,
@@ -111,9 +89,13 @@ pub(super) fn read(
             );
             continue;
         }
-        let Some(mount) = mount(one, context, report) else {
-            continue;
+        let resolved = match mount.kind {
+            MountKind::Bind => host_path(&mount.source, place, context, report),
+            MountKind::Volume => volume(&mut mount, place, context, report),
+            MountKind::Tmpfs => Some(String::new()),
         };
+        let Some(source) = resolved else { continue };
+        mount.source = source;
         let same = |(other, _): &(Mount, Place)| other.target == mount.target;
         if let Some(same) = mounts.iter().position(same) {
             // A later file has the last word.
@@ -129,22 +111,18 @@ pub(super) fn read(
     mounts.into_iter().map(|(mount, _)| mount).collect()
 }
 
-fn wanted(kind: MountType, source: &str, target: &str, place: Place) -> Wanted {
-    Wanted {
+fn wanted(kind: MountKind, source: &str, target: &str) -> Mount {
+    Mount {
         kind,
         source: source.to_owned(),
         target: target.to_owned(),
         read_only: false,
-        propagation: None,
-        no_copy: false,
-        subpath: None,
-        tmpfs: MountTmpfsOptions::default(),
-        place,
+        options: MountOptions::default(),
     }
 }
 
 /// `[SOURCE:]TARGET[:OPTIONS]`.
-fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
+fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Mount> {
     let parts: Vec<&str> = text.split(':').collect();
     let (source, target, options) = match parts[..] {
         [target] => ("", target, ""),
@@ -161,39 +139,36 @@ fn short(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
         return None;
     }
     let kind = match source.starts_with(['.', '/', '~']) {
-        true => MountType::BIND,
-        false => MountType::VOLUME,
+        true => MountKind::Bind,
+        false => MountKind::Volume,
     };
-    let mut one = wanted(kind, source, target, place);
+    let mut one = wanted(kind, source, target);
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => one.read_only = true,
             "rw" => one.read_only = false,
-            "nocopy" => one.no_copy = true,
+            "nocopy" => one.options.no_copy = true,
             "z" | "Z" | "cached" | "delegated" | "consistent" => report.warn(
                 place,
                 format!("the option `{option}` has no effect in a swarm"),
                 "",
             ),
-            _ => match PROPAGATIONS.iter().find(|(name, _)| *name == option) {
-                Some((_, propagation)) => one.propagation = Some(*propagation),
-                None => {
-                    let known = ["ro", "rw", "nocopy"].into_iter();
-                    let known = known.chain(PROPAGATIONS.iter().map(|(name, _)| *name));
-                    // Docker ignores it too.
-                    report.warn(
-                        place,
-                        format!("the unknown option `{option}` of a volume is ignored"),
-                        spelling::advice(option, known),
-                    );
-                }
-            },
+            _ if PROPAGATIONS.contains(&option) => one.options.propagation = Some(option.into()),
+            // Docker ignores it too.
+            _ => report.warn(
+                place,
+                format!("the unknown option `{option}` of a volume is ignored"),
+                spelling::advice(
+                    option,
+                    ["ro", "rw", "nocopy"].into_iter().chain(PROPAGATIONS),
+                ),
+            ),
         }
     }
     Some(one)
 }
 
-fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
+fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Mount> {
     let what = format!("a volume of {what}");
     if let Some(entry) = node.get("type")
         && let Some(kind @ ("cluster" | "image" | "npipe")) = entry.node.as_text()
@@ -219,18 +194,17 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
     let target = fields.text("target", report);
     let source = fields.text("source", report).unwrap_or_default();
     let (kind, target) = (kind?, target?);
-    let mut one = wanted(kind, &source, &target, node.place);
+    let mut one = wanted(kind, &source, &target);
     one.read_only = fields.flag("read_only", report).unwrap_or_default();
-    let sections = [
-        ("bind", MountType::BIND),
-        ("volume", MountType::VOLUME),
-        ("tmpfs", MountType::TMPFS),
-    ];
-    for (section, of) in sections {
+    let written = fields
+        .get("type")
+        .and_then(Node::as_text)
+        .unwrap_or_default();
+    for (section, of) in TYPES {
         if fields.get(section).is_some() && of != kind {
             report.error(
                 fields.place_of(section),
-                format!("`{section}` does not go with type: {kind}"),
+                format!("`{section}` does not go with type: {written}"),
                 "remove it, or change the type",
             );
         }
@@ -238,30 +212,33 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
     if let Some(node) = fields.get("bind") {
         let what = format!("`bind` of {what}");
         let below = Fields::of(node, what, &["propagation"], &BIND, report)?;
-        one.propagation = below.choice("propagation", &PROPAGATIONS, report);
+        let choices = PROPAGATIONS.map(|name| (name, name));
+        one.options.propagation = below
+            .choice("propagation", &choices, report)
+            .map(Into::into);
     }
     if let Some(node) = fields.get("volume") {
         let what = format!("`volume` of {what}");
         let below = Fields::of(node, what, &["nocopy", "subpath"], &VOLUME, report)?;
-        one.no_copy = below.flag("nocopy", report).unwrap_or_default();
-        one.subpath = below.text("subpath", report);
+        one.options.no_copy = below.flag("nocopy", report).unwrap_or_default();
+        one.options.subpath = below.text("subpath", report);
     }
     if let Some(node) = fields.get("tmpfs") {
         let what = format!("`tmpfs` of {what}");
         let below = Fields::of(node, what, &["size", "mode"], &NOTHING, report)?;
-        one.tmpfs.size_bytes = below.bytes("size", report);
+        one.options.size = below.bytes("size", report);
         let shall = "permissions such as 01777";
         let mode = below.parsed("mode", shall, scalar::mode, report);
-        one.tmpfs.mode = mode.map(Into::into);
+        one.options.mode = mode.map(Into::into);
     }
-    if kind == MountType::TMPFS && !source.is_empty() {
+    if kind == MountKind::Tmpfs && !source.is_empty() {
         report.error(
             fields.place_of("source"),
             "a tmpfs has no source",
             "remove `source`: it is empty memory",
         );
     }
-    if kind == MountType::BIND && source.is_empty() {
+    if kind == MountKind::Bind && source.is_empty() {
         let help = "write `source:` with a path on the hosts";
         report.error(node.place, format!("{what} binds nothing"), help);
         return None;
@@ -270,19 +247,19 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Option<Wanted> {
 }
 
 /// `/path[:size=64m,mode=1777]`.
-fn memory(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
+fn memory(text: &str, place: Place, report: &mut Report<'_>) -> Mount {
     let (target, options) = text.split_once(':').unwrap_or((text, ""));
-    let mut one = wanted(MountType::TMPFS, "", target, place);
+    let mut one = wanted(MountKind::Tmpfs, "", target);
     for option in options.split(',').filter(|option| !option.is_empty()) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let known = match name {
             "size" => {
-                one.tmpfs.size_bytes = scalar::bytes(value);
-                one.tmpfs.size_bytes.is_some()
+                one.options.size = scalar::bytes(value);
+                one.options.size.is_some()
             }
             "mode" => {
-                one.tmpfs.mode = i64::from_str_radix(value, 8).ok();
-                one.tmpfs.mode.is_some()
+                one.options.mode = i64::from_str_radix(value, 8).ok();
+                one.options.mode.is_some()
             }
             "ro" => {
                 one.read_only = true;
@@ -302,85 +279,57 @@ fn memory(text: &str, place: Place, report: &mut Report<'_>) -> Option<Wanted> {
             report.error(place, format!("`{option}` is not a tmpfs option"), help);
         }
     }
-    Some(one)
+    one
 }
 
-fn mount(wanted: Wanted, context: &Context<'_>, report: &mut Report<'_>) -> Option<Mount> {
-    let mut mount = Mount {
-        target: Some(wanted.target.clone()),
-        typ: Some(wanted.kind),
-        read_only: wanted.read_only.then_some(true),
-        ..Default::default()
-    };
-    match wanted.kind {
-        MountType::BIND => {
-            mount.source = Some(host_path(&wanted, context, report)?);
-            mount.bind_options = wanted.propagation.map(|propagation| MountBindOptions {
-                propagation: Some(propagation),
-                ..Default::default()
-            });
-        }
-        MountType::TMPFS => {
-            let options = wanted.tmpfs;
-            mount.tmpfs_options = (options != MountTmpfsOptions::default()).then_some(options);
-        }
-        _ => volume(&mut mount, &wanted, context, report)?,
-    }
-    Some(mount)
-}
-
+/// Adds the settings of the volume's definition, and returns its name on the hosts.
 fn volume(
     mount: &mut Mount,
-    wanted: &Wanted,
+    place: Place,
     context: &Context<'_>,
     report: &mut Report<'_>,
-) -> Option<()> {
-    let mut options = MountVolumeOptions {
-        no_copy: wanted.no_copy.then_some(true),
-        subpath: wanted.subpath.clone(),
-        ..Default::default()
-    };
-    // Without a name docker makes a new one for each task.
-    if !wanted.source.is_empty() {
-        let Some(volume) = context.volumes.get(&wanted.source) else {
-            report.error(
-                wanted.place,
-                format!("volume `{}` is not defined", wanted.source),
-                match context.volumes.is_empty() {
-                    true => "define it below `volumes:` at the top of the file; a path begins with ./ or /".into(),
-                    false => {
-                        spelling::advice(&wanted.source, context.volumes.keys().map(String::as_str))
-                    }
-                },
-            );
-            return None;
-        };
-        mount.source = Some(volume.name.clone());
-        if !volume.external {
-            let owner = Owner::stack(context.name);
-            let mut labels = volume.labels.clone();
-            labels.insert(owner.label, owner.value);
-            options.labels = Some(labels.into_iter().collect());
-            if volume.driver.is_some() || !volume.options.is_empty() {
-                let driver = volume.options.clone().into_iter();
-                options.driver_config = Some(MountVolumeOptionsDriverConfig {
-                    name: volume.driver.clone(),
-                    options: (!volume.options.is_empty()).then(|| driver.collect()),
-                });
-            }
-        }
+) -> Option<String> {
+    // Without a name, Docker creates a new volume for each task.
+    if mount.source.is_empty() {
+        return Some(String::new());
     }
-    mount.volume_options = (options != MountVolumeOptions::default()).then_some(options);
-    Some(())
+    let Some(volume) = context.volumes.get(&mount.source) else {
+        report.error(
+            place,
+            format!("volume `{}` is not defined", mount.source),
+            match context.volumes.is_empty() {
+                true => {
+                    "define it below `volumes:` at the top of the file; a path begins with ./ or /"
+                        .into()
+                }
+                false => {
+                    spelling::advice(&mount.source, context.volumes.keys().map(String::as_str))
+                }
+            },
+        );
+        return None;
+    };
+    if !volume.external {
+        let (owner, options) = (Owner::stack(context.name), &mut mount.options);
+        options.labels.clone_from(&volume.labels);
+        options.labels.insert(owner.label, owner.value);
+        options.driver.clone_from(&volume.driver);
+        options.driver_options.clone_from(&volume.options);
+    }
+    Some(volume.name.clone())
 }
 
 /// A path on the hosts; a relative one is what it would be on this computer.
-fn host_path(wanted: &Wanted, context: &Context<'_>, report: &mut Report<'_>) -> Option<String> {
-    let source = wanted.source.as_str();
+fn host_path(
+    source: &str,
+    place: Place,
+    context: &Context<'_>,
+    report: &mut Report<'_>,
+) -> Option<String> {
     let path = if let Some(below) = source.strip_prefix('~') {
         let Some(home) = context.surroundings.home() else {
             let message = format!("`{source}`: the home directory is unknown");
-            report.error(wanted.place, message, "write the whole path");
+            report.error(place, message, "write the whole path");
             return None;
         };
         home.join(below.trim_start_matches('/'))
@@ -391,7 +340,7 @@ fn host_path(wanted: &Wanted, context: &Context<'_>, report: &mut Report<'_>) ->
     };
     let path = normalize(&path).display().to_string();
     report.warn(
-        wanted.place,
+        place,
         format!("`{source}` is {path} on every host that runs a task; the local directory is not copied there"),
         "put files into configs or images, data into volumes",
     );

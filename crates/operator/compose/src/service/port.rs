@@ -3,10 +3,7 @@
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
-use bollard::models::{
-    EndpointPortConfig, EndpointPortConfigProtocolEnum as Protocol,
-    EndpointPortConfigPublishModeEnum as PublishMode,
-};
+use hive_site::service::model::{Port, Protocol, PublishMode};
 
 use crate::fields::Fields;
 use crate::ignored;
@@ -16,25 +13,19 @@ use hive_site::yaml::tree::{Node, Value};
 
 const KNOWN: [&str; 5] = ["target", "published", "protocol", "mode", "host_ip"];
 const PROTOCOLS: [(&str, Protocol); 3] = [
-    ("tcp", Protocol::TCP),
-    ("udp", Protocol::UDP),
-    ("sctp", Protocol::SCTP),
+    ("tcp", Protocol::Tcp),
+    ("udp", Protocol::Udp),
+    ("sctp", Protocol::Sctp),
 ];
 const MODES: [(&str, PublishMode); 2] = [
-    ("ingress", PublishMode::INGRESS),
-    ("host", PublishMode::HOST),
+    ("ingress", PublishMode::Ingress),
+    ("host", PublishMode::Host),
 ];
 
 /// A port, and the place that it is from.
-type Found = (EndpointPortConfig, Place);
+pub(crate) type Found = (Port, Place);
 
-/// The ports, and those of them that belong to the service on all hosts.
-#[allow(clippy::type_complexity)]
-pub(super) fn read(
-    service: &Fields<'_>,
-    what: &str,
-    report: &mut Report<'_>,
-) -> (Vec<EndpointPortConfig>, Vec<((i64, String), Place)>) {
+pub(super) fn read(service: &Fields<'_>, what: &str, report: &mut Report<'_>) -> Vec<Found> {
     let mut ports: Vec<Found> = Vec::new();
     for node in service.list("ports", report) {
         let read = match (&node.value, node.as_text()) {
@@ -50,37 +41,20 @@ pub(super) fn read(
             add(&mut ports, port, node.place, what, report);
         }
     }
-    ports.sort_by_key(|(port, _)| (port.published_port, port.target_port));
-    let ingress = |port: &EndpointPortConfig| port.publish_mode == Some(PublishMode::INGRESS);
-    let taken = ports.iter().filter(|(port, _)| ingress(port));
-    let taken = taken.filter_map(|(port, place)| {
-        let protocol = port.protocol.map(|p| p.to_string()).unwrap_or_default();
-        Some(((port.published_port?, protocol), *place))
-    });
-    let taken = taken.collect();
-    (ports.into_iter().map(|(port, _)| port).collect(), taken)
+    ports.sort_by_key(|(port, _)| (port.published, port.target));
+    ports
 }
 
 /// A later file has the last word about a published port.
-fn add(
-    ports: &mut Vec<Found>,
-    port: EndpointPortConfig,
-    place: Place,
-    what: &str,
-    report: &mut Report<'_>,
-) {
-    let same = ports
-        .iter()
-        .position(|(other, _)| match port.published_port {
-            Some(published) => {
-                other.published_port == Some(published) && other.protocol == port.protocol
-            }
-            None => *other == port,
-        });
+fn add(ports: &mut Vec<Found>, port: Port, place: Place, what: &str, report: &mut Report<'_>) {
+    let same = ports.iter().position(|(other, _)| match port.published {
+        0 => *other == port,
+        published => other.published == published && other.protocol == port.protocol,
+    });
     if let Some(same) = same {
         let (other, before) = ports.remove(same);
-        if before.file == place.file && other.published_port.is_some() {
-            let number = other.published_port.unwrap_or_default();
+        if before.file == place.file && other.published != 0 {
+            let number = other.published;
             report.error(
                 place,
                 format!("{what} publishes port {number} twice"),
@@ -91,22 +65,16 @@ fn add(
     ports.push((port, place));
 }
 
-fn port(
-    target: u16,
-    published: Option<u16>,
-    protocol: Protocol,
-    mode: PublishMode,
-) -> EndpointPortConfig {
-    EndpointPortConfig {
-        name: None,
-        protocol: Some(protocol),
-        target_port: Some(target.into()),
-        published_port: published.filter(|number| *number != 0).map(Into::into),
-        publish_mode: Some(mode),
+fn port(target: u16, published: Option<u16>, protocol: Protocol, mode: PublishMode) -> Port {
+    Port {
+        published: published.unwrap_or_default(),
+        target,
+        protocol,
+        mode,
     }
 }
 
-fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Vec<EndpointPortConfig> {
+fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Vec<Port> {
     let what = format!("a port of {what}");
     let Some(fields) = Fields::of(node, &what, &KNOWN, &ignored::PORT, report) else {
         return Vec::new();
@@ -123,9 +91,9 @@ fn long(node: &Node, what: &str, report: &mut Report<'_>) -> Vec<EndpointPortCon
     let shall = "a port, or a range such as 8080-8090";
     let published = fields.parsed("published", shall, range, report);
     let protocol = fields.choice("protocol", &PROTOCOLS, report);
-    let protocol = protocol.unwrap_or(Protocol::TCP);
+    let protocol = protocol.unwrap_or(Protocol::Tcp);
     let mode = fields.choice("mode", &MODES, report);
-    let mode = mode.unwrap_or(PublishMode::INGRESS);
+    let mode = mode.unwrap_or(PublishMode::Ingress);
     match (target, published) {
         (None, _) => Vec::new(),
         (Some(target), None) => vec![port(target, None, protocol, mode)],
@@ -146,7 +114,7 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
 }
 
 /// `[IP:][PUBLISHED:]TARGET[/PROTOCOL]`.
-fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<EndpointPortConfig> {
+fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<Port> {
     let mut wrong = |why: String| {
         let help = "write \"PUBLISHED:TARGET\", \"PUBLISHED:TARGET/udp\" or ranges of equal length";
         report.error(node.place, why, help);
@@ -176,7 +144,7 @@ fn short(text: &str, node: &Node, report: &mut Report<'_>) -> Vec<EndpointPortCo
             "`{text}` is not a port: `{target}` is not a number from 1 to 65535"
         ));
     };
-    let mode = PublishMode::INGRESS;
+    let mode = PublishMode::Ingress;
     let ports = match published.filter(|published| !published.is_empty()) {
         None => targets
             .map(|target| port(target, None, *protocol, mode))

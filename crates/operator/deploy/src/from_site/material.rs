@@ -8,7 +8,7 @@ use bollard::models::{
 };
 use hive_site::service::model::{Grant, Material};
 
-use super::Error;
+use super::{Error, StackObjects};
 use crate::desired::DesiredMaterial;
 
 /// Maps definitions; a generated one has its content from the caller, too.
@@ -33,21 +33,41 @@ pub fn map(
         .collect()
 }
 
-/// Names in the files to names in the swarm.
+/// Names in the swarm, by the defining stack and the name in the files.
+type Table = BTreeMap<(Option<String>, String), String>;
+
+/// The secrets and configs that services can refer to.
+#[derive(Default)]
 pub struct Names {
-    secrets: BTreeMap<String, String>,
-    configs: BTreeMap<String, String>,
+    secrets: Table,
+    configs: Table,
 }
 
 impl Names {
     pub fn new(secrets: &[DesiredMaterial], configs: &[DesiredMaterial]) -> Self {
         let names = |materials: &[DesiredMaterial]| {
             let pairs = materials.iter();
-            pairs.map(|m| (m.source.clone(), m.name.clone())).collect()
+            pairs
+                .map(|m| ((None, m.source.clone()), m.name.clone()))
+                .collect()
         };
         Self {
             secrets: names(secrets),
             configs: names(configs),
+        }
+    }
+
+    pub fn add(&mut self, stack: &StackObjects) {
+        for (table, materials) in [
+            (&mut self.secrets, &stack.secrets),
+            (&mut self.configs, &stack.configs),
+        ] {
+            for (key, material) in materials {
+                table.insert(
+                    (Some(stack.name.clone()), key.clone()),
+                    material.name.clone(),
+                );
+            }
         }
     }
 
@@ -101,14 +121,9 @@ impl Names {
     }
 }
 
-fn find(
-    names: &BTreeMap<String, String>,
-    what: &'static str,
-    service: &str,
-    grant: &Grant,
-) -> Result<String, Error> {
+fn find(names: &Table, what: &'static str, service: &str, grant: &Grant) -> Result<String, Error> {
     names
-        .get(&grant.source)
+        .get(&(grant.stack.clone(), grant.source.clone()))
         .cloned()
         .ok_or_else(|| Error::Undefined {
             service: service.into(),

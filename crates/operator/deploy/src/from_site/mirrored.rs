@@ -99,7 +99,7 @@ mod tests {
             },
         };
         services.volumes.insert("data".into(), volume);
-        let mut desired = desired(&services, &tests::contents()).unwrap();
+        let mut desired = desired(&services, &tests::contents(), &[]).unwrap();
         assert!(desired.volumes.iter().all(|volume| volume.name != "data"));
         complete(&mut desired, |name| name == "data", reach);
         serde_json::to_value(&desired.services[0].spec.task_template).unwrap()
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn other_volumes_are_left_alone() {
         let services = tests::full();
-        let mut desired = desired(&services, &tests::contents()).unwrap();
+        let mut desired = desired(&services, &tests::contents(), &[]).unwrap();
         let before = desired.services[0].spec.clone();
         complete(&mut desired, |_| false, Reach::WithCopies);
         assert_eq!(desired.services[0].spec, before);

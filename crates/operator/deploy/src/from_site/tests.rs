@@ -15,7 +15,7 @@ pub(crate) fn contents() -> Contents {
 
 #[test]
 fn every_attribute_reaches_docker() {
-    let desired = desired(&full(), &contents()).unwrap();
+    let desired = desired(&full(), &contents(), &[]).unwrap();
     let spec = serde_json::to_value(&desired.services[0].spec).unwrap();
     let secret = crate::desired::hashed_name("password", b"geheim", b"key");
     let config = crate::desired::hashed_name("settings", b"a=1", b"key");
@@ -91,27 +91,13 @@ fn every_attribute_reaches_docker() {
 }
 
 #[test]
-fn a_standalone_service_gets_what_systemd_needs_and_the_files_win() {
+fn an_engine_may_drop_the_apparmor_setting() {
     let mut services = full();
     let web = services.services.get_mut("web").unwrap();
-    web.standalone = true;
-    web.command = None;
-    web.entrypoint = None;
-    web.cap_drop = vec!["SYSLOG".into()];
-    web.mounts[0].target = "/tmp".into();
-    let desired = desired(&services, &contents()).unwrap();
+    web.privileges.apparmor_unconfined = true;
+    let desired = desired(&services, &contents(), &[]).unwrap();
     let task = desired.services[0].spec.task_template.clone().unwrap();
     let container = task.container_spec.unwrap();
-    let mounts: Vec<_> = container.mounts.unwrap();
-    let targets: Vec<_> = mounts
-        .iter()
-        .map(|m| m.target.as_deref().unwrap())
-        .collect();
-    assert_eq!(targets, ["/tmp", "/run", "/sys/fs/cgroup"]);
-    let added = container.capability_add.unwrap();
-    assert!(added.contains(&"CAP_SYS_ADMIN".to_owned()));
-    assert!(!added.contains(&"CAP_SYSLOG".to_owned()));
-    assert!(container.args.unwrap()[2].ends_with("exec /sbin/init"));
     let confined = container.privileges.unwrap().app_armor.unwrap().mode;
     assert_eq!(confined.unwrap().to_string(), "disabled");
     let spec = &desired.services[0].spec;
@@ -130,7 +116,7 @@ fn a_standalone_service_gets_what_systemd_needs_and_the_files_win() {
 fn replicas_of_minus_one_make_one_and_keep_what_is_there() {
     let mut services = full();
     services.services.get_mut("web").unwrap().mode = Mode::Replicated(None);
-    let desired = desired(&services, &contents()).unwrap();
+    let desired = desired(&services, &contents(), &[]).unwrap();
     let service = &desired.services[0];
     assert!(service.keep_replicas);
     let mode = service.spec.mode.clone().unwrap();
@@ -141,12 +127,12 @@ fn replicas_of_minus_one_make_one_and_keep_what_is_there() {
 fn what_is_not_defined_or_known_is_said() {
     let mut services = full();
     services.configs.clear();
-    let error = desired(&services, &contents()).unwrap_err();
+    let error = desired(&services, &contents(), &[]).unwrap_err();
     assert_eq!(
         error.to_string(),
         "service \"web\" wants config \"settings\", which is not defined"
     );
-    let error = desired(&full(), &Contents::default()).unwrap_err();
+    let error = desired(&full(), &Contents::default(), &[]).unwrap_err();
     assert_eq!(
         error.to_string(),
         "the content of secret \"password\" is not known"
@@ -159,7 +145,7 @@ fn a_start_interval_gets_the_start_period_that_it_needs() {
     let service = services.services.values_mut().next().unwrap();
     service.healthcheck = Some(Healthcheck::default());
     service.healthcheck.as_mut().unwrap().start_interval = Some(std::time::Duration::from_secs(2));
-    let spec = serde_json::json!(desired(&services, &contents()).unwrap().services[0].spec);
+    let spec = serde_json::json!(desired(&services, &contents(), &[]).unwrap().services[0].spec);
     assert_eq!(
         spec["TaskTemplate"]["ContainerSpec"]["HealthCheck"],
         serde_json::json!({"StartInterval": 2_000_000_000_i64, "StartPeriod": 30_000_000_000_i64})

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bollard::models::{EndpointPortConfigPublishModeEnum, ServiceSpec, TaskSpecContainerSpec};
+use bollard::models::{
+    EndpointPortConfigPublishModeEnum, ServiceSpec, TaskSpec, TaskSpecContainerSpec,
+};
 use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring};
 use hive_site::service::https;
 
@@ -229,6 +231,7 @@ fn exact_change(
         let step = Step::new(Kind::Service, &service.name, Action::Unchanged);
         return step.at(&found.id, found.version);
     }
+    keep_equivalent_template(&mut spec, &found.spec, names);
     // The counter has to stay where it is, or tasks would start anew.
     let task = found.spec.task_template.as_ref();
     let counter = task.and_then(|task| task.force_update).unwrap_or_default();
@@ -238,6 +241,28 @@ fn exact_change(
     let action = Action::Update { changes, force };
     let step = Step::new(Kind::Service, &service.name, action);
     step.with(spec).at(&found.id, found.version)
+}
+
+/// Swarm replaces the tasks for any difference in their template, even one in the order of a list, which no plan shows.
+fn keep_equivalent_template(
+    spec: &mut ServiceSpec,
+    found: &ServiceSpec,
+    networks: &BTreeMap<String, String>,
+) {
+    let (Some(wanted), Some(mut kept)) = (&spec.task_template, found.task_template.clone()) else {
+        return;
+    };
+    kept.placement.clone_from(&wanted.placement);
+    let shape = |task: &TaskSpec| {
+        let spec = ServiceSpec {
+            task_template: Some(task.clone()),
+            ..ServiceSpec::default()
+        };
+        shape::service(&spec, networks)
+    };
+    if shape(&kept) == shape(wanted) {
+        spec.task_template = Some(kept);
+    }
 }
 
 /// What keeps a service from becoming what is wanted, and what to do about it.

@@ -9,7 +9,7 @@ fn site() -> Services {
 }
 
 fn desired(services: &Services) -> Desired {
-    from_site::desired(services, &from_site::tests::contents()).unwrap()
+    from_site::desired(services, &from_site::tests::contents(), &[]).unwrap()
 }
 
 fn planned(desired: &Desired, actual: &Actual, request: &Request) -> Plan {
@@ -136,7 +136,7 @@ fn a_new_content_has_a_new_name_and_the_last_one_stays_for_a_rollback() {
     for content in ["second", "third", "second", "fourth"] {
         let bytes = content.as_bytes().to_vec();
         contents.secrets.insert("password".into(), bytes);
-        let desired = from_site::desired(&site, &contents).unwrap();
+        let desired = from_site::desired(&site, &contents, &[]).unwrap();
         let plan = planned(&desired, &actual, &Request::services());
         let text = serde_json::to_string(&plan).unwrap() + &format!("{plan:?}");
         assert!(!text.contains(content), "{text}");
@@ -170,7 +170,7 @@ fn a_secret_stays_while_a_snapshot_needs_it() {
         let label = hive_inventory::checkpoints::KEEPS_LABEL;
         record.spec.labels = Some([(label.into(), kept.into())].into());
         contents.secrets.insert("password".into(), content.into());
-        let desired = from_site::desired(&site, &contents).unwrap();
+        let desired = from_site::desired(&site, &contents, &[]).unwrap();
         let plan = planned(&desired, &actual, &Request::services());
         daemon::apply(&plan, &desired, &mut actual);
         assert_eq!(actual.secrets.contains_key(&first), stays, "{content}");

@@ -3,7 +3,7 @@ use crate::from_site;
 
 fn full() -> ServiceSpec {
     let services = from_site::tests::full();
-    let desired = from_site::desired(&services, &from_site::tests::contents());
+    let desired = from_site::desired(&services, &from_site::tests::contents(), &[]);
     desired.unwrap().services.remove(0).spec
 }
 

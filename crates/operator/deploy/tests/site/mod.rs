@@ -9,11 +9,12 @@ use std::time::Duration;
 use hive_site::StageName;
 use hive_site::service::model::*;
 
-/// A service of which no attribute has its default.
+/// A service of which no attribute of the inventory has its default.
 pub fn full() -> Services {
     let text = |s: &str| s.to_owned();
     let service = Service {
         name: "web".into(),
+        hostname: Some("web".into()),
         defined: ("inventory/services.yml".into(), 3),
         available_on: vec![StageName::Private],
         image: Image::Reference("tiny".into()),
@@ -25,6 +26,7 @@ pub fn full() -> Services {
             target: "/data".into(),
             kind: MountKind::Volume,
             read_only: true,
+            options: MountOptions::default(),
         }],
         ports: vec![
             Port {
@@ -68,13 +70,13 @@ pub fn full() -> Services {
             max_attempts: Some(3),
             window: Some(Duration::from_secs(60)),
         }),
-        stop_grace_period: Duration::from_secs(1),
+        stop_grace_period: Some(Duration::from_secs(1)),
         dns: Dns {
             servers: vec!["10.0.0.53".into()],
             options: vec!["ndots:1".into()],
             search: vec!["example.com".into()],
         },
-        hosts: BTreeMap::from([(text("h1.example.com"), text("10.1.0.1"))]),
+        hosts: vec![(text("h1.example.com"), text("10.1.0.1"))],
         user: Some("0:0".into()),
         working_dir: Some("/usr".into()),
         cap_add: vec!["net_admin".into()],
@@ -98,6 +100,7 @@ pub fn full() -> Services {
         secrets: vec![Grant {
             source: "password".into(),
             target: "pw".into(),
+            stack: None,
             uid: "0".into(),
             gid: "0".into(),
             mode: 0o440,
@@ -105,6 +108,7 @@ pub fn full() -> Services {
         configs: vec![Grant {
             source: "settings".into(),
             target: "/etc/settings".into(),
+            stack: None,
             uid: "0".into(),
             gid: "0".into(),
             mode: 0o444,
@@ -124,6 +128,7 @@ pub fn full() -> Services {
         init: Some(true),
         read_only: true,
         ulimits: BTreeMap::from([(text("nofile"), (1024, 2048))]),
+        ..Service::default()
     };
     let network = Network {
         name: "hive_default_network".into(),
@@ -171,6 +176,7 @@ pub fn five_services() -> Services {
     let web = services.services["web"].clone();
     let plain = |name: &str| Service {
         name: name.into(),
+        hostname: Some(name.into()),
         environment: BTreeMap::new(),
         mounts: Vec::new(),
         ports: Vec::new(),
@@ -180,7 +186,7 @@ pub fn five_services() -> Services {
         placement: Placement::default(),
         healthcheck: None,
         restart: None,
-        stop_grace_period: Duration::from_secs(1),
+        stop_grace_period: Some(Duration::from_secs(1)),
         dns: Dns::default(),
         user: None,
         working_dir: None,
@@ -222,6 +228,7 @@ pub fn five_services() -> Services {
             target: "/scratch".into(),
             kind: MountKind::Tmpfs,
             read_only: false,
+            options: MountOptions::default(),
         }],
         ..plain("many")
     };

@@ -128,7 +128,7 @@ impl Delivery {
         }
         let delivers = !outdated.is_empty() && !context.options.check;
         if delivers {
-            claim::before_change()?;
+            claim::before_change(context.global)?;
             let hosts = Vec::from_iter(outdated.iter().map(|(host, ..)| *host));
             host_copy::store_if_rotating(context, &hosts)?;
         }
@@ -152,7 +152,10 @@ impl Delivery {
                 agent
                     .deliver_seed(&text, old.interfaces != new.interfaces)
                     .with_context(|| format!("delivering the seed of {name}"))?;
-                crate::swarm::history::note(format!("seed of {name} updated: {parts}"));
+                crate::swarm::history::note(
+                    context.global,
+                    format!("seed of {name} updated: {parts}"),
+                );
                 stale::record(context, host, &new)?;
                 ssh_files::forget_admin_key(&context.private, host.short_name())?;
             }

@@ -1,6 +1,7 @@
 //! What surrounds a command: the shared keys, the stage lock, the check of the checkout, and the entry in the history.
 
 use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
 
 use hive_access::history::{Entry, Outcome};
 use hive_access::lock::Holder;
@@ -53,8 +54,8 @@ pub struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    /// Runs the command.
-    pub fn run(&self, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
+    /// Runs the command. The options that `work` gets have its claim to the stage.
+    pub fn run(&self, work: impl FnOnce(&Global) -> Result<ExitCode>) -> Result<ExitCode> {
         let team = Team::open(self.global, self.need, self.effect == Effect::Apply)?;
         let operator = team.as_ref().and_then(Team::operator);
         // A deployer's host takes the lock and writes the history.
@@ -65,7 +66,7 @@ impl Guard<'_> {
             );
         }
         let result = match self.effect == Effect::Unlocked || is_restricted {
-            true => work(),
+            true => work(self.global),
             false => self.locked(&operator.map_or_else(local_user, str::to_owned), work),
         };
         let has_failed = outcome(&result) != Outcome::Succeeded;
@@ -81,13 +82,17 @@ impl Guard<'_> {
         Err(error)
     }
 
-    fn locked(&self, operator: &str, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
+    fn locked(
+        &self,
+        operator: &str,
+        work: impl FnOnce(&Global) -> Result<ExitCode>,
+    ) -> Result<ExitCode> {
         let Ok((folder, _)) = SiteFolder::open_dry(self.global, Network::Online) else {
             // The command reports the error in its own way.
-            return work();
+            return work(self.global);
         };
         let Ok(context) = Context::outside_phase(self.global, &folder) else {
-            return work();
+            return work(self.global);
         };
         let mut manager = Manager::new(&context.private, context.stage)?;
         let has_hosts = !ssh_files::hosts(&context.private)?.is_empty();
@@ -102,26 +107,26 @@ impl Guard<'_> {
                 single_node::observe(&context, &mut manager, true)?;
             }
             drop(manager);
-            return work();
+            return work(self.global);
         }
         let holder = Holder::new(operator, self.command, checkout::commit(&folder.root));
         let mut claim = Claim::new(&context, manager, holder, self.options, self.effect);
         if self.effect == Effect::Recovery {
-            return recorded(claim, work);
+            return recorded(self.global, claim, work);
         }
         if self.effect != Effect::DeferredChange
             && let Acquired::Inherited = claim.take(&context).inspect_err(|_| claim.release())?
         {
-            return work();
+            return work(self.global);
         }
         if self.effect == Effect::Shutdown {
             claim.release();
             drop(claim);
-            return work();
+            return work(self.global);
         }
-        let claim = claim.share();
+        let claim = Arc::new(Mutex::new(claim));
         let keeper = Keeper::start(claim.clone());
-        let result = work();
+        let result = work(&self.global.with(claim.clone()));
         keeper.stop(&claim)?;
         let mut claim = claim::locked(&claim);
         // A command that has lost the lock may have overwritten the work of the next holder.
@@ -177,9 +182,13 @@ impl Guard<'_> {
 }
 
 /// Runs a command without the lock, and adds it to the history if it has noted a change.
-fn recorded(claim: Claim, work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
-    let claim = claim.share();
-    let result = work();
+fn recorded(
+    global: &Global,
+    claim: Claim,
+    work: impl FnOnce(&Global) -> Result<ExitCode>,
+) -> Result<ExitCode> {
+    let claim = Arc::new(Mutex::new(claim));
+    let result = work(&global.with(claim.clone()));
     let mut claim = claim::locked(&claim);
     let entry = claim.entry(outcome(&result));
     if !entry.changes.is_empty()

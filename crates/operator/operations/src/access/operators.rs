@@ -142,11 +142,10 @@ pub(crate) fn accept(context: &Context<'_>, readmitted: &[String]) -> Result<()>
     Roster::accept_readmitting(private, stage, readmitted)?;
     let old = old.unwrap_or_default();
     for change in super::operator_changes::between(old.operators(), &stage.operators) {
-        history::note(format!(
-            "operator {}: {}",
-            change.name,
-            change.details.join(", ")
-        ));
+        history::note(
+            context.global,
+            format!("operator {}: {}", change.name, change.details.join(", ")),
+        );
     }
     Ok(())
 }

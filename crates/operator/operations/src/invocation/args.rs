@@ -56,6 +56,18 @@ pub struct Global {
     /// The subnets that [`crate::workflow::zones`] chose for a stage that does not exist yet.
     #[arg(skip)]
     pub default_subnets: Vec<Subnet>,
+    /// What higher layers have granted this command, by type: its claim to the stage, and the plan that was confirmed.
+    #[arg(skip)]
+    pub grants: http::Extensions,
+}
+
+impl Global {
+    /// The same options for work that has one more grant.
+    pub(crate) fn with<T: Clone + Send + Sync + 'static>(&self, grant: T) -> Self {
+        let mut global = self.clone();
+        global.grants.insert(grant);
+        global
+    }
 }
 
 /// The three stages.

@@ -138,7 +138,7 @@ pub fn drive(path: &Path) -> Result<Drive> {
 
 /// Opens the drive and asks for confirmation. It stays open through the bake, so that its name
 /// cannot come to mean another drive.
-pub fn claim(drive: &Drive, yes: bool) -> Result<File> {
+pub fn claim(global: &Global, drive: &Drive, yes: bool) -> Result<File> {
     let path = drive.path.display();
     let file = drive.open().map_err(|error| {
         let hint = match error.kind() {
@@ -153,6 +153,7 @@ pub fn claim(drive: &Drive, yes: bool) -> Result<File> {
     })?;
     let model = drive.model.as_deref().unwrap_or("unknown model").trim();
     confirmation::ask(
+        global,
         &format!(
             "All data on {path} ({model}, {}) will be erased.",
             output::size(drive.size)

@@ -1,7 +1,7 @@
 //! A command's claim to the stage: the lock, and the checks that are valid only under it.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -15,12 +15,13 @@ use super::manager::Manager;
 use super::stage_lock::{self, Acquired, uptime};
 use super::{checkout, numbers, single_node};
 use crate::error::{Bug, CommandError, Result};
+use crate::invocation::args::Global;
 use crate::site::phase_context::Context;
 use crate::swarm::policy::{Effect, Options, local_user};
 use crate::{known_swarm, output};
 
-/// The claim of the running command.
-static CURRENT: Mutex<Weak<Mutex<Claim>>> = Mutex::new(Weak::new());
+/// A command's claim, as [`Global::grants`] has it.
+pub(crate) type Shared = Arc<Mutex<Claim>>;
 
 pub(crate) struct Claim {
     pub manager: Manager,
@@ -50,23 +51,23 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs `work` on the claim of the running command, if it has one.
-fn with_current(work: impl FnOnce(&mut Claim) -> Result<()> + Send) -> Result<()> {
-    let Some(claim) = locked(&CURRENT).upgrade() else {
+/// Runs `work` on the command's claim, if it has one.
+fn with_claim(global: &Global, work: impl FnOnce(&mut Claim) -> Result<()> + Send) -> Result<()> {
+    let Some(claim) = global.grants.get::<Shared>() else {
         return Ok(());
     };
     // The manager has a runtime of its own, which cannot run on the thread of the caller's.
-    let result = thread::scope(|scope| scope.spawn(|| work(&mut locked(&claim))).join());
+    let result = thread::scope(|scope| scope.spawn(|| work(&mut locked(claim))).join());
     result.map_err(|_| Bug("checking the stage lock panicked".into()))?
 }
 
 /// Takes the lock and checks the checkout, if the command has deferred that or began without a swarm. Otherwise it
 /// fails if the lock has been lost.
 pub(crate) fn complete(context: &Context<'_>) -> Result<()> {
-    let Some(claim) = locked(&CURRENT).upgrade() else {
+    let Some(claim) = context.global.grants.get::<Shared>() else {
         return Ok(());
     };
-    let mut claim = locked(&claim);
+    let mut claim = locked(claim);
     match claim.is_complete {
         true => claim.require_held(),
         false => claim.take(context).map(drop),
@@ -74,14 +75,14 @@ pub(crate) fn complete(context: &Context<'_>) -> Result<()> {
 }
 
 /// Fails if another command has taken the lock. For work that may have to repair the swarm first.
-pub(crate) fn require_not_lost() -> Result<()> {
-    with_current(|claim| claim.renew().map(drop))
+pub(crate) fn require_not_lost(global: &Global) -> Result<()> {
+    with_claim(global, |claim| claim.renew().map(drop))
 }
 
 /// Call after a confirmation, and before changing the stage. Fails unless the command still has the lock, and records
 /// its checkout as applied, since it may be killed before its end.
-pub(crate) fn before_change() -> Result<()> {
-    with_current(|claim| {
+pub(crate) fn before_change(global: &Global) -> Result<()> {
+    with_claim(global, |claim| {
         claim.require_held()?;
         // The command tries again at its end, and warns then.
         drop(claim.record_applied());
@@ -90,22 +91,25 @@ pub(crate) fn before_change() -> Result<()> {
 }
 
 /// Call between the steps of a change. Exits if the process was suspended meanwhile, and has lost the lock.
-pub(crate) fn before_step() {
-    let result = with_current(|claim| match uptime() - claim.renewed > RENEWAL * 2 {
-        true => claim.require_held(),
-        false => Ok(()),
+pub(crate) fn before_step(global: &Global) {
+    let result = with_claim(global, |claim| {
+        match uptime() - claim.renewed > RENEWAL * 2 {
+            true => claim.require_held(),
+            false => Ok(()),
+        }
     });
     result.unwrap_or_else(|error| stage_lock::exit(error));
 }
 
 /// Runs brief `work` under the stage lock. If the command does not have that, it is taken as `command`, without waiting.
 pub(crate) fn try_locked<T>(
+    global: &Global,
     manager: &mut Manager,
     command: &str,
     work: impl FnOnce(&mut Manager) -> Result<T>,
 ) -> Result<T> {
-    let claim = locked(&CURRENT).upgrade();
-    if claim.is_some_and(|claim| locked(&claim).lock.is_held()) {
+    let claim = global.grants.get::<Shared>();
+    if claim.is_some_and(|claim| locked(claim).lock.is_held()) {
         return work(manager);
     }
     let mut lock = Lock::new(Holder::new(&local_user(), command, None));
@@ -120,17 +124,16 @@ pub(crate) fn try_locked<T>(
 }
 
 /// Adds a line to the command's entry in the history.
-pub(super) fn note(change: String) {
-    let current = locked(&CURRENT).upgrade();
-    if let Some(claim) = current {
-        locked(&claim).changes.push(change);
+pub(super) fn note(global: &Global, change: String) {
+    if let Some(claim) = global.grants.get::<Shared>() {
+        locked(claim).changes.push(change);
     }
 }
 
 /// Adds a recovery to the history as unfinished.
-pub(crate) fn announce() {
+pub(crate) fn announce(global: &Global) {
     // The command tries again at its end, and warns then.
-    drop(with_current(|claim| match claim.effect {
+    drop(with_claim(global, |claim| match claim.effect {
         Effect::Recovery => claim.append(&claim.entry(Outcome::Unfinished)),
         _ => Ok(()),
     }));
@@ -167,13 +170,6 @@ impl Claim {
             is_applied: false,
             changes: Vec::new(),
         }
-    }
-
-    /// Makes it the claim that the functions of this module act on.
-    pub fn share(self) -> Arc<Mutex<Self>> {
-        let claim = Arc::new(Mutex::new(self));
-        *locked(&CURRENT) = Arc::downgrade(&claim);
-        claim
     }
 
     /// Waits for the lock, and runs the checks.

@@ -7,21 +7,22 @@ use hive_deploy::plan::Action;
 
 use super::manager::Manager;
 use crate::error::Result;
+use crate::invocation::args::Global;
 use crate::site::phase_context::Context;
 
 /// Adds a line to the command's entry. Viewers read it, so it must hold no value that may be secret.
-pub(crate) fn note(change: String) {
-    super::claim::note(change);
+pub(crate) fn note(global: &Global, change: String) {
+    super::claim::note(global, change);
 }
 
 /// Notes the `changes` that a recovery is about to make. It has no lock, so nothing else would show that it was killed.
-pub fn announce(changes: impl IntoIterator<Item = String>) {
-    changes.into_iter().for_each(note);
-    super::claim::announce();
+pub fn announce(global: &Global, changes: impl IntoIterator<Item = String>) {
+    changes.into_iter().for_each(|change| note(global, change));
+    super::claim::announce(global);
 }
 
 /// Notes a step of a deployment, with the names of the attributes that it changed.
-pub(crate) fn note_step(ended: &Ended) {
+pub(crate) fn note_step(global: &Global, ended: &Ended) {
     let step = &ended.step;
     let action = match &step.action {
         _ if !matches!(ended.outcome, Outcome::Done { .. }) => return,
@@ -38,12 +39,15 @@ pub(crate) fn note_step(ended: &Ended) {
         _ => "restarted".to_owned(),
     };
     let host = step.host.as_ref().map(|host| format!(" on {host}"));
-    note(format!(
-        "{} {}{} {action}",
-        step.kind,
-        step.name,
-        host.unwrap_or_default()
-    ));
+    note(
+        global,
+        format!(
+            "{} {}{} {action}",
+            step.kind,
+            step.name,
+            host.unwrap_or_default()
+        ),
+    );
 }
 
 /// The stage's entries, newest first.

@@ -65,7 +65,7 @@ impl Apply<'_> {
                 let names = Vec::from_iter(reverts.keys().map(String::as_str)).join(", ");
                 question += &format!(" They REVERT {names}.");
             }
-            confirmation::ask(&question, "apply", yes)
+            confirmation::ask(self.global, &question, "apply", yes)
         };
         self.run_confirmed(
             confirm,
@@ -99,23 +99,24 @@ impl Apply<'_> {
         let mut _lock = None;
         if plan.changes.iter().any(|change| is_applied(change.kind)) {
             confirm()?;
-            crate::swarm::claim::before_change()?;
+            crate::swarm::claim::before_change(self.global)?;
             let lock = LockFile::create(private.made()?.path("apply.lock"))?;
             lock.try_lock()
                 .context("another `hive apply` is running for this stage")?;
             _lock = Some(lock);
         }
-        let _scope = approval::enforce(plan.facts.approval.clone(), unexpected);
+        let global = &approval::enforce(self.global, plan.facts.approval.clone(), unexpected);
         pins::record::adopt(&self.folder.root, &plan.stage, &plan.facts.unrecorded);
         let again = format!(
             "after fixing this, run `hive -s {} apply` again",
             plan.stage
         );
-        self.phases()
-            .map_err(|error| match error.downcast_ref::<Interrupted>() {
+        Apply { global, ..*self }.phases().map_err(|error| {
+            match error.downcast_ref::<Interrupted>() {
                 Some(_) => error,
                 None => error.hint(again),
-            })?;
+            }
+        })?;
         if !self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
             output::warn(&format!(
                 "hosts still run an outdated image; `hive -s {} apply --upgrade` reboots them one at a time",
@@ -257,7 +258,7 @@ impl Apply<'_> {
         }
         if self.upgrade && plan.does(Action::Upgrade, Kind::HostImage) {
             upgrade::image::install_everywhere(self.global)?;
-            crate::swarm::history::note("host image upgraded".into());
+            crate::swarm::history::note(self.global, "host image upgraded".into());
             // The new image may support settings that the old one ignored.
             set_up()?;
             sets_up = true;

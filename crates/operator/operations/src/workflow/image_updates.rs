@@ -59,9 +59,8 @@ fn members(context: &Context<'_>, name: &str) -> Result<BTreeSet<String>> {
     let mut members = BTreeSet::from([name.to_owned()]);
     let stacks = site.declarations(&evaluation)?.stacks;
     if let Some(stack) = stacks.iter().find(|stack| stack.name == name) {
-        let desired =
-            hive_compose::project::desired(stack, evaluation.surroundings().as_ref(), &[])?;
-        members.extend(desired.services.into_iter().map(|service| service.name));
+        let expansion = hive_compose::project::expand(stack, evaluation.surroundings().as_ref());
+        members.extend(expansion.services.into_values().map(|service| service.name));
     }
     Ok(members)
 }
@@ -106,8 +105,8 @@ impl<'a> ImageUpdates<'a> {
             phase_options: phase_context::Options::default(),
         };
         let mut result = None;
-        guard.run(|| {
-            result = Some(work(&images::context(&global, self.folder, stage)?)?);
+        guard.run(|global| {
+            result = Some(work(&images::context(global, self.folder, stage)?)?);
             Ok(ExitCode::SUCCESS)
         })?;
         Ok(result.ok_or_else(|| anyhow!("no login to stage {}", stage.name))?)

@@ -214,13 +214,12 @@ impl Inputs {
         let site = &context.folder.site;
         let evaluation = outside::evaluation(site, &context.variables)?;
         for stack in site.declarations(&evaluation)?.stacks {
-            let desired =
-                hive_compose::project::desired(&stack, evaluation.surroundings().as_ref(), &[])?;
-            let mut specs = serde_json::to_value(Vec::from_iter(
-                desired.services.iter().map(|service| &service.spec),
-            ))?;
-            specs.sort_all_objects();
-            self.add(format!("stack {}", stack.name), specs);
+            let files = evaluation.surroundings().as_ref();
+            let objects = hive_compose::project::objects(&stack, files, &[])?;
+            self.add(
+                format!("stack {}", stack.name),
+                (objects.secrets, objects.configs),
+            );
         }
         for (name, mut service) in services.services {
             service.defined = Default::default();

@@ -46,7 +46,7 @@ pub fn run_in(
     if name as usize > Phase::SetupHosts as usize {
         crate::swarm::claim::complete(&context)?;
     } else {
-        crate::swarm::claim::require_not_lost()?;
+        crate::swarm::claim::require_not_lost(global)?;
     }
     match output::is_brief() {
         true => output::say(heading(name)),
@@ -70,7 +70,7 @@ pub fn run_in(
         ));
         return Err(error);
     }
-    crate::swarm::history::note(format!("phase {name} completed"));
+    crate::swarm::history::note(global, format!("phase {name} completed"));
     if context.options.is_whole() {
         context
             .variables

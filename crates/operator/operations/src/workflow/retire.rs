@@ -57,7 +57,7 @@ pub fn run(global: &Global, request: Request<'_>) -> Result<()> {
     let edit = is_listed.then(|| edit(&folder, stage, &host)).transpose()?;
     let evacuation = async {
         let admin = Admin::connect(&folder.context(), stage).await?;
-        evacuate(&admin, stage, &host, request).await
+        evacuate(global, &admin, stage, &host, request).await
     };
     session::run_part(evacuation, || INTERRUPTED.into())?;
     if request.check {
@@ -183,6 +183,7 @@ fn can_spare(observed: &Swarm, host: &str) -> bool {
 
 /// Checks, confirms, drains the host and moves its DRBD 8.4 replicas.
 async fn evacuate(
+    global: &Global,
     admin: &Admin<'_>,
     stage: &Stage,
     host: &Host,
@@ -220,9 +221,7 @@ async fn evacuate(
     if request.check {
         return output::data(&(steps.join("\n") + "\n"));
     }
-    let (text, word, yes) = (steps.join("\n"), name.to_owned(), request.yes);
-    tokio::task::spawn_blocking(move || crate::swarm::confirmation::ask(&text, &word, yes))
-        .await??;
+    crate::swarm::confirmation::ask_async(global, &steps.join("\n"), name, request.yes).await?;
     call(cluster, move |engine| drain.prepare(engine)).await?;
 
     until(cluster, &format!("draining {name}"), async |observed| {

@@ -98,15 +98,15 @@ async fn directly(
     timeout: u64,
 ) -> Result<()> {
     for job in jobs {
-        follow::pre_deploy(cluster, job).await?;
+        follow::pre_deploy(context.global, cluster, job).await?;
     }
-    claim::before_change()?;
+    claim::before_change(context.global)?;
     let link = cluster.manager().await;
     let mut done = Vec::new();
     let result = release::run(&Engine(link.socket().to_owned()), targets, &mut done);
     done.iter()
         .filter_map(Released::note)
-        .for_each(history::note);
+        .for_each(|change| history::note(context.global, change));
     result?;
     wait(context, cluster, &done, timeout).await
 }

@@ -1,6 +1,6 @@
 //! The attributes of one service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::definitions::Definition;
@@ -8,15 +8,14 @@ use super::evaluate::{Evaluate, whole};
 use super::https::routes::{self, Routes};
 use super::lifecycle;
 use super::materials::{self, Kind};
-use super::model::{Dns, Mode, Placement, Service};
+use super::model::{Dns, EndpointMode, Mode, Placement, Service};
 use super::mounts::{self, Declared};
 use super::ports::{self, Wanted};
 use super::surroundings::Surroundings;
 use super::{
-    backup, capabilities, compose_keys, connection, image, jobs, json_text, logging, mode,
+    backup, base, capabilities, compose_keys, connection, image, jobs, json_text, logging, mode,
     placement, resources, standalone, ulimits, validate, values,
 };
-use crate::stacks::{ONE_SHOT_LABEL, START_PERIOD};
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 use crate::yaml::spelling;
@@ -122,7 +121,8 @@ pub(crate) fn read(
     let what = format!("service `{name}`");
     // Opened before it is evaluated, to say that it must be a mapping.
     Fields::open_any(definition.node, definition.place, &what, report)?;
-    let given = effective(definition, evaluate);
+    let (given, defaults) = effective(definition, evaluate);
+    let file = definition.base;
     let evaluated = Node {
         value: Value::Map(evaluated(&given, name, evaluate, report)),
         place: definition.node.place,
@@ -131,7 +131,7 @@ pub(crate) fn read(
     let image_entry = given
         .iter()
         .find(|entry| entry.key == "image" && !matches!(entry.node.value, Value::Null));
-    if image_entry.is_none() {
+    if image_entry.is_none() && file.is_none() {
         report.error(
             definition.place,
             format!("{what} lacks `image`"),
@@ -139,35 +139,44 @@ pub(crate) fn read(
         );
     }
     let standalone = fields.flag("standalone", report).unwrap_or(false);
-    let image = image_entry
-        .and_then(|entry| image::read(entry, name, standalone, around, evaluate, report));
+    let image = match image_entry {
+        Some(entry) => image::read(entry, name, standalone, around, evaluate, report),
+        None => file.map(|file| image::of_file(file, standalone, around)),
+    };
     let (mounts, volumes) = fields
         .entry("volumes")
         .map(|entry| mounts::read(&entry.node, &definition.available_on, around, report))
         .unwrap_or_default();
-    let ports = fields
+    let mut ports = fields
         .entry("ports")
         .map(|entry| ports::read(&entry.node, report))
         .unwrap_or_default();
-    let (networks, network_aliases) = connection::networks(&fields, known, report);
+    ports.extend(
+        file.iter()
+            .flat_map(|file| base::ports(file, definition.place)),
+    );
+    let (networks, network_aliases) = match file.is_some() && fields.entry("networks").is_none() {
+        true => Default::default(),
+        false => connection::networks(&fields, known, report),
+    };
     let (limits, reservations) = resources::read(&fields, report);
-    let endpoint_mode = connection::endpoint_mode(&fields, &ports, report);
+    let endpoint_mode = file.map_or(EndpointMode::Vip, |file| file.endpoint_mode);
+    let endpoint_mode = connection::endpoint_mode(&fields, endpoint_mode, &ports, report);
     let source = &around.sources[definition.place.file];
     let mut service = Service {
         name: name.to_owned(),
         defined: (source.path.clone(), definition.place.line),
         available_on: definition.available_on.clone(),
-        image: super::model::Image::Reference(String::new()),
+        hostname: Some(name.to_owned()),
         command: values::command(&fields, "command", report),
         entrypoint: values::command(&fields, "entrypoint", report),
-        environment: environment(&fields, around, report),
+        environment: environment(&fields, file, around, report),
         mounts,
-        ports: Vec::new(),
         networks,
         network_aliases,
-        labels: labels(&fields, standalone, report),
+        labels: labels(&fields, file, standalone, report),
         logging: Some(logging::read(&fields, name, around, report)),
-        mode: mode::read(&fields, report),
+        mode: mode::read(&fields, file.map(|it| it.mode).unwrap_or_default(), report),
         placement: match fields.entry("placement") {
             Some(entry) => placement::read(entry, around, report),
             None => Placement::default(),
@@ -178,8 +187,7 @@ pub(crate) fn read(
         restart: fields
             .entry("restart_config")
             .and_then(|entry| lifecycle::restart(entry, report)),
-        stop_grace_period: values::duration(&fields, "stop_grace_period", report)
-            .unwrap_or(STOP_GRACE_PERIOD),
+        stop_grace_period: values::duration(&fields, "stop_grace_period", report),
         dns: Dns {
             servers: connection::dns(&fields, report),
             ..Dns::default()
@@ -214,7 +222,19 @@ pub(crate) fn read(
             .entry("ulimits")
             .map(|entry| ulimits::read(entry, report))
             .unwrap_or_default(),
+        ..Service::default()
     };
+    if let Some(file) = file {
+        for constraint in &file.placement.constraints {
+            placement::constraint(constraint, definition.place, around, report);
+        }
+        let sets = |key: &str| fields.entry(key).is_some() && !defaults.contains(key);
+        service = base::merge(file.clone(), service, sets);
+    }
+    // The only host of a test copy stands for all of the stage.
+    if around.is_resized && around.stage.hosts().len() == 1 {
+        service.placement = Placement::default();
+    }
     if let Some(entry) = fields.entry("environment") {
         validate::environment(&entry.node, report);
     }
@@ -232,7 +252,7 @@ pub(crate) fn read(
         );
     }
     let mut needs = jobs::of_stack(&mut service, definition.place);
-    needs.extend(jobs::read(&fields, name, &mut service.labels, report));
+    needs.extend(jobs::read(&fields, &mut service, report));
     if let Some(wanted) = fields.flag("snapshot_before_update", report) {
         let label = hive_access::checkpoints::SETTING_LABEL.to_owned();
         service.labels.insert(label, wanted.to_string());
@@ -240,13 +260,8 @@ pub(crate) fn read(
     let has_image = image.is_some();
     service.image = image.unwrap_or(service.image);
     let routes = routes::read(&fields, &mut service, &ports, report);
-    if fields.place.is_generated() && !service.labels.contains_key(ONE_SHOT_LABEL) {
-        // Without a test, Docker applies it to the image's check, if there is one.
-        let check = service.healthcheck.get_or_insert_default();
-        if check.test != ["NONE"] {
-            check.start_period.get_or_insert(START_PERIOD);
-        }
-    }
+    service.stop_grace_period.get_or_insert(STOP_GRACE_PERIOD);
+    base::extend_start_period(&mut service);
     if !has_image {
         return None;
     }
@@ -262,8 +277,13 @@ pub(crate) fn read(
     })
 }
 
-/// What is to be evaluated: the definition's attributes, with those of variable files above and below.
-fn effective(definition: &Definition<'_>, evaluate: &dyn Evaluate) -> Vec<Entry> {
+/// What is to be evaluated: the definition's attributes, with those of variable files above and below. Also returns
+/// the names of those that are only defaults of a group.
+fn effective(
+    definition: &Definition<'_>,
+    evaluate: &dyn Evaluate,
+) -> (Vec<Entry>, BTreeSet<&'static str>) {
+    let mut defaults = BTreeSet::new();
     let own = match &definition.node.value {
         Value::Map(entries) => entries.as_slice(),
         _ => &[],
@@ -278,13 +298,19 @@ fn effective(definition: &Definition<'_>, evaluate: &dyn Evaluate) -> Vec<Entry>
         let entry = evaluate
             .overriding(definition.name, &variable)
             .or_else(|| own.iter().find(|entry| entry.key == *key).cloned())
-            .or_else(|| evaluate.fallback(definition.name, &variable));
+            .or_else(|| {
+                defaults.insert(*key);
+                let is_decided = definition.base.is_some_and(|file| base::decides(file, key));
+                evaluate
+                    .fallback(definition.name, &variable)
+                    .filter(|_| !is_decided)
+            });
         given.extend(entry.map(|entry| Entry {
             key: (*key).to_owned(),
             ..entry
         }));
     }
-    given
+    (given, defaults)
 }
 
 /// Every attribute evaluated as its own kind of thing sees it; `image` is left to [`image::read`].
@@ -313,13 +339,14 @@ fn evaluated(
 
 fn environment(
     fields: &Fields<'_>,
+    file: Option<&Service>,
     around: &Surroundings<'_>,
     report: &mut Report<'_>,
 ) -> BTreeMap<String, String> {
     // `no_proxy` lacks the short names by which a stack's services reach each other.
-    let mut environment = match fields.place.is_generated() {
-        true => BTreeMap::new(),
-        false => around.hive.proxies.clone(),
+    let mut environment = match file {
+        Some(_) => BTreeMap::new(),
+        None => around.hive.proxies.clone(),
     };
     environment.extend(values::map_field(fields, "environment", report));
     environment
@@ -327,12 +354,14 @@ fn environment(
 
 fn labels(
     fields: &Fields<'_>,
+    file: Option<&Service>,
     standalone: bool,
     report: &mut Report<'_>,
 ) -> BTreeMap<String, String> {
     // Python's spelling: hosts of the predecessor look for it.
     let word = if standalone { "True" } else { "False" };
     let mut labels = BTreeMap::from([("HIVE_STANDALONE".to_owned(), word.to_owned())]);
+    labels.extend(file.into_iter().flat_map(|file| file.labels.clone()));
     if let Some(entry) = fields.entry("labels")
         && let Some(given) = Fields::open_any(&entry.node, entry.place, "`labels`", report)
     {

@@ -21,12 +21,13 @@ pub(crate) struct Known<'k> {
 
 pub(crate) fn endpoint_mode(
     fields: &Fields<'_>,
+    default: EndpointMode,
     ports: &[Wanted],
     report: &mut Report<'_>,
 ) -> EndpointMode {
     let modes = [("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)];
-    let mode = values::choice(fields, "endpoint_mode", &modes, report);
-    if mode == Some(EndpointMode::Dnsrr)
+    let mode = values::choice(fields, "endpoint_mode", &modes, report).unwrap_or(default);
+    if mode == EndpointMode::Dnsrr
         && let Some(port) = ports.iter().find(|port| port.mode == PublishMode::Ingress)
     {
         report.error(
@@ -39,7 +40,7 @@ pub(crate) fn endpoint_mode(
             ),
         );
     }
-    mode.unwrap_or(EndpointMode::Vip)
+    mode
 }
 
 type Aliases = BTreeMap<String, Vec<String>>;
@@ -148,7 +149,7 @@ pub(crate) fn hosts(
     fields: &Fields<'_>,
     around: &Surroundings<'_>,
     report: &mut Report<'_>,
-) -> BTreeMap<String, String> {
+) -> Vec<(String, String)> {
     let mut hosts: BTreeMap<String, String> = around
         .stage
         .hosts()
@@ -174,5 +175,5 @@ pub(crate) fn hosts(
             hosts.insert(host.key.clone(), text.trim().to_owned());
         }
     }
-    hosts
+    hosts.into_iter().collect()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::model::Service;
 use super::values;
 use crate::StageName;
 use crate::yaml::fields::Fields;
@@ -28,6 +29,8 @@ pub(crate) struct Definition<'t> {
     pub node: &'t Node,
     /// The stages of its file, or its own.
     pub available_on: Vec<StageName>,
+    /// The service of a Compose file that `node` changes.
+    pub base: Option<&'t Service>,
 }
 
 /// All definitions of all files, in the order of the files.
@@ -40,8 +43,13 @@ pub(crate) struct Definitions<'t> {
 }
 
 impl<'t> Definitions<'t> {
-    /// Reads the top level of one file.
-    pub fn add(&mut self, tree: &'t Node, report: &mut Report<'_>) {
+    /// Reads the top level of one file. `bases` are the services of the stage's Compose files.
+    pub fn add(
+        &mut self,
+        tree: &'t Node,
+        bases: &'t BTreeMap<String, Service>,
+        report: &mut Report<'_>,
+    ) {
         let Some(fields) = Fields::open(tree, tree.place, "the service definition", KEYS, report)
         else {
             return;
@@ -66,6 +74,7 @@ impl<'t> Definitions<'t> {
                     name: &entry.key,
                     place: entry.place,
                     node: &entry.node,
+                    base: bases.get(&entry.key).filter(|_| key == "services"),
                     available_on: match own {
                         Some(own) if !matches!(own.node.value, Value::Null) => {
                             values::stages(&own.node, "available_on", report)

@@ -1,7 +1,7 @@
 //! What containers are made from: a reference, or a recipe of roles.
 
 use super::evaluate::{Evaluate, whole};
-use super::model::{Image, ImageBuild};
+use super::model::{Image, ImageBuild, Service};
 use super::surroundings::Surroundings;
 use super::{image_base, image_dockerfile, values};
 use crate::yaml::fields::{self, Fields};
@@ -108,14 +108,33 @@ pub(crate) fn read(
         pull_on,
         pull_from,
     };
+    Some(built(service, build, around))
+}
+
+/// The image of a Compose file's service, under the name that the stage deploys.
+pub(super) fn of_file(service: &Service, standalone: bool, around: &Surroundings<'_>) -> Image {
+    match &service.image {
+        Image::Reference(written) => Image::Reference(around.hive.mapped(written)),
+        Image::Built { build, .. } => {
+            let build = ImageBuild {
+                standalone,
+                privileged: standalone,
+                ..(**build).clone()
+            };
+            built(&service.name, build, around)
+        }
+    }
+}
+
+fn built(service: &str, build: ImageBuild, around: &Surroundings<'_>) -> Image {
     let deployed = match &build.pull_from {
         Some(elsewhere) if build.pull_on.contains(&around.stage.name) => elsewhere.clone(),
-        _ => format!("{}/{name}:latest", around.hive.registry),
+        _ => format!("{}/{}:latest", around.hive.registry, built_name(service)),
     };
-    Some(Image::Built {
+    Image::Built {
         reference: around.hive.mapped(&deployed),
         build: Box::new(build),
-    })
+    }
 }
 
 /// An image reference; the registry itself has the last word, so only what can't be one is refused.

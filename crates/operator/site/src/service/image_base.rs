@@ -28,6 +28,15 @@ const PACKAGES: &str = "packages ";
 const SUITE: &str = " suite:";
 
 impl ImageBuild {
+    /// An image from a Dockerfile alone. `context` is relative to the site.
+    pub fn from_dockerfile(context: &str, dockerfile: super::DockerfileOptions) -> Self {
+        Self {
+            from: format!("{DOCKERFILE}{context}"),
+            dockerfile,
+            ..Self::default()
+        }
+    }
+
     /// What the image starts from.
     pub fn base(&self) -> ImageBase {
         if let Some(directory) = self.from.strip_prefix(DOCKERFILE) {

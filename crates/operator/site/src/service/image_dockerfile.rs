@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{names, values};
 use crate::yaml::fields::Fields;
-use crate::yaml::report::Report;
+use crate::yaml::report::{Place, Report};
 use crate::yaml::tree::{Entry, Value};
 
-const KEYS: &[&str] = &[
+/// The keys of `build` that hive converts.
+pub const KEYS: &[&str] = &[
     "args",
     "context",
     "dockerfile",
@@ -47,6 +48,23 @@ pub struct DockerfileOptions {
     pub secrets: BTreeMap<String, BuildSecret>,
 }
 
+impl DockerfileOptions {
+    /// Reports the settings with which no build can run.
+    pub fn check(&self, place: Place, report: &mut Report<'_>) {
+        if self.file.is_some() && self.inline.is_some() {
+            let message = "`dockerfile_inline` conflicts with `dockerfile`";
+            report.error(place, message, "keep one of them");
+        }
+        if let Some(name) = (self.network.as_deref()).filter(|name| !NETWORKS.contains(name)) {
+            let message = format!("a build cannot use the network `{name}`");
+            report.error(place, message, "write `default`, `host` or `none`");
+        }
+        for id in self.secrets.keys() {
+            check_id(id, place, report);
+        }
+    }
+}
+
 /// Where the value of a build secret comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BuildSecret {
@@ -79,7 +97,7 @@ pub(super) fn read(
     };
     if let Some(entry) = image.entry("secrets") {
         for name in values::texts(&entry.node, "secrets", report) {
-            check_id(&name, entry, report);
+            check_id(&name, entry.place, report);
             let secret = BuildSecret::Stored(name.clone());
             options.secrets.insert(name, secret);
         }
@@ -87,10 +105,10 @@ pub(super) fn read(
     (context, options)
 }
 
-fn check_id(id: &str, entry: &Entry, report: &mut Report<'_>) {
+fn check_id(id: &str, place: Place, report: &mut Report<'_>) {
     if !names::is_object(id) {
         report.error(
-            entry.place,
+            place,
             "`secrets` of an image has an invalid name",
             "list the names that you gave to `hive secret set`",
         );
@@ -114,21 +132,13 @@ fn long_form(
         no_cache: fields.flag("no_cache", report).unwrap_or(false),
         secrets: BTreeMap::new(),
     };
-    if options.file.is_some() && options.inline.is_some() {
-        let message = "`dockerfile_inline` conflicts with `dockerfile`";
-        report.error(entry.place, message, "keep one of them");
-    }
-    if let Some(name) = (options.network.as_deref()).filter(|name| !NETWORKS.contains(name)) {
-        let message = format!("a build cannot use the network `{name}`");
-        report.error(entry.place, message, "write `default`, `host` or `none`");
-    }
     let secrets = (fields.entry("secrets"))
         .and_then(|all| Fields::open_any(&all.node, all.place, "`secrets`", report));
     for entry in secrets.iter().flat_map(Fields::entries) {
-        check_id(&entry.key, entry, report);
         let source = secret(entry, report);
         (options.secrets).extend(source.map(|source| (entry.key.clone(), source)));
     }
+    options.check(entry.place, report);
     Some((fields.text("context", report), options))
 }
 

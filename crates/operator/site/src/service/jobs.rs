@@ -22,11 +22,15 @@ const MIN_CATCH_UP: u64 = 60;
 /// The services in `needs`, and where each is written.
 pub(crate) type Needs = Vec<(String, Place)>;
 
-/// Adds the service's jobs to `labels`.
+/// Adds the service's jobs to its labels.
 pub(super) fn read(
     fields: &Fields<'_>,
-    service: &str,
-    labels: &mut BTreeMap<String, String>,
+    Service {
+        name: service,
+        labels,
+        entrypoint,
+        ..
+    }: &mut Service,
     report: &mut Report<'_>,
 ) -> Needs {
     let (mut jobs, mut needs) = (Vec::new(), Needs::new());
@@ -45,7 +49,7 @@ pub(super) fn read(
         }
     }
     for (name, entry, job) in jobs {
-        if fields.entry("entrypoint").is_none() {
+        if entrypoint.is_none() {
             warn_of_command_list(entry.node.get("command").unwrap_or(entry), report);
         }
         let excess = runner::name(service, name).len().saturating_sub(MAX_NAME);
@@ -222,11 +226,8 @@ pub(super) fn check_needs(drafts: &BTreeMap<&str, Draft>, known: &[&str], report
                     pending.extend(draft.needs.iter().map(|(name, _)| name.as_str()));
                 }
             }
-            let key = if place.is_generated() {
-                "depends_on"
-            } else {
-                "needs"
-            };
+            let is_dependency = draft.service.depends_on().any(|other| other == name);
+            let key = if is_dependency { "depends_on" } else { "needs" };
             if !known.contains(&name.as_str()) {
                 report.error(
                     *place,
@@ -236,7 +237,7 @@ pub(super) fn check_needs(drafts: &BTreeMap<&str, Draft>, known: &[&str], report
             } else if reached.contains(service) {
                 report.error(
                     *place,
-                    match place.is_generated() {
+                    match is_dependency {
                         true => format!("`{service}` and `{name}` depend on each other"),
                         false => format!("`needs` lists `{name}`, which cannot start before this job of `{service}` has run"),
                     },

@@ -227,6 +227,7 @@ pub(crate) fn grants(
 fn grant<'n>(kind: Kind, item: &'n Node, report: &mut Report<'_>) -> Option<(&'n Node, Grant)> {
     let of = |source: &str| Grant {
         source: source.to_owned(),
+        stack: None,
         target: kind.default_target(source),
         uid: "0".to_owned(),
         gid: "0".to_owned(),

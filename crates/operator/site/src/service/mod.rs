@@ -8,6 +8,7 @@
 //! | [`model`] | what a service is, once it is read |
 //! | `definitions` | the top level of the files; what is on which stage |
 //! | `attributes`, `standalone`, `compose_keys` | the attributes of a service and their defaults |
+//! | `base`, `host_name` | how they change a service of a Compose file; the host name of such a service |
 //! | `image`, `ports`, `mounts`, `mirrored`, `placement`, `mode`, `lifecycle`, `resources`, `logging`, `connection`, `capabilities`, `ulimits`, `backup`, `jobs` | single attributes |
 //! | [`https`] | `domain`, and the proxy that serves it |
 //! | `networks`, `materials`, `volumes`, `declared_volumes` | networks, secrets and configs, volumes |
@@ -18,6 +19,7 @@
 
 mod attributes;
 mod backup;
+mod base;
 mod capabilities;
 mod clashes;
 mod compose_keys;
@@ -27,6 +29,7 @@ mod definitions;
 pub mod device_ids;
 mod elsewhere;
 pub(crate) mod evaluate;
+mod host_name;
 pub mod https;
 mod image;
 mod image_base;
@@ -51,7 +54,7 @@ pub(crate) mod quantity;
 mod resources;
 mod shell_syntax;
 mod single_node;
-mod standalone;
+pub(crate) mod standalone;
 mod surroundings;
 mod ulimits;
 pub mod validate;
@@ -63,7 +66,7 @@ pub(crate) use attributes::{OTHERS as DEFINITION_ATTRIBUTES, VARIABLES as ATTRIB
 pub(crate) use definitions::KEYS as TOP_LEVEL_KEYS;
 pub use image::built_name;
 pub use image_base::ImageBase;
-pub use image_dockerfile::{BuildSecret, DockerfileOptions};
+pub use image_dockerfile::{BuildSecret, DockerfileOptions, KEYS as BUILD_KEYS};
 pub use mounts::volume_host;
 pub use networks::DEFAULT_NETWORK;
 pub use single_node::SingleNode;
@@ -78,7 +81,7 @@ use definitions::{Definition, Definitions};
 use elsewhere::Elsewhere;
 use evaluate::{AsWritten, Evaluate};
 use materials::Kind;
-use model::Services;
+use model::{Service, Services};
 
 use crate::yaml::report::{Place, Report};
 use crate::yaml::tree::Node;
@@ -115,6 +118,7 @@ impl Site {
         let trees = Trees {
             files,
             proxy: proxy.map(https::Definition),
+            bases: BTreeMap::new(),
         };
         let around = Surroundings {
             sources: &self.services,
@@ -140,6 +144,8 @@ pub(crate) struct Trees {
     /// Those in the site's files.
     pub files: Vec<Node>,
     pub proxy: Option<https::Definition>,
+    /// The services of its Compose files by name. `files` have the site's attributes for each.
+    pub bases: BTreeMap<String, Service>,
 }
 
 /// Reads the trees of all service definition files. What comes back is whole only if the report has
@@ -148,6 +154,7 @@ pub(crate) fn read(
     Trees {
         files: trees,
         proxy,
+        bases,
     }: &Trees,
     around: &Surroundings<'_>,
     evaluate: &dyn Evaluate,
@@ -160,7 +167,7 @@ pub(crate) fn read(
     let mut all = Definitions::default();
     // The proxy comes first, so that a conflict with it is reported in the site's file.
     for tree in adapted.iter().chain(trees) {
-        all.add(tree, report);
+        all.add(tree, bases, report);
     }
     let stage = around.stage.name;
     let place_of = |place: Place| around.place_of(place);
@@ -203,7 +210,7 @@ pub(crate) fn read(
         let is_built_in = adapted
             .as_ref()
             .is_some_and(|tree| tree.place.file == definition.place.file);
-        if (is_built_in || names::service(definition.name, definition.place, report))
+        if (is_built_in || names::service(definition, report))
             && here
             && let Some(draft) = attributes::read(definition, &known, around, evaluate, report)
         {
@@ -235,6 +242,7 @@ pub(crate) fn read(
         .into_iter()
         .map(|(name, draft)| (name.to_owned(), draft.service))
         .collect();
+    read.services.values_mut().for_each(host_name::complete);
     let kept = Kept {
         device_ids,
         published_ports,

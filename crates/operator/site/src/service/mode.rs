@@ -5,15 +5,26 @@ use super::values;
 use crate::yaml::fields::Fields;
 use crate::yaml::report::Report;
 
-/// Reads `mode` and `replicas`.
-pub(crate) fn read(fields: &Fields<'_>, report: &mut Report<'_>) -> Mode {
+/// Reads `mode` and `replicas`, which change `default`.
+pub(crate) fn read(fields: &Fields<'_>, default: Mode, report: &mut Report<'_>) -> Mode {
     let modes = [("replicated", false), ("global", true)];
-    let global = values::choice(fields, "mode", &modes, report).unwrap_or(false);
+    let is_global = matches!(default, Mode::Global | Mode::GlobalJob);
+    let global = values::choice(fields, "mode", &modes, report).unwrap_or(is_global);
+    if let Mode::ReplicatedJob(_) | Mode::GlobalJob = default {
+        for entry in ["mode", "replicas"]
+            .iter()
+            .filter_map(|key| fields.entry(key))
+        {
+            let message = format!("`{}` has no effect on a service that is a job", entry.key);
+            report.warn(entry.place, message, "change `deploy` in the Compose file");
+        }
+        return default;
+    }
     let Some(entry) = fields.entry("replicas") else {
-        return if global {
-            Mode::Global
-        } else {
-            Mode::Replicated(None)
+        return match global {
+            _ if global == is_global => default,
+            true => Mode::Global,
+            false => Mode::Replicated(None),
         };
     };
     let number = values::integer(&entry.node).filter(|number| *number >= -1);

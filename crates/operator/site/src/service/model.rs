@@ -1,7 +1,7 @@
 //! A service as the files define it, for one stage: every template evaluated, every default filled in
 //! that does not depend on the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::StageName;
@@ -21,11 +21,15 @@ pub struct Services {
     pub configs: BTreeMap<String, Material>,
 }
 
-/// A service of the swarm.
-#[derive(Debug, Clone, PartialEq)]
+/// A service of the swarm, from an inventory or from a Compose file.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Service {
-    /// Its name, which is the host name of its containers, too.
+    /// Its name in the swarm.
     pub name: String,
+    /// Set if a Compose file defines it.
+    pub stack: Option<StackMember>,
+    /// The host name of its containers; `None` leaves the choice to Docker.
+    pub hostname: Option<String>,
     /// Where it is defined: `inventory/services.yml`, and the line, counted from 1.
     pub defined: (String, usize),
     /// The stages in which it exists.
@@ -38,6 +42,8 @@ pub struct Service {
     pub entrypoint: Option<Vec<String>>,
     /// Environment variables; proxy variables of the site are among them.
     pub environment: BTreeMap<String, String>,
+    /// Variables of the image that are removed.
+    pub unset_environment: BTreeSet<String>,
     /// What is mounted.
     pub mounts: Vec<Mount>,
     /// What is published; no two entries share published port, protocol and mode.
@@ -46,8 +52,12 @@ pub struct Service {
     pub networks: Vec<String>,
     /// More names by which containers are found, per network.
     pub network_aliases: BTreeMap<String, Vec<String>>,
+    /// Driver options of its endpoints, per network.
+    pub network_options: BTreeMap<String, BTreeMap<String, String>>,
     /// Labels of the service, `HIVE_STANDALONE` among them.
     pub labels: BTreeMap<String, String>,
+    /// Labels of its containers.
+    pub container_labels: BTreeMap<String, String>,
     /// Log driver; `None` leaves the engine's.
     pub logging: Option<Logging>,
     /// How many tasks, and where.
@@ -60,14 +70,26 @@ pub struct Service {
     pub healthcheck: Option<Healthcheck>,
     /// `None` leaves docker's.
     pub restart: Option<Restart>,
-    /// How long a container may take to stop.
-    pub stop_grace_period: Duration,
+    /// How long a container may take to stop; `None` leaves Docker's default.
+    pub stop_grace_period: Option<Duration>,
+    /// `None` leaves the image's.
+    pub stop_signal: Option<String>,
     /// Name servers, options and search domains.
     pub dns: Dns,
-    /// Names to addresses, in the containers' `/etc/hosts`; all servers of the stage are among them.
-    pub hosts: BTreeMap<String, String>,
+    /// Names and their addresses, in the containers' `/etc/hosts`; all servers of the stage are among them.
+    pub hosts: Vec<(String, String)>,
     /// `None` leaves the image's.
     pub user: Option<String>,
+    /// Supplementary groups of the user.
+    pub groups: Vec<String>,
+    /// How its confinement differs from Docker's default.
+    pub privileges: Privileges,
+    /// Whether its containers have a terminal.
+    pub tty: bool,
+    /// Whether their standard input stays open.
+    pub open_stdin: bool,
+    /// Their preference for the OOM killer.
+    pub oom_score_adj: Option<i64>,
     /// `None` leaves the image's.
     pub working_dir: Option<String>,
     /// Capabilities on top of docker's.
@@ -80,6 +102,8 @@ pub struct Service {
     pub limits: Resources,
     /// What the scheduler sets aside.
     pub reservations: Resources,
+    /// Reserved amounts of user-defined resources, by kind.
+    pub generic_resources: Vec<(String, i64)>,
     /// A container that runs systemd, like a small machine.
     pub standalone: bool,
     /// What the repository host saves.
@@ -114,6 +138,28 @@ impl Service {
     }
 }
 
+/// The place of a service in a stack.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StackMember {
+    /// The stack's name.
+    pub stack: String,
+    /// The service's name in the Compose file.
+    pub key: String,
+    /// The container's port for the proxy, if the site gives the service a domain.
+    pub http_port: Option<u16>,
+}
+
+/// The security options of a container.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Privileges {
+    /// Its processes cannot gain privileges.
+    pub no_new_privileges: bool,
+    /// It has no seccomp profile.
+    pub seccomp_unconfined: bool,
+    /// It has no AppArmor profile.
+    pub apparmor_unconfined: bool,
+}
+
 /// What the containers of a service are made from.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Image {
@@ -126,6 +172,12 @@ pub enum Image {
         /// How it is built.
         build: Box<ImageBuild>,
     },
+}
+
+impl Default for Image {
+    fn default() -> Self {
+        Self::Reference(String::new())
+    }
 }
 
 impl Image {
@@ -181,6 +233,29 @@ pub struct Mount {
     pub kind: MountKind,
     /// Whether writing is refused.
     pub read_only: bool,
+    /// What only a Compose file can set.
+    pub options: MountOptions,
+}
+
+/// The options of a mount. Each applies to one kind of mount.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MountOptions {
+    /// The propagation of a bind mount, such as `rshared`.
+    pub propagation: Option<String>,
+    /// Whether a new volume starts without the image's files.
+    pub no_copy: bool,
+    /// The directory of the volume that is mounted in its place.
+    pub subpath: Option<String>,
+    /// The labels with which Docker creates the volume.
+    pub labels: BTreeMap<String, String>,
+    /// The driver with which it does so.
+    pub driver: Option<String>,
+    /// The options of that driver.
+    pub driver_options: BTreeMap<String, String>,
+    /// The size of a tmpfs in bytes.
+    pub size: Option<i64>,
+    /// The permissions of a tmpfs.
+    pub mode: Option<i64>,
 }
 
 /// What is mounted.
@@ -197,7 +272,8 @@ pub enum MountKind {
 /// A published port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Port {
-    /// The port that is reached from outside; given or chosen (61001 to 65534, kept per stage).
+    /// The port that is reached from outside; given or chosen (61001 to 65534, kept per stage). A Compose file
+    /// that names none gives 0, for which Swarm chooses one.
     pub published: u16,
     /// The port in the container.
     pub target: u16,
@@ -228,7 +304,7 @@ pub enum PublishMode {
 /// Where a container's output goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Logging {
-    /// Docker's name of the driver.
+    /// Docker's name of the driver; empty for the engine's.
     pub driver: String,
     /// Its options.
     pub options: BTreeMap<String, String>,
@@ -241,6 +317,16 @@ pub enum Mode {
     Replicated(Option<u64>),
     /// One on every host.
     Global,
+    /// So many that run to completion, all at once.
+    ReplicatedJob(u64),
+    /// One on every host that runs to completion.
+    GlobalJob,
+}
+
+impl Default for Mode {
+    fn default() -> Self {
+        Self::Replicated(None)
+    }
 }
 
 /// Where tasks may run.
@@ -255,9 +341,10 @@ pub struct Placement {
 }
 
 /// How a service's name resolves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum EndpointMode {
     /// To a virtual address.
+    #[default]
     Vip,
     /// To the addresses of its tasks.
     Dnsrr,
@@ -363,8 +450,10 @@ pub enum UpdateOrder {
 /// A secret or config that a service may read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
-    /// Its name in the site.
+    /// Its name in the site, or in the Compose file.
     pub source: String,
+    /// The stack whose Compose file defines it.
+    pub stack: Option<String>,
     /// A file name below `/run/secrets` (secrets), or a path (configs).
     pub target: String,
     /// Owner of the file.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::definitions::Definition;
 use super::evaluate::{Evaluate, whole};
 use super::mirrored;
-use super::model::{Mount, MountKind};
+use super::model::{Mount, MountKind, MountOptions};
 use super::names;
 use super::surroundings::Surroundings;
 use super::values;
@@ -269,6 +269,7 @@ pub(super) fn read_one(
         target,
         kind,
         read_only,
+        options: MountOptions::default(),
     };
     Some((mount, declared))
 }

@@ -1,12 +1,14 @@
 //! What services, networks, volumes and the like may be called.
 
-use crate::yaml::report::{Place, Report};
+use super::definitions::Definition;
+use crate::yaml::report::Report;
 
 /// Longest name of a service: it is a host name.
 const LONGEST_SERVICE: usize = 63;
 
 /// Checks the name of a service; `false` when it can't be deployed under it.
-pub(crate) fn service(name: &str, place: Place, report: &mut Report<'_>) -> bool {
+pub(crate) fn service(definition: &Definition<'_>, report: &mut Report<'_>) -> bool {
+    let (name, place) = (definition.name, definition.place);
     if name.starts_with("hive-") {
         report.error(
             place,
@@ -34,7 +36,7 @@ pub(crate) fn service(name: &str, place: Place, report: &mut Report<'_>) -> bool
         return false;
     }
     // A stack's services use their short names.
-    if name.contains('_') && !place.is_generated() {
+    if name.contains('_') && definition.base.is_none() {
         report.warn(
             place,
             format!(

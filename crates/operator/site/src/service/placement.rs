@@ -4,7 +4,7 @@ use super::model::Placement;
 use super::surroundings::Surroundings;
 use super::values;
 use crate::yaml::fields::{self, Fields};
-use crate::yaml::report::Report;
+use crate::yaml::report::{Place, Report};
 use crate::yaml::spelling;
 use crate::yaml::tree::{Entry, Node, Value};
 
@@ -37,7 +37,7 @@ pub(crate) fn read(entry: &Entry, around: &Surroundings<'_>, report: &mut Report
     if let Some(list) = fields.entry("constraints") {
         for item in values::items(&list.node, "constraints", report) {
             if let Some(text) = fields::text(item, "constraints", report) {
-                constraint(&text, item, around, report);
+                constraint(&text, item.place, around, report);
                 placement.constraints.push(text.trim().to_owned());
             }
         }
@@ -50,18 +50,19 @@ pub(crate) fn read(entry: &Entry, around: &Surroundings<'_>, report: &mut Report
             placement.max_replicas_per_node = (most > 0).then_some(most);
         }
     }
-    // The only host of a test copy stands for all of the stage.
-    match around.is_resized && around.stage.hosts().len() == 1 {
-        true => Placement::default(),
-        false => placement,
-    }
+    placement
 }
 
 /// Judges one constraint as the swarm does, and what the swarm would only say by never starting a task.
-fn constraint(text: &str, node: &Node, around: &Surroundings<'_>, report: &mut Report<'_>) {
+pub(super) fn constraint(
+    text: &str,
+    place: Place,
+    around: &Surroundings<'_>,
+    report: &mut Report<'_>,
+) {
     let wrong = |report: &mut Report<'_>, reason: String, help: String| {
         report.error(
-            node.place,
+            place,
             format!("`{text}` is not a constraint: {reason}"),
             help,
         );
@@ -105,16 +106,16 @@ fn constraint(text: &str, node: &Node, around: &Surroundings<'_>, report: &mut R
         );
     }
     if folded == "node.hostname" && !around.is_resized {
-        host_name(value, node, around, report);
+        host_name(value, place, around, report);
     }
 }
 
 /// A constraint on a host's name that no host can meet is no error, as the host may come later.
-fn host_name(value: &str, node: &Node, around: &Surroundings<'_>, report: &mut Report<'_>) {
+fn host_name(value: &str, place: Place, around: &Surroundings<'_>, report: &mut Report<'_>) {
     let short = value.split('.').next().unwrap_or(value);
     if value != short && around.is_host(value) {
         report.warn(
-            node.place,
+            place,
             format!(
                 "the swarm knows host `{value}` as `{short}`, so this constraint does not see it"
             ),
@@ -128,7 +129,7 @@ fn host_name(value: &str, node: &Node, around: &Surroundings<'_>, report: &mut R
             .map(|h| h.short_name())
             .collect();
         report.warn(
-            node.place,
+            place,
             format!("no stage has a host `{value}`"),
             spelling::advice(value, &shorts),
         );

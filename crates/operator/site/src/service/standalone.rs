@@ -1,11 +1,11 @@
 //! What a container needs that runs systemd like a small machine.
 
-use super::model::{Mount, MountKind, Service};
+use super::model::{Mount, MountKind, MountOptions, Service};
 
 /// Places that systemd wants in memory.
-const IN_MEMORY: &[&str] = &["/run", "/tmp", "/sys/fs/cgroup"];
+pub(crate) const IN_MEMORY: &[&str] = &["/run", "/tmp", "/sys/fs/cgroup"];
 /// What it must be allowed.
-const CAPABILITIES: &[&str] = &[
+pub(crate) const CAPABILITIES: &[&str] = &[
     "NET_ADMIN",
     "SYS_ADMIN",
     "SYSLOG",
@@ -13,7 +13,7 @@ const CAPABILITIES: &[&str] = &[
     "AUDIT_CONTROL",
 ];
 /// Mounts the control groups of its own, then becomes init.
-const COMMAND: &[&str] = &[
+pub(crate) const COMMAND: &[&str] = &[
     "sh",
     "-c",
     "mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec /sbin/init",
@@ -29,19 +29,18 @@ pub(crate) fn complete(service: &mut Service) {
             target: (*target).to_owned(),
             kind: MountKind::Tmpfs,
             read_only: false,
+            options: MountOptions::default(),
         })
         .collect();
     mounts.append(&mut service.mounts);
     service.mounts = mounts;
     for capability in CAPABILITIES {
-        if !service
-            .cap_add
-            .iter()
-            .any(|has| has == capability || has == "ALL")
-        {
+        if !service.cap_add.iter().any(|has| has == capability) {
             service.cap_add.push((*capability).to_owned());
         }
     }
+    // Docker's AppArmor profile forbids mounting, whatever the capabilities.
+    service.privileges.apparmor_unconfined = true;
     if service.command.is_none() {
         service.command = Some(COMMAND.iter().map(|word| (*word).to_owned()).collect());
     }

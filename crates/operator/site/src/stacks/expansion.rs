@@ -1,8 +1,13 @@
 //! Adds the services and volumes of stacks to the trees of the service definitions.
 
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
 use super::definition::{self, mapping};
 use super::{Expand, Expansion, Stack};
 use crate::service::evaluate::Evaluate as _;
+use crate::service::model::{Image, Mode, MountKind, Protocol, Service};
 use crate::service::{ATTRIBUTE_VARIABLES, Trees, https, values};
 use crate::variables::layers;
 use crate::yaml::report::Report;
@@ -29,12 +34,38 @@ pub(crate) fn outline(
             expansion = expand(&stack, surroundings);
         }
         for service in mapping(entry.node.get("services"), ignored) {
-            let attributes = expansion.services.entry(service.key.clone());
-            attributes.or_insert_with(|| serde_json::json!({}));
+            expansion.services.entry(service.key.clone()).or_default();
         }
-        add(&mut result, entry, &plain, &expansion);
+        add(&mut result, entry, &plain, &expansion, variables);
     }
     result
+}
+
+/// What templates can read of a Compose file's service, as `hive_image` and so on.
+fn variables(service: &Service) -> serde_json::Value {
+    let ports = service.ports.iter().map(|port| {
+        let published = Some(port.published).filter(|number| *number != 0);
+        json!({"published_port": published, "target_port": port.target, "protocol": Protocol::name(port.protocol)})
+    });
+    let volumes = service
+        .mounts
+        .iter()
+        .filter(|it| it.kind == MountKind::Volume);
+    let volumes =
+        volumes.map(|it| json!({"type": "volume", "source": it.source, "target": it.target}));
+    json!({
+        "image": match &service.image {
+            Image::Reference(reference) => json!(reference),
+            Image::Built { .. } => json!({}),
+        },
+        "replicas": match service.mode {
+            Mode::Replicated(count) => count,
+            _ => None,
+        },
+        "labels": service.labels,
+        "ports": Vec::from_iter(ports),
+        "volumes": Vec::from_iter(volumes),
+    })
 }
 
 fn remove_templates(node: &mut Node) {
@@ -65,6 +96,7 @@ pub(crate) fn expand(
         .find(|host| host.is_first_hive())
         .map_or("", |host| &host.name);
     let (mut trees, mut stacks) = (world.definitions.clone(), Vec::<Stack>::new());
+    let mut bases = BTreeMap::new();
     for (tree, written) in trees.iter_mut().zip(&world.definitions) {
         for volume in child(tree, "volumes")
             .into_iter()
@@ -103,9 +135,9 @@ pub(crate) fn expand(
             }
             if report.errors() == errors || expansion.is_usable {
                 check_names(&settings, &expansion, report);
-                add(tree, entry, &settings, &expansion);
-                for key in expansion.services.keys() {
-                    let name = format!("{}_{key}", stack.name);
+                add(tree, entry, &settings, &expansion, |_| json!({}));
+                for (key, service) in expansion.services {
+                    let name = service.name.clone();
                     let is_set = |it: &&&str| {
                         evaluation
                             .overriding(&name, &format!("hive_{it}"))
@@ -117,10 +149,11 @@ pub(crate) fn expand(
                         .map(|it| (*it).to_owned());
                     stack
                         .overrides
-                        .entry(key.clone())
+                        .entry(key)
                         .or_default()
                         .attributes
                         .extend(own);
+                    bases.insert(name, service);
                 }
                 stacks.push(stack);
             }
@@ -133,6 +166,7 @@ pub(crate) fn expand(
         Trees {
             files: trees,
             proxy,
+            bases,
         },
         stacks,
     )
@@ -182,8 +216,15 @@ fn check_names(settings: &Entry, expansion: &Expansion, report: &mut Report<'_>)
     }
 }
 
-/// `written` has the overrides with their templates, and `settings` has the evaluated volumes.
-fn add(tree: &mut Node, written: &Entry, settings: &Entry, expansion: &Expansion) {
+/// `written` has the site's attributes with their templates, and `settings` has the evaluated volumes. The definition of
+/// each service starts as `initial`.
+fn add(
+    tree: &mut Node,
+    written: &Entry,
+    settings: &Entry,
+    expansion: &Expansion,
+    initial: fn(&Service) -> serde_json::Value,
+) {
     let mut push = |section: &str, mut entry: Entry| {
         if entry.node.get("available_on").is_none()
             && let Value::Map(entries) = &mut entry.node.value
@@ -194,16 +235,21 @@ fn add(tree: &mut Node, written: &Entry, settings: &Entry, expansion: &Expansion
             entries.push(entry);
         }
     };
-    for (name, attributes) in &expansion.services {
+    for (name, service) in &expansion.services {
         let overrides = written
             .node
             .get("services")
             .and_then(|all| all.node.get(name));
-        let place = overrides.unwrap_or(written).place.generated();
-        let mut node = Node::from_json(attributes, place);
+        let place = overrides.unwrap_or(written).place;
+        let mut node = Node::from_json(&initial(service), place.generated());
         let inherited = written.node.get("snapshot_before_update").into_iter();
         for attribute in inherited.chain(overrides.iter().flat_map(|entry| entry.node.entries())) {
-            merge(&mut node, attribute.clone());
+            if let Value::Map(entries) = &mut node.value
+                && !attribute.node.is_null()
+            {
+                entries.retain(|entry| entry.key != attribute.key);
+                entries.push(attribute.clone());
+            }
         }
         push(
             "services",
@@ -232,48 +278,6 @@ fn add(tree: &mut Node, written: &Entry, settings: &Entry, expansion: &Expansion
                 },
             );
         }
-    }
-}
-
-/// Mappings are merged by key, mounts by their target, and constraints add up. Any other attribute replaces the generated one.
-fn merge(service: &mut Node, mut attribute: Entry) {
-    let own = attribute.node.clone();
-    let generated = service
-        .get(&attribute.key)
-        .map(|entry| entry.node.value.clone());
-    match (attribute.key.as_str(), &mut attribute.node.value, generated) {
-        (_, Value::Null, _) => return,
-        ("image", ..) => {}
-        (key, Value::Map(entries), Some(Value::Map(generated))) => {
-            let is_constraints = |entry: &Entry| key == "placement" && entry.key == "constraints";
-            if let Some(Value::List(own)) =
-                (entries.iter_mut().find(|it| is_constraints(it))).map(|it| &mut it.node.value)
-                && let Some(Value::List(file)) =
-                    (generated.iter().find(|it| is_constraints(it))).map(|it| &it.node.value)
-            {
-                let added = Vec::from_iter(
-                    file.iter()
-                        .filter(|it| own.iter().all(|own| own.as_text() != it.as_text()))
-                        .cloned(),
-                );
-                own.splice(..0, added);
-            }
-            entries.extend(
-                generated
-                    .into_iter()
-                    .filter(|entry| own.get(&entry.key).is_none()),
-            );
-        }
-        ("volumes", Value::List(mounts), Some(Value::List(mut generated))) => {
-            let target = |mount: &Node| Some(mount.get("target")?.node.as_text()?.to_owned());
-            generated.retain(|old| mounts.iter().all(|new| target(new) != target(old)));
-            mounts.extend(generated);
-        }
-        _ => {}
-    }
-    if let Value::Map(entries) = &mut service.value {
-        entries.retain(|entry| entry.key != attribute.key);
-        entries.push(attribute);
     }
 }
 

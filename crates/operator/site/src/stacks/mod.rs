@@ -1,7 +1,7 @@
 //! `stacks`: Compose files whose services belong to the site.
 //!
-//! An [`Expand`] function, which `hive-compose` provides, turns each stack into ordinary service definitions with the
-//! attributes that the site's logic needs. The deployment adds the rest of the Compose specification.
+//! An [`Expand`] function, which `hive-compose` provides, reads the services of each stack. The site's attributes for
+//! them become ordinary service definitions, which start from those services.
 //!
 //! A stack is expanded twice. The outline, when the site is parsed, evaluates no template and ignores errors, so that
 //! `hive status` works with a broken Compose file. The full expansion happens when the services are read.
@@ -15,6 +15,7 @@ use std::time::Duration;
 pub(crate) use expansion::{expand, outline, refuse_unexpanded};
 
 use crate::service::declared_volumes;
+use crate::service::model::Service;
 use crate::yaml::report::Report;
 use crate::{Diagnostic, Diagnostics, Evaluation, Site, Surroundings};
 
@@ -116,8 +117,8 @@ pub struct Overrides {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Expansion {
-    /// The attributes of each service, by its name in the Compose file.
-    pub services: BTreeMap<String, serde_json::Value>,
+    /// The services, by their names in the Compose file.
+    pub services: BTreeMap<String, Service>,
     /// Docker's name of each mirrored volume, by its key in [`Stack::storage`].
     pub volumes: BTreeMap<String, String>,
     /// The services of inactive profiles.

@@ -5,26 +5,11 @@
 
 use super::inventory::{Inventory, Kind, entry, number, text};
 use crate::hive::stage::StageName;
+use crate::service::standalone::{CAPABILITIES, COMMAND, IN_MEMORY};
 use crate::yaml::tree::{Entry, Node, Value};
 
 /// The network that every site has.
 const DEFAULT_NETWORK: &str = "hive_default_network";
-/// What a standalone service gets on top: memory in these places,
-const STANDALONE_TMPFS: [&str; 3] = ["/run", "/tmp", "/sys/fs/cgroup"];
-/// these capabilities,
-const STANDALONE_CAPABILITIES: [&str; 5] = [
-    "NET_ADMIN",
-    "SYS_ADMIN",
-    "SYSLOG",
-    "SYS_PTRACE",
-    "AUDIT_CONTROL",
-];
-/// and, unless it has one, this command.
-const STANDALONE_COMMAND: [&str; 3] = [
-    "sh",
-    "-c",
-    "mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec /sbin/init",
-];
 /// The keys of a mount that concern a container; the others concern the volume.
 const OF_MOUNTS: [&str; 4] = ["source", "target", "type", "readonly"];
 /// The keys of a definition that are no variables.
@@ -189,17 +174,14 @@ fn mounts(node: &Node, standalone: bool) -> Option<Node> {
         return None;
     }
     let at = written.map_or(node.place, |entry| entry.place);
-    let memory = STANDALONE_TMPFS
-        .iter()
-        .filter(|_| standalone)
-        .map(|target| Node {
-            value: Value::Map(vec![
-                text("source", "", at),
-                text("target", *target, at),
-                text("type", "tmpfs", at),
-            ]),
-            place: at,
-        });
+    let memory = IN_MEMORY.iter().filter(|_| standalone).map(|target| Node {
+        value: Value::Map(vec![
+            text("source", "", at),
+            text("target", *target, at),
+            text("type", "tmpfs", at),
+        ]),
+        place: at,
+    });
     let own = items(written).iter().map(|item| match &item.value {
         Value::Map(entries) => Node {
             value: Value::Map(
@@ -225,7 +207,7 @@ fn make_standalone(given: &mut Vec<Entry>, node: &Node) {
         .map_or(node.place, |entry| entry.place);
     let word = |word: &str| text("", word, at).node;
     if node.get("command").is_none() {
-        let words = Value::List(STANDALONE_COMMAND.map(word).to_vec());
+        let words = Value::List(COMMAND.iter().copied().map(word).collect());
         given.push(entry(
             "hive_command",
             Node {
@@ -235,7 +217,7 @@ fn make_standalone(given: &mut Vec<Entry>, node: &Node) {
         ));
     }
     let mut capabilities: Vec<Node> = items(node.get("cap_add")).to_vec();
-    for capability in STANDALONE_CAPABILITIES {
+    for &capability in CAPABILITIES {
         if !capabilities.iter().any(|c| c.as_text() == Some(capability)) {
             capabilities.push(word(capability));
         }

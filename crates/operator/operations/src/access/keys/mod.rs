@@ -132,7 +132,7 @@ fn replace<'a>(context: &'a Context<'a>, request: &Request) -> Result<Vec<&'a Ho
             rotations.extend(Rotation::load(private, key)?);
         }
         let mut fleet = Fleet::connect(context, &request.without, &request.keys)?;
-        claim::before_change()?;
+        claim::before_change(context.global)?;
         replace_exposed_recovery_secret(context)?;
         for key in &request.keys {
             if rotations.iter().all(|rotation| rotation.key != *key) {

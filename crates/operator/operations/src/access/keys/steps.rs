@@ -39,7 +39,7 @@ pub fn run(
         }
         let names = Vec::from_iter(due.iter().map(|rotation| rotation.key.to_string()));
         output::say(&format!("{}: {action}", names.join(", ")));
-        claim::before_change()?;
+        claim::before_change(fleet.context.global)?;
         let hosts = Vec::from_iter(fleet.hosts.iter().map(|(host, _)| *host));
         host_copy::store(fleet.context, &hosts)?;
         update_hosts(fleet, due.iter().find(|rotation| rotation.key == Key::Seed))?;
@@ -71,7 +71,7 @@ pub fn run(
                 let key = rotation.key.clone();
                 rotation.finish(private)?;
                 output::say(&format!("{key}: replaced"));
-                crate::swarm::history::note(format!("key {key} replaced"));
+                crate::swarm::history::note(fleet.context.global, format!("key {key} replaced"));
             }
         }
     }
@@ -82,7 +82,7 @@ pub fn run(
 fn update_hosts(fleet: &mut Fleet<'_>, seed_key: Option<&Rotation>) -> Result<()> {
     let context = fleet.context;
     for (host, agent) in &mut fleet.hosts {
-        claim::before_step();
+        claim::before_step(fleet.context.global);
         let mut update = || -> Result<()> {
             let (new, text) = seeds::wanted(context, host)?
                 .context("its private keys are not in the stage directory")?;

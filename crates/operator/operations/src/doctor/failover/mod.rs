@@ -130,7 +130,7 @@ async fn confirm(context: &Context<'_>, options: &Options) -> Result<()> {
         );
     }
     let yes = options.yes;
-    tokio::task::spawn_blocking(move || confirmation::ask(&consequence, name, yes)).await?
+    confirmation::ask_async(context.global, &consequence, name, yes).await
 }
 
 async fn fail_each_host(
@@ -198,7 +198,7 @@ impl<'a> Rehearsal<'a> {
         let (context, name, timeout) = (self.context, host.short_name(), self.options.timeout());
         let machine = run(context, host, &["sh", "-c", MACHINE]).await?;
         let boot = run(context, host, &BOOT_ID).await?;
-        claim::before_change()?;
+        claim::before_change(context.global)?;
         let start = Instant::now();
         if self.options.pull_plug {
             output::say(&format!("Cut the power of {name} now."));

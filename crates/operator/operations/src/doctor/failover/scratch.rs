@@ -123,7 +123,7 @@ pub async fn create(context: &Context<'_>, timeout: Duration) -> Result<()> {
         .rfind(is_free)
         .context("all device IDs are in use, so the scratch volume cannot be created")?;
     let mut plan = Mirrored::scratch(context, connected, &actual, volume(id)).await?;
-    plan.write(connected, account).await?;
+    plan.write(context.global, connected, account).await?;
     plan.wait(connected, timeout.as_secs(), account).await?;
     let spec = &service(context.stage.drbd.module)?;
     let create = |docker: Docker| async move {
@@ -174,7 +174,7 @@ pub async fn remove(context: &Context<'_>, timeout: Duration) -> Result<()> {
         );
         let actual = connected.actual(true).await?;
         let mut plan = Mirrored::removal(context, connected, &actual, vec![volume(0)], &[]).await?;
-        plan.write(connected, account).await?;
+        plan.write(context.global, connected, account).await?;
         plan.wait(connected, timeout.as_secs(), account).await
     })
     .await

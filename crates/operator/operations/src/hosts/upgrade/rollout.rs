@@ -198,6 +198,7 @@ impl<'a> Rollout<'a> {
         }
         if !self.options.plan {
             confirmation::ask(
+                self.context.global,
                 "Hosts restart one at a time, the swarm leader last.",
                 verb,
                 self.options.yes,

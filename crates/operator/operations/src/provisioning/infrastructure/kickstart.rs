@@ -8,6 +8,7 @@ use hive_builder::media::drives::Drive;
 use hive_site::Kickstart;
 
 use crate::error::{Bug, Result};
+use crate::invocation::args::Global;
 use crate::invocation::progress::Reporter;
 use crate::output;
 use crate::provisioning::install_media;
@@ -44,7 +45,9 @@ pub fn build(context: &Context<'_>, yes: bool) -> Result<()> {
         ));
         return Ok(());
     }
-    let device = drive.map(|drive| claim(&drive, yes)).transpose()?;
+    let device = drive
+        .map(|drive| claim(context.global, &drive, yes))
+        .transpose()?;
     if device.is_none() {
         hive_seeds::git::hide(&context.folder.root, &path)?;
     }
@@ -90,7 +93,7 @@ fn destination(context: &Context<'_>, config: &Kickstart) -> Result<(PathBuf, Op
 }
 
 /// Asks unless the drive holds an earlier installer.
-fn claim(drive: &Drive, yes: bool) -> Result<std::fs::File> {
+fn claim(global: &Global, drive: &Drive, yes: bool) -> Result<std::fs::File> {
     let terminal = std::io::stdin().is_terminal();
     let confirmed = drive.holds_installer() || yes;
     if !confirmed && !terminal {
@@ -100,5 +103,5 @@ fn claim(drive: &Drive, yes: bool) -> Result<std::fs::File> {
             "run this in a terminal, or confirm with `hive build-infra --yes`",
         ));
     }
-    install_media::claim(drive, confirmed)
+    install_media::claim(global, drive, confirmed)
 }

@@ -75,7 +75,7 @@ fn drive(context: &Context<'_>, provider: &dyn hive_providers::Provider, yes: bo
         "{plan}{backups}All data on the deleted hosts of {} will be lost.",
         stage.site
     );
-    confirmation::ask(&consequence, stage.name.name(), yes)?;
+    confirmation::ask(context.global, &consequence, stage.name.name(), yes)?;
     provider.destroy(&hosts)
 }
 

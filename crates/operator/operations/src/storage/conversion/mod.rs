@@ -191,9 +191,11 @@ impl Convert {
             return output::data(&(summary + "\n"));
         }
         let (stage, yes) = (context.stage.name.name(), self.yes);
-        tokio::task::spawn_blocking(move || confirmation::ask(&summary, stage, yes)).await??;
-        claim::before_change()?;
-        mirrored.write(connected, &Account::default()).await?;
+        confirmation::ask_async(context.global, &summary, stage, yes).await?;
+        claim::before_change(context.global)?;
+        mirrored
+            .write(context.global, connected, &Account::default())
+            .await?;
         self.wait_for_volume(context, connected, host).await?;
 
         let run = async |action| self.on_host(&cluster, host, action).await;
@@ -210,10 +212,10 @@ impl Convert {
             services::update(connected, &users, services::start).await?;
             return Err(error.hint("the services use the local volume as before; if space is short, raise `size`, and repeat this command"));
         }
-        claim::before_change()?;
+        claim::before_change(context.global)?;
         let switched = async {
             run("switch").await?;
-            history::note(format!("volume {name} converted"));
+            history::note(context.global, format!("volume {name} converted"));
             services::update(connected, &users, |spec| {
                 services::start(spec);
                 services::mirror(spec, name);

@@ -18,6 +18,7 @@ use super::reports::{self, Asker};
 use super::{there, writing};
 use crate::context_folder::ContextFolder;
 use crate::error::{CommandError, Result, Usage};
+use crate::invocation::args::Global;
 use crate::output;
 use crate::swarm::cluster::Cluster;
 use crate::swarm::confirmation;
@@ -147,13 +148,13 @@ impl<'a> Admin<'a> {
     }
 
     /// Prints the plan and, unless it changes nothing, asks the operator to type `word`.
-    pub async fn confirm(plan: &Plan, word: &str, yes: bool) -> Result<()> {
+    pub async fn confirm(global: &Global, plan: &Plan, word: &str, yes: bool) -> Result<()> {
         let (summary, word) = (plan.summary.join("\n"), word.to_owned());
         let yes = yes || plan.operations.is_empty();
         if summary.is_empty() {
             return Ok(());
         }
-        tokio::task::spawn_blocking(move || confirmation::ask(&summary, &word, yes)).await?
+        confirmation::ask_async(global, &summary, &word, yes).await
     }
 
     /// Carries out operations in order.

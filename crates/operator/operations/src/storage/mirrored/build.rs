@@ -15,6 +15,7 @@ use hive_volumes::relocation::Policy;
 use hive_volumes::sets::pair::Placement;
 
 use crate::error::{CommandError, Result, Usage};
+use crate::invocation::args::Global;
 use crate::output;
 use crate::provisioning::machines;
 use crate::site::phase_context::Context;
@@ -78,7 +79,7 @@ pub async fn accept_survivors(
         plan.summary.iter().for_each(|line| output::say(line));
         return Ok(());
     }
-    Admin::confirm(&plan, context.stage.name.name(), yes).await?;
+    Admin::confirm(context.global, &plan, context.stage.name.name(), yes).await?;
     admin.apply(&plan.operations).await?;
     admin
         .wait(&plan.goals, Duration::from_secs(waiting::PATIENCE))
@@ -286,7 +287,12 @@ impl Mirrored {
     ///
     /// # Errors
     /// No manager answers, somebody else was faster again, or what is there now does not allow it.
-    pub async fn write(&mut self, connected: &mut Connected<'_>, account: &Account) -> Result<()> {
+    pub async fn write(
+        &mut self,
+        global: &Global,
+        connected: &mut Connected<'_>,
+        account: &Account,
+    ) -> Result<()> {
         let all = self.plan.lines.iter().filter(writing::writes).count();
         if all == 0 {
             return Ok(());
@@ -297,7 +303,7 @@ impl Mirrored {
             now: None,
         });
         let swarm = &mut connected.swarm;
-        let overtaken = writing::write(swarm, &self.plan, account).await?;
+        let overtaken = writing::write(global, swarm, &self.plan, account).await?;
         if overtaken.is_empty() {
             return Ok(());
         }
@@ -324,7 +330,7 @@ impl Mirrored {
             return Err(CommandError::from(error)
                 .hint("the other records were written; run this again to see the new plan"));
         }
-        let still = writing::write(swarm, &again, account).await?;
+        let still = writing::write(global, swarm, &again, account).await?;
         if !still.is_empty() {
             let error = anyhow!(
                 "another process is changing the records of these volumes: {}",

@@ -176,7 +176,7 @@ pub(crate) async fn converge(
             tokio::time::sleep(INTERVAL).await;
             continue;
         }
-        approval::require_moves(&steps).await?;
+        approval::require_moves(context.global, &steps).await?;
         (plan.summary.iter()).for_each(|line| output::say(&format!("  {line}")));
         admin.apply(&plan.operations).await?;
         let Some(timeout) = timeout else {

@@ -7,6 +7,7 @@ use hive_records::{SECRET, SECRET_LENGTH, Written};
 use hive_volumes::plan::{Action, Line, Plan};
 
 use crate::error::Result;
+use crate::invocation::args::Global;
 use crate::output;
 use crate::site::random;
 use crate::workloads::deployment::account::Account;
@@ -23,11 +24,12 @@ pub fn writes(line: &&Line) -> bool {
 /// # Errors
 /// No manager answers. What was written stays, and the next run goes on from there.
 pub async fn write<M: Managers>(
+    global: &Global,
     swarm: &mut Swarm<M>,
     plan: &Plan,
     account: &Account,
 ) -> Result<Vec<String>> {
-    approval::require_volumes(plan).await?;
+    approval::require_volumes(global, plan).await?;
     let news = |line: &Line| matches!(line.action, Action::Create(_));
     if plan.lines.iter().any(news) {
         secret(swarm).await?;

@@ -119,13 +119,13 @@ impl Import {
             "Data in stage {stage} will be replaced:\n  {}\nServices that use it will be stopped until the import is complete.",
             lines.join("\n  ")
         );
-        confirmation::ask(&consequence, stage, self.yes)?;
+        confirmation::ask(context.global, &consequence, stage, self.yes)?;
         Pending::update(&context.private, |pending| {
             pending
                 .unused_volumes
                 .retain(|name| !sources.contains_key(name));
         })?;
-        history::announce(changes);
+        history::announce(context.global, changes);
 
         let no_undo = self.no_undo;
         let receivers: Vec<Receiver> =

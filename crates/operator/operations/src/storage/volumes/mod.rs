@@ -143,8 +143,7 @@ async fn make(
             how.lost.join(" and ")
         );
         let yes = how.yes;
-        let asked = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
-        asked.await??;
+        confirmation::ask_async(context.global, &what, &stage, yes).await?;
     }
     let inputs = Inputs {
         desired: &wanted.desired,
@@ -154,7 +153,15 @@ async fn make(
         hosts: &connected.engines,
     };
     let done = &mut Vec::new();
-    carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await?;
+    carrying_out::carry_out(
+        context.global,
+        &mut connected.swarm,
+        &plan,
+        &inputs,
+        account,
+        done,
+    )
+    .await?;
     let has_mirrored = !files::volumes(&wanted.services).is_empty();
     if has_mirrored {
         // Sets that an edit joins get one primary only once they have a common host.
@@ -169,7 +176,9 @@ async fn make(
     Pending::update(&context.private, |pending| {
         (pending.unused_volumes).extend(created.map(|it| it.name.as_str().to_owned()));
     })?;
-    mirrored.write(&mut connected, account).await?;
+    mirrored
+        .write(context.global, &mut connected, account)
+        .await?;
     missing_shares(wanted, &actual)?;
     if how.waiting.detach {
         if mirrored.is_awaited() {

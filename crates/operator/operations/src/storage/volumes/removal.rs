@@ -95,12 +95,13 @@ pub async fn remove<'s>(
         there.len().max(shares.len()) + mirrored.plan.lines.len()
     );
     let yes = how.yes;
-    let confirmed = tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes));
-    confirmed.await??;
+    confirmation::ask_async(context.global, &what, &stage, yes).await?;
     // First, since a repeated command no longer knows a volume that is gone.
     snapshot_records::remove(&mut connected, &records).await?;
     remove_plain(&connected, &there, account).await?;
-    mirrored.write(&mut connected, account).await?;
+    mirrored
+        .write(context.global, &mut connected, account)
+        .await?;
     if how.waiting.detach {
         if mirrored.is_awaited() {
             output::say("not waiting; `hive volumes` shows progress");

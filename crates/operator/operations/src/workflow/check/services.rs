@@ -41,7 +41,7 @@ impl Stage<'_> {
             Self::lossy_dumps,
         ];
         let errors = errors.iter().flat_map(|check| check(self, service));
-        errors.chain(self.reservations(service, desired)).collect()
+        errors.chain(self.reservations(service)).collect()
     }
 
     /// Finds the data that a move or a restart would lose.
@@ -239,10 +239,8 @@ impl Stage<'_> {
     }
 
     /// The inventory decides the size of a host only if it is a local VM.
-    fn reservations(&self, service: &Service, desired: &DesiredService) -> Vec<Finding> {
-        let task = desired.spec.task_template.as_ref();
-        let reserved = task.and_then(|task| task.resources.as_ref()?.reservations.clone());
-        let (stage, reserved) = (self.context.stage, reserved.unwrap_or_default());
+    fn reservations(&self, service: &Service) -> Vec<Finding> {
+        let (stage, reserved) = (self.context.stage, service.reservations);
         let exceeds = |wanted: Option<i64>, capacity: fn(&Host) -> Option<u64>| {
             let mut nodes = stage.service_nodes();
             stage.provider.is_local()
@@ -255,7 +253,7 @@ impl Stage<'_> {
         let resources = [
             (
                 "memory",
-                exceeds(reserved.memory_bytes, |host| Some(host.memory_mb? << 20)),
+                exceeds(reserved.memory, |host| Some(host.memory_mb? << 20)),
             ),
             (
                 "cpus",

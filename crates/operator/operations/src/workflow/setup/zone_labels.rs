@@ -37,7 +37,7 @@ pub fn set(context: &Context<'_>) -> Result<()> {
     if zones.is_empty() && !recorded.is_some_and(|inputs| inputs.has(INPUT)) {
         return Ok(());
     }
-    claim::before_change()?;
+    claim::before_change(context.global)?;
     Manager::new(&context.private, context.stage)?.block_on(async |link| {
         let mut attempts = 1..ATTEMPTS;
         loop {

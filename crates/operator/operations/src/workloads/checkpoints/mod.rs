@@ -138,7 +138,7 @@ async fn request(
         let remote = Remote::new(&context.private, host);
         let engine = Engine(link.socket().to_owned());
         if !is_preview {
-            claim::before_change()?;
+            claim::before_change(context.global)?;
         }
         let take = move || take(checkpoint, &engine, &remote, is_preview);
         let line = tokio::task::spawn_blocking(take).await?;
@@ -183,7 +183,10 @@ pub(crate) async fn before(
 ) -> Result<()> {
     for line in request(context, cluster, updates, waiver, false).await? {
         output::say(&format!("  {line}"));
-        history::note(line.split(": ").next().unwrap_or_default().to_owned());
+        history::note(
+            context.global,
+            line.split(": ").next().unwrap_or_default().to_owned(),
+        );
     }
     Ok(())
 }

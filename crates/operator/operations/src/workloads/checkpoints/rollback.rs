@@ -72,10 +72,13 @@ pub fn run(context: &Context<'_>, options: Options<'_>) -> Result<Vec<String>> {
         }
     };
     let Rollback { target, before, .. } = &rollback;
-    confirmation::ask(&summary, options.name, options.yes)?;
-    claim::before_change()?;
+    confirmation::ask(context.global, &summary, options.name, options.yes)?;
+    claim::before_change(context.global)?;
     let (name, id) = (&target.name, target.id());
-    history::note(format!("{name} rolled back with its data to snapshot {id}"));
+    history::note(
+        context.global,
+        format!("{name} rolled back with its data to snapshot {id}"),
+    );
     let request = Request::RollBack(is_new.then(|| rollback.clone().into()));
     let result = remote.run(&request);
     if !matches!(result, Ok(std::process::ExitCode::SUCCESS)) {

@@ -11,6 +11,7 @@ use super::connected::told;
 use super::plan_text::step_words;
 use super::reveal::Reveal;
 use crate::error::{CommandError, Result};
+use crate::invocation::args::Global;
 use crate::output;
 use crate::swarm::claim;
 
@@ -19,13 +20,23 @@ use crate::swarm::claim;
 /// # Errors
 /// Something is in the way (nothing was done then), or it stopped in the middle; the error says where.
 pub async fn carry_out<M: Managers>(
+    global: &Global,
     swarm: &mut Swarm<M>,
     plan: &Plan,
     inputs: &Inputs<'_>,
     account: &Account,
     ended: &mut Vec<Ended>,
 ) -> Result<()> {
-    carry_out_part(swarm, plan, (0, count(plan)), inputs, account, ended).await
+    carry_out_part(
+        global,
+        swarm,
+        plan,
+        (0, count(plan)),
+        inputs,
+        account,
+        ended,
+    )
+    .await
 }
 
 /// The number of steps that change something.
@@ -36,6 +47,7 @@ pub(crate) fn count(plan: &Plan) -> usize {
 
 /// Like [`carry_out`], for the part of a plan with `all` steps that follows `earlier` of them.
 pub(crate) async fn carry_out_part<M: Managers>(
+    global: &Global,
     swarm: &mut Swarm<M>,
     plan: &Plan,
     (earlier, all): (usize, usize),
@@ -45,8 +57,8 @@ pub(crate) async fn carry_out_part<M: Managers>(
 ) -> Result<()> {
     refuse_blocked(plan)?;
     if count(plan) > 0 {
-        approval::require(plan, &Reveal::default().plan(plan)).await?;
-        claim::before_change()?;
+        approval::require(global, plan, &Reveal::default().plan(plan)).await?;
+        claim::before_change(global)?;
     }
     account.is(State::CarryingOut {
         done: earlier,
@@ -55,13 +67,13 @@ pub(crate) async fn carry_out_part<M: Managers>(
     });
     let mut report = |progress: Progress<'_>| match progress {
         Progress::Begins(step) => {
-            claim::before_step();
+            claim::before_step(global);
             account.begins(step_words(step));
         }
         Progress::Ended(step) => {
             account.ended();
             tell(step);
-            crate::swarm::history::note_step(step);
+            crate::swarm::history::note_step(global, step);
             ended.push(step.clone());
         }
     };

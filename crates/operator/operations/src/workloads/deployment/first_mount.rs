@@ -231,7 +231,7 @@ impl FirstMount {
         cluster: &Cluster,
         connected: &mut Connected<'_>,
     ) -> Result<()> {
-        claim::before_change()?;
+        claim::before_change(context.global)?;
         let is_empty = self.is_empty(cluster, connected).await?;
         let Some((service, old)) = self.replaces.as_ref().filter(|_| is_empty) else {
             return Ok(());

@@ -57,5 +57,13 @@ async fn in_swarm(
         hosts: &BTreeMap::new(),
     };
     let done = &mut Vec::new();
-    carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await
+    carrying_out::carry_out(
+        context.global,
+        &mut connected.swarm,
+        &plan,
+        &inputs,
+        account,
+        done,
+    )
+    .await
 }

@@ -138,7 +138,7 @@ impl Run<'_> {
         if context.options.destroy && !plan.is_empty() {
             self.confirm_removal(plan).await?;
         }
-        approval::require(plan, &shown).await?;
+        approval::require(self.context.global, plan, &shown).await?;
         first_mount::refuse_lost_anonymous(cluster, &mut self.connected, plan, actual).await?;
         for first in first_mounts {
             first.prepare(context, cluster, &mut self.connected).await?;
@@ -216,7 +216,6 @@ impl Run<'_> {
         jobs::deployment::check_hosts(cluster, &self.connected, stage, plan, services).await
     }
 
-    /// Asks on another thread, so that Ctrl-C still works.
     async fn confirm_removal(&self, plan: &Plan) -> Result<()> {
         if self.options.json {
             // The plan has not been printed.
@@ -227,7 +226,7 @@ impl Run<'_> {
         let what = format!(
             "{count} objects of stage {stage} will be removed, as listed above; volumes and networks are kept."
         );
-        tokio::task::spawn_blocking(move || confirmation::ask(&what, &stage, yes)).await?
+        confirmation::ask_async(self.context.global, &what, &stage, yes).await
     }
 
     async fn write_and_wait(&mut self, source: &mut impl Source, planned: &Planned) -> Result<()> {
@@ -257,8 +256,16 @@ impl Run<'_> {
         let parts = proxy_first::split(&planned.plan, &planned.actual).filter(|_| !detach);
         if let Some((first, _)) = &parts {
             let progress = (0, carrying_out::count(&planned.plan));
-            carrying_out::carry_out_part(swarm, first, progress, &inputs, self.account, done)
-                .await?;
+            carrying_out::carry_out_part(
+                self.context.global,
+                swarm,
+                first,
+                progress,
+                &inputs,
+                self.account,
+                done,
+            )
+            .await?;
             let awaited = waiting::awaited(first, &planned.actual);
             let new = waiting::new_services(first, &planned.actual);
             // The shared account would claim that the whole plan was applied.
@@ -271,6 +278,7 @@ impl Run<'_> {
             })?;
         }
         let deployment = Deployment {
+            global: self.context.global,
             cluster: self.cluster,
             plan: parts.as_ref().map_or(&planned.plan, |(_, rest)| rest),
             services: &self.wanted.services,

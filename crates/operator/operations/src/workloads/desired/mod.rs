@@ -90,16 +90,10 @@ pub(crate) fn convert(
     let credentials = credentials::for_services(context, evaluation, registry)?;
     let mut unstored = generated::Unstored::default();
     let contents = contents::of(context, &reading, purpose, &mut unstored)?;
-    let mut desired = from_site::desired(&reading.services, &contents)
-        .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     let declarations = context.folder.site.declarations(evaluation)?;
-    stacks::add(
-        context,
-        &mut desired,
-        &declarations.stacks,
-        evaluation,
-        purpose,
-    )?;
+    let objects = stacks::objects(context, &declarations.stacks, evaluation, purpose)?;
+    let mut desired = from_site::desired(&reading.services, &contents, &objects)
+        .map_err(|error| Bug(format!("cannot convert the service definitions: {error}")))?;
     first_mount::keep_owners(&mut desired, &declarations.owners);
     if !context.options.destroy {
         crate::workloads::release::check_kept(context, &desired.services)?;
@@ -117,18 +111,6 @@ pub(crate) fn convert(
         let volume = reading.services.volumes.get(name);
         volume.is_some_and(|volume| matches!(volume.kind, VolumeKind::Drbd { .. }))
     };
-    if context
-        .folder
-        .test_copy()?
-        .is_some_and(|copy| copy.hosts == Some(1))
-    {
-        // One host stands for all of the stage, also for the services of stacks.
-        let tasks = desired
-            .services
-            .iter_mut()
-            .flat_map(|service| &mut service.spec.task_template);
-        tasks.for_each(|task| task.placement = None);
-    }
     if hive_runner::copy::is_restored(&context.folder.root) {
         remove_schedules(&mut desired)?;
     }

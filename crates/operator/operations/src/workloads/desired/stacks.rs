@@ -1,7 +1,8 @@
-//! Adds the Compose files of the site's stacks to the desired state.
+//! Reads the networks, secrets and configs of the site's stacks.
 
 use hive_compose::project;
-use hive_deploy::desired::{Content, Desired};
+use hive_deploy::desired::Content;
+use hive_deploy::from_site::StackObjects;
 use hive_site::Evaluation;
 use hive_site::stacks::Stack;
 
@@ -11,17 +12,16 @@ use crate::site::phase_context::Context;
 use crate::site::vault::Vault;
 use crate::site::{clear_text, secrets};
 
-pub(super) fn add(
+pub(super) fn objects(
     context: &Context<'_>,
-    desired: &mut Desired,
     stacks: &[Stack],
     evaluation: &Evaluation,
     purpose: Purpose,
-) -> Result<()> {
-    let files = evaluation.surroundings().as_ref();
+) -> Result<Vec<StackObjects>> {
+    let (files, mut all) = (evaluation.surroundings().as_ref(), Vec::new());
     for stack in stacks {
-        let mut base = project::desired(stack, files, &[])?;
-        let mut materials = base.secrets.iter().chain(&base.configs);
+        let mut objects = project::objects(stack, files, &[])?;
+        let mut materials = objects.secrets.values().chain(objects.configs.values());
         // The stage's key is needed only for names that follow a content.
         if matches!(purpose, Purpose::Look | Purpose::Make)
             && materials.any(|material| material.content != Content::External)
@@ -31,11 +31,11 @@ pub(super) fn add(
                 secrets::directory(context),
                 purpose == Purpose::Make,
             )?;
-            base = project::desired(stack, files, &vault.name_key())?;
+            objects = project::objects(stack, files, &vault.name_key())?;
         }
-        project::overlay(desired, stack, base);
+        all.push(objects);
     }
-    Ok(())
+    Ok(all)
 }
 
 /// A warning for each file with a password that Git has in clear text.

@@ -78,7 +78,7 @@ fn collect_aged(context: &Context<'_>) -> Result<u64> {
         return Ok(0);
     }
     let manager = &mut Manager::new(&context.private, context.stage)?;
-    claim::try_locked(manager, "images gc", |manager| {
+    claim::try_locked(context.global, manager, "images gc", |manager| {
         let state = |node: Node| node.status?.state;
         let mut states = list(manager, "nodes")?.into_iter().map(state);
         if states.any(|state| state != Some(NodeState::READY)) {

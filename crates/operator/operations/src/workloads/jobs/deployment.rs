@@ -24,6 +24,7 @@ use super::follow::call;
 use super::order::{self, Event, Order};
 use super::rollout::Rollout;
 use crate::error::{CommandError, Result};
+use crate::invocation::args::Global;
 use crate::output;
 use crate::swarm::cluster::Cluster;
 use crate::workloads::deployment::account::Account;
@@ -134,6 +135,7 @@ pub(crate) async fn check_hosts(
 
 /// A plan, and what it was made from.
 pub(crate) struct Deployment<'a> {
+    pub global: &'a Global,
     pub cluster: &'a Cluster,
     pub plan: &'a Plan,
     pub services: &'a Services,

@@ -10,6 +10,7 @@ use hive_deploy::managers::Managers as _;
 use tokio::task::spawn_blocking;
 
 use crate::error::Result;
+use crate::invocation::args::Global;
 use crate::swarm::cluster::Cluster;
 use crate::swarm::{claim, history};
 
@@ -85,9 +86,13 @@ impl Follower {
 }
 
 /// Runs a `pre_deploy` job, and fails unless it succeeds. An interruption leaves it running.
-pub(crate) async fn pre_deploy(cluster: &Cluster, execution: Execution) -> Result<()> {
-    claim::before_change()?;
-    history::note(execution.note());
+pub(crate) async fn pre_deploy(
+    global: &Global,
+    cluster: &Cluster,
+    execution: Execution,
+) -> Result<()> {
+    claim::before_change(global)?;
+    history::note(global, execution.note());
     let follower = Follower::new(execution);
     let outcome = follower.wait(cluster, Streams::Stderr).await?;
     Ok(follower.execution().require_success(&outcome)?)

@@ -66,7 +66,8 @@ impl<'a> Rollout<'a> {
         // The jobs share the connections, so they must be polled while the steps are sent.
         let jobs = stream::poll_fn(|context| queued.poll_recv(context));
         let jobs = jobs.for_each_concurrent(None, async |(name, execution)| {
-            let outcome = follow::pre_deploy(deployment.cluster, execution).await;
+            let outcome =
+                follow::pre_deploy(deployment.global, deployment.cluster, execution).await;
             outcomes.borrow_mut().insert(name, outcome);
         });
         let start = |name, execution| drop(queue.send((name, execution)));
@@ -205,8 +206,16 @@ impl<'a> Rollout<'a> {
         if part.steps.is_empty() {
             return Ok(());
         }
-        carrying_out::carry_out_part(swarm, &part, (done.len(), self.all), inputs, account, done)
-            .await?;
+        carrying_out::carry_out_part(
+            self.deployment.global,
+            swarm,
+            &part,
+            (done.len(), self.all),
+            inputs,
+            account,
+            done,
+        )
+        .await?;
         let new = waiting::new_services(&part, actual);
         for (name, goal) in waiting::awaited(&part, actual) {
             self.waiter.add(&name, goal, new.contains(&name));

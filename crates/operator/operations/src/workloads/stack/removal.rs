@@ -86,13 +86,10 @@ impl Removal {
         }
         let count = plan.counts().get("remove").copied().unwrap_or_default();
         let (name, yes) = (self.name.clone(), self.yes);
-        let asked = tokio::task::spawn_blocking(move || {
-            let what = format!(
-                "{count} objects of stack {name} will be removed, as listed above; volumes are kept."
-            );
-            confirmation::ask(&what, &name, yes)
-        });
-        asked.await??;
+        let what = format!(
+            "{count} objects of stack {name} will be removed, as listed above; volumes are kept."
+        );
+        confirmation::ask_async(global, &what, &name, yes).await?;
         let inputs = Inputs {
             desired: &nothing,
             images: &images,
@@ -101,6 +98,6 @@ impl Removal {
             hosts: &BTreeMap::new(),
         };
         let done = &mut report.steps;
-        carrying_out::carry_out(&mut connected.swarm, &plan, &inputs, account, done).await
+        carrying_out::carry_out(global, &mut connected.swarm, &plan, &inputs, account, done).await
     }
 }

@@ -46,7 +46,6 @@ pub(crate) struct Routes {
     pub(super) endpoint_mode: EndpointMode,
     /// Raw Caddy directives.
     pub(super) directives: String,
-    is_of_stack: bool,
 }
 
 /// Whether a value of `domain` is more than a way to write that there is none.
@@ -104,11 +103,13 @@ pub(crate) fn read(
             ),
         }
     }
-    let port = fields.whole("http_port", 1..=65535, report).unwrap_or(80);
+    let of_file = service.stack.as_ref().and_then(|member| member.http_port);
+    let port = (fields.whole("http_port", 1..=65535, report)).or(of_file.map(u64::from));
     let protocol = protocol(fields, report);
     let directives = directives(fields, report);
     routes.first()?;
     if fields.entry("http_port").is_none()
+        && port.is_none()
         && let Some(port) = other_port(service, ports)
     {
         report.warn(
@@ -134,20 +135,17 @@ pub(crate) fn read(
             "add one; `healthcheck: {}` states that the image has its own",
         );
     }
-    if fields.entry("stop_grace_period").is_none() {
-        service.stop_grace_period = STOP_GRACE_PERIOD;
-    }
+    service.stop_grace_period.get_or_insert(STOP_GRACE_PERIOD);
     let names = Vec::from_iter(routes.iter().map(|(route, _)| route.to_string()));
     service.labels.insert(DOMAIN_LABEL.into(), names.join(" "));
     Some(Routes {
         service: service.name.clone(),
         place: entry.place,
         routes,
-        port,
+        port: port.unwrap_or(80),
         protocol,
         endpoint_mode: service.endpoint_mode,
         directives,
-        is_of_stack: fields.place.is_generated(),
     })
 }
 
@@ -315,19 +313,14 @@ fn check_number(all: &[&Routes], settings: &Settings, report: &mut Report<'_>) {
 
 /// Connects a service to the proxy, and fills in the update settings that it leaves unset.
 pub(super) fn apply_defaults(
-    Draft {
-        service,
-        ports,
-        routes,
-        ..
-    }: &mut Draft,
+    Draft { service, ports, .. }: &mut Draft,
     volumes: &BTreeMap<String, Volume>,
 ) {
     if !service.networks.iter().any(|name| name == NETWORK) {
         service.networks.push(NETWORK.into());
     }
     // A published application migrates its data when it starts, so older code must neither keep running nor return.
-    if routes.as_ref().is_some_and(|routes| routes.is_of_stack) {
+    if service.stack.is_some() {
         return;
     }
     let has_own_data = service.mounts.iter().any(|mount| {

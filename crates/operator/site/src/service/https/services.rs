@@ -239,7 +239,7 @@ impl<'s> Proxy<'s> {
             .get_or_insert_default()
             .order
             .get_or_insert(order);
-        proxy.stop_grace_period += drain;
+        proxy.stop_grace_period = proxy.stop_grace_period.map(|period| period + drain);
         proxy
             .environment
             .insert("DRAIN_SECONDS".into(), drain.as_secs().to_string());
@@ -286,6 +286,7 @@ fn add_file(
         .insert(name.into(), Material::Content(content.into()));
     service.configs.push(Grant {
         source: name.into(),
+        stack: None,
         target: target.into(),
         uid: "0".into(),
         gid: "0".into(),

@@ -78,7 +78,12 @@ fn templates_are_evaluated_as_each_thing_sees_them() {
 #[test]
 fn variable_files_may_give_attributes() {
     let reading = evaluated(DEFINITION).unwrap_or_else(|error| panic!("{error}"));
-    let seconds = |name: &str| reading.services.services[name].stop_grace_period.as_secs();
+    let seconds = |name: &str| {
+        reading.services.services[name]
+            .stop_grace_period
+            .unwrap()
+            .as_secs()
+    };
     assert_eq!((seconds("db"), seconds("web")), (60, 120));
     let mode = reading.services.services["web"].mode;
     assert_eq!(mode, Mode::Replicated(Some(2)));

@@ -4,7 +4,7 @@
 //! their changes to the swarm first calls [`require`] or [`require_volumes`]. Other commands send the plan that they showed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use anyhow::anyhow;
 use hive_deploy::plan::{Action, Change, Kind, Plan, Step};
@@ -14,12 +14,13 @@ use hive_volumes::plan::{self as volumes, Line};
 use super::plan_text;
 use super::reveal::Reveal;
 use crate::error::{CommandError, Result};
+use crate::invocation::args::Global;
 use crate::output;
 use crate::swarm::claim::locked;
 use crate::swarm::confirmation;
 
-/// The approval of the running command.
-static CURRENT: Mutex<Option<(Approval, Unexpected)>> = Mutex::new(None);
+/// A command's approval, as [`Global::grants`] has it.
+type Grant = (Arc<Mutex<Approval>>, Unexpected);
 
 /// What happens when a change is needed that the plan did not show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -205,55 +206,45 @@ impl Approval {
     }
 }
 
-/// Ends the enforcement when it is dropped.
-#[must_use]
-pub(crate) struct Scope(());
-
-impl Drop for Scope {
-    fn drop(&mut self) {
-        *locked(&CURRENT) = None;
-    }
-}
-
-/// Limits the running command to the changes in `approval`.
-pub(crate) fn enforce(approval: Approval, unexpected: Unexpected) -> Scope {
-    *locked(&CURRENT) = Some((approval, unexpected));
-    Scope(())
+/// Returns the options for work that is limited to the changes in `approval`.
+pub(crate) fn enforce(global: &Global, approval: Approval, unexpected: Unexpected) -> Global {
+    global.with::<Grant>((Arc::new(Mutex::new(approval)), unexpected))
 }
 
 /// Has the operator confirm the changes that `uncovered` describes, if any, and then adds them with `extend`.
 async fn confirm(
+    global: &Global,
     uncovered: impl FnOnce(&Approval) -> String,
     extend: impl FnOnce(&mut Approval),
 ) -> Result<()> {
-    let found = (locked(&CURRENT).as_ref()).map(|(approval, how)| (uncovered(approval), *how));
-    let Some((text, unexpected)) = found.filter(|(text, _)| !text.is_empty()) else {
+    let Some((approval, unexpected)) = global.grants.get::<Grant>() else {
         return Ok(());
     };
+    let text = uncovered(&locked(approval));
+    if text.is_empty() {
+        return Ok(());
+    }
     output::say("These changes are needed too, and the plan did not show them:");
     output::data(&text)?;
     let stopped = || {
         let error = anyhow!("stopped before changes that the confirmed plan did not show");
         CommandError::from(error).hint("what was done until then stays; `hive plan` shows the rest")
     };
-    if unexpected == Unexpected::Stop {
+    if *unexpected == Unexpected::Stop {
         return Err(stopped());
     }
-    let ask = || confirmation::ask("They will be applied too.", "apply", false);
-    match tokio::task::spawn_blocking(ask).await? {
+    match confirmation::ask_async(global, "They will be applied too.", "apply", false).await {
         Err(error) if error.downcast_ref::<crate::error::Usage>().is_some() => {
             return Err(stopped());
         }
         asked => asked?,
     }
-    if let Some((approval, _)) = &mut *locked(&CURRENT) {
-        extend(approval);
-    }
+    extend(&mut locked(approval));
     Ok(())
 }
 
 /// Succeeds if all steps of `plan` are confirmed. `shown` is the same plan, as the operator may see it.
-pub(crate) async fn require(plan: &Plan, shown: &Plan) -> Result<()> {
+pub(crate) async fn require(global: &Global, plan: &Plan, shown: &Plan) -> Result<()> {
     let uncovered = |approval: &Approval| {
         let steps = approval.uncovered(plan).into_iter();
         plan_text::text_as_is(&Plan {
@@ -261,7 +252,7 @@ pub(crate) async fn require(plan: &Plan, shown: &Plan) -> Result<()> {
             ..Plan::default()
         })
     };
-    confirm(uncovered, |approval| {
+    confirm(global, uncovered, |approval| {
         for step in plan.steps.iter().filter(|it| it.host.is_none()) {
             approval.steps.remove(&index(step));
         }
@@ -271,16 +262,19 @@ pub(crate) async fn require(plan: &Plan, shown: &Plan) -> Result<()> {
 }
 
 /// The same for the records of mirrored volumes.
-pub(crate) async fn require_volumes(plan: &volumes::Plan) -> Result<()> {
+pub(crate) async fn require_volumes(global: &Global, plan: &volumes::Plan) -> Result<()> {
     let uncovered = |approval: &Approval| {
         let lines = plan.lines.iter().filter(|it| !approval.covers_line(it));
         lines.map(line_text).collect()
     };
-    confirm(uncovered, |approval| approval.add_volumes(plan)).await
+    confirm(global, uncovered, |approval| approval.add_volumes(plan)).await
 }
 
 /// The same for moves of replicas.
-pub(crate) async fn require_moves(steps: &[hive_volumes::sets::moves::Step]) -> Result<()> {
+pub(crate) async fn require_moves(
+    global: &Global,
+    steps: &[hive_volumes::sets::moves::Step],
+) -> Result<()> {
     let uncovered = |approval: &Approval| {
         let is_open = approval.has_blocked_moves || approval.adds_hosts;
         let steps = steps.iter().filter(|step| {
@@ -296,7 +290,10 @@ pub(crate) async fn require_moves(steps: &[hive_volumes::sets::moves::Step]) -> 
         lines.collect()
     };
     let volumes = steps.iter().map(|step| step.volume.clone());
-    confirm(uncovered, |approval| approval.moved_volumes.extend(volumes)).await
+    confirm(global, uncovered, |approval| {
+        approval.moved_volumes.extend(volumes)
+    })
+    .await
 }
 
 #[cfg(test)]
