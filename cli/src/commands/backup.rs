@@ -19,6 +19,7 @@ use hive_repository::backup::{
     self, BackupFile, Listing, Location, OffsiteFile, RestoreOptions, RestoreStep, Selection,
 };
 use hive_repository::request::Request;
+use hive_seeds::git;
 
 use crate::error::{CommandError, Result};
 use crate::output;
@@ -310,7 +311,14 @@ impl Backup {
                 file,
                 path,
                 output,
-            } => fetch(&remote, limit, file.as_deref(), path.as_deref(), &output),
+            } => fetch(
+                &remote,
+                &context.folder.root,
+                limit,
+                file.as_deref(),
+                path.as_deref(),
+                &output,
+            ),
             Action::Restore(restore) => restore.run(global, &remote, context.stage.name.name()),
             Action::Accept { limit, offsite } => {
                 remote.capabilities()?;
@@ -384,6 +392,7 @@ fn table(listings: &[Listing]) -> String {
 
 fn fetch(
     remote: &Remote,
+    site: &Path,
     limit: Limit,
     name: Option<&str>,
     path: Option<&str>,
@@ -402,19 +411,26 @@ fn fetch(
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     if let Some(path) = path {
-        return fetch_path(remote, files, path, directory);
+        return fetch_path(remote, site, files, path, directory);
     }
     for file in files {
+        let destination = directory.join(&file.name);
+        git::hide(site, &destination, "a backup")?;
+        let scratch = git::scratch_beside(&destination)?;
         remote.stream(&Request::Fetch(file.name.clone()), |mut data| {
-            Ok(backup::receive(file, &mut data, directory)?)
+            Ok(backup::receive(file, &mut data, scratch.path())?)
         })?;
-        output::data(&format!("{}\n", directory.join(&file.name).display()))?;
+        for entry in [file.name.clone(), format!("{}.sha256", file.name)] {
+            std::fs::rename(scratch.path().join(&entry), directory.join(&entry))?;
+        }
+        output::data(&format!("{}\n", destination.display()))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
 fn fetch_path(
     remote: &Remote,
+    site: &Path,
     mut files: Vec<&BackupFile>,
     path: &str,
     directory: &Path,
@@ -429,14 +445,18 @@ fn fetch_path(
     };
     require_parts(remote)?;
     let (destination, mut is_complete) = (backup::destination(path, directory)?, false);
+    git::hide(site, &destination, "a backup")?;
+    let scratch = git::scratch_beside(&destination)?;
+    let received = backup::destination(path, scratch.path())?;
     let request = Request::FetchPath(file.name.clone(), path.into());
     let status = remote.stream(&request, |mut data| {
-        is_complete = backup::receive_path(&mut data, &destination)?;
+        is_complete = backup::receive_path(&mut data, &received)?;
         Ok(())
     })?;
     if !is_complete {
         return Err(anyhow!("{path} was not downloaded").into());
     }
+    std::fs::rename(received, &destination)?;
     output::data(&format!("{}\n", destination.display()))?;
     Ok(status)
 }

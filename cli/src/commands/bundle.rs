@@ -121,6 +121,7 @@ fn create(global: &Global, file: &Path, sources: &Sources) -> Result<()> {
         .into());
     }
     let folder = SiteFolder::open(global)?;
+    hive_seeds::git::hide(&folder.root, file, "the stage's images")?;
     let context = images::context(global, &folder, folder.stage(global)?)?;
     let (cache, reporter) = (Cache::open(global.cache.as_deref())?, Reporter::new());
     let request = baking::request(&folder, context.stage, Vec::new())?;

@@ -93,7 +93,7 @@ impl Seed {
         let redirected = stdout.filter(|path| self.stdout && path.is_file());
         let files = [&self.into, &self.disk, &self.ova, &redirected];
         for file in files.into_iter().flatten() {
-            hive_seeds::git::hide(&folder.root, file)?;
+            hive_seeds::git::hide(&folder.root, file, "private keys")?;
         }
         // `hive run` gives the local VMs their seeds itself.
         let is_exported = self.has_medium() || !stage.provider.is_local();

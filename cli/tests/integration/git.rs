@@ -77,3 +77,16 @@ fn check_warns_of_exposed_keys_and_its_advice_works() {
         assert_has(&site.hive(&["check", "--strict"]), &["exit 0"]);
     }
 }
+
+#[test]
+fn a_context_directory_with_other_files_gets_no_key_that_git_would_add() {
+    let site = project();
+    shell(&site, "mkdir keys; touch keys/notes");
+    let set = ["secret", "set", "api", "--context-dir", "keys"];
+    let advice = "echo '*' >> ";
+    assert_has(&site.hive_reading(&set, b"x"), &["exit 1", advice]);
+    assert!(!site.path("keys/secrets.key").exists());
+    shell(&site, &format!("{advice} keys/.gitignore"));
+    assert_has(&site.hive_reading(&set, b"x"), &["exit 0"]);
+    assert!(!shell(&site, "git add -An").contains("keys/"));
+}

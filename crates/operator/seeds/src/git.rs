@@ -1,4 +1,4 @@
-//! Keeps files with private keys out of Git.
+//! Keeps files with private keys or data out of Git.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -59,12 +59,12 @@ impl Target {
     }
 }
 
-/// Makes Git ignore a file that is about to get private keys, if it is in a repository or in the `site`, which may become
-/// one.
+/// Makes Git ignore a file that is about to get `content`, such as "private keys", if it is in a repository or in the
+/// `site`, which may become one.
 ///
 /// # Errors
 /// Git tracks the file.
-pub fn hide(site: &Path, path: &Path) -> Result<()> {
+pub fn hide(site: &Path, path: &Path, content: &str) -> Result<()> {
     // Writing the file reports a missing directory.
     let Some(target) = Target::of(path) else {
         return Ok(());
@@ -74,8 +74,7 @@ pub fn hide(site: &Path, path: &Path) -> Result<()> {
     }
     if target.git(&["--literal-pathspecs", "ls-files", "--error-unmatch"]) == Some(0) {
         let path = path.display();
-        let error =
-            anyhow!("Git tracks {path}, which would hold private keys; nothing was written");
+        let error = anyhow!("Git tracks {path}, which would hold {content}; nothing was written");
         return Err(CommandError::from(error).hint(format!("run `git rm --cached {path}`")));
     }
     let (list, mut line) = (target.directory.join(".gitignore"), target.pattern());
@@ -98,7 +97,7 @@ pub fn hide(site: &Path, path: &Path) -> Result<()> {
     file.and_then(|mut file| file.write_all(&line))
         .with_context(|| format!("adding {} to {}", path.display(), list.display()))?;
     output::say(&format!(
-        "added {} to {}, because it holds private keys",
+        "added {} to {}, because it holds {content}",
         path.display(),
         list.display()
     ));
@@ -106,7 +105,7 @@ pub fn hide(site: &Path, path: &Path) -> Result<()> {
 }
 
 /// Refuses a directory for private keys whose files Git would add. It may hold the operator's own files too.
-pub(crate) fn require_ignored(directory: &Path) -> Result<()> {
+pub fn require_ignored(directory: &Path) -> Result<()> {
     let key = Target::of(&directory.join("seed-key.pk8")).filter(Target::is_in_repository);
     if key.is_none_or(|key| key.git(&["check-ignore", "--quiet"]) != Some(1)) {
         return Ok(());
@@ -117,7 +116,7 @@ pub(crate) fn require_ignored(directory: &Path) -> Result<()> {
 }
 
 /// A private directory beside `path` for temporary files. Git ignores it, since a killed command leaves it behind.
-pub(crate) fn scratch_beside(path: &Path) -> std::io::Result<tempfile::TempDir> {
+pub fn scratch_beside(path: &Path) -> std::io::Result<tempfile::TempDir> {
     let scratch = tempfile::Builder::new()
         .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
         .tempdir_in(std::path::absolute(path)?.with_file_name("."))?;

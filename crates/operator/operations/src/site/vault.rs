@@ -60,6 +60,7 @@ impl Vault {
                 let mut key = [0; 32];
                 random::fill(&mut key)?;
                 if make {
+                    hive_seeds::git::require_ignored(&private.path(""))?;
                     let text = format!("{}\n", STANDARD.encode(key));
                     write(&path, 0o600, text.as_bytes())?;
                 }

@@ -49,7 +49,7 @@ pub fn build(context: &Context<'_>, yes: bool) -> Result<()> {
         .map(|drive| claim(context.global, &drive, yes))
         .transpose()?;
     if device.is_none() {
-        hive_seeds::git::hide(&context.folder.root, &path)?;
+        hive_seeds::git::hide(&context.folder.root, &path, "private keys")?;
     }
     let iso = install_media::seeded_iso(context.global, context.folder, stage, &hosts)?;
     match &device {

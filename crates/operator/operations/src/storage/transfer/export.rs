@@ -8,6 +8,7 @@ use anyhow::{Context as _, anyhow};
 use flate2::read::MultiGzDecoder;
 use hive_repository::backup::transfer::Transfer;
 use hive_repository::request::Request;
+use hive_seeds::git;
 
 use super::endpoint::Endpoint;
 use super::{PLACEHOLDER, spawn};
@@ -65,7 +66,7 @@ impl Export {
         remote.call(&Request::Transfer(Transfer::Find(vec![name.clone()])))?;
         let written = match endpoint {
             Some(endpoint) => self.extract(&remote, &endpoint),
-            None => self.save(&remote, Path::new(to)),
+            None => self.save(&remote, &context.folder.root, Path::new(to)),
         };
         written.map_err(|error| error.about(&format!("exporting volume {name} to {to}")))?;
         output::say(&format!("volume {name}: exported to {to}"));
@@ -80,14 +81,13 @@ impl Export {
         }
     }
 
-    fn save(&self, remote: &Remote, path: &Path) -> Result<()> {
+    fn save(&self, remote: &Remote, site: &Path, path: &Path) -> Result<()> {
         if path.symlink_metadata().is_ok() {
             return Err(anyhow!("it already exists").into());
         }
-        let mut file = tempfile::Builder::new()
-            .prefix("hive-export-")
-            .suffix(".partial")
-            .tempfile_in(path.with_file_name("."))?;
+        let scratch = git::scratch_beside(path)?;
+        git::hide(site, path, "the data of a volume")?;
+        let mut file = tempfile::NamedTempFile::new_in(&scratch)?;
         self.read(remote, |mut data| {
             match path.extension().is_some_and(|extension| extension == "tar") {
                 true => io::copy(&mut MultiGzDecoder::new(data), file.as_file_mut())?,
