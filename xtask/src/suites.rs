@@ -182,6 +182,13 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["crates/operator/operations/src/workflow", "crates/operator/deploy",
             "crates/operator/operations/src/workloads/deployment"]),
+    suite("safeguards", "daemons in namespaces: each safeguard through each command that changes a service; services of 0.5.0 do not restart", &[
+        all("appliance cli_workflows").only("safeguards::apply").beside_next(),
+        all("appliance cli_workflows").only("safeguards::deploy").beside_next(),
+        all("appliance cli_workflows").only("safeguards::").without(&["safeguards::apply", "safeguards::deploy", "safeguards::every"]),
+    ])
+        .covers(&["crates/host/access", "crates/operator/operations/src/workloads", "crates/operator/deploy",
+            "appliance/tests/cli_workflows/safeguards"]),
     suite("pins", "daemons in namespaces with a registry: locked images, confirmed plans, and a model of both", &[
         all("appliance cli_workflows").only("pins::"),
     ])

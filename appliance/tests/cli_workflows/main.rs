@@ -16,6 +16,7 @@ mod proxy_benchmark;
 mod registry;
 mod removal;
 mod retire;
+mod safeguards;
 mod stacks;
 mod stage;
 mod team;

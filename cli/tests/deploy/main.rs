@@ -7,7 +7,6 @@
 mod machine;
 mod mirrored;
 mod operator;
-mod safeguards;
 #[allow(dead_code, reason = "the other test needs more of it")]
 #[path = "../cluster/swarm.rs"]
 mod swarm;

@@ -234,11 +234,6 @@ impl Operator {
         services.map(version).collect()
     }
 
-    /// The first host's engine.
-    pub fn engine(&self) -> hive_access::Engine {
-        hive_access::Engine(self.swarm.machines[0].as_ref().unwrap().socket())
-    }
-
     /// What somebody does without hive.
     pub fn label_by_hand(&self, name: &str) {
         self.update_by_hand(name, |spec| {

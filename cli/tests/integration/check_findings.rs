@@ -400,8 +400,8 @@ fn services_are_checked_for_local_data_and_later_errors() {
             "error:6:`hive.local-data: /data`",
         ),
         (
-            "volumes: [{source: /srv, target: /data}]".into(),
-            "warning:5:the bind mount /srv",
+            "volumes: [{source: /srv, target: /data}]\n    replicas: 2".into(),
+            "error:5:it has 2 replicas, but the local directory /srv at /data stays on its node",
         ),
         (
             "volumes: [{target: /data, type: volume}]".into(),
@@ -479,12 +479,14 @@ fn services_are_checked_for_local_data_and_later_errors() {
 }
 
 #[test]
-fn plan_warns_of_local_data_and_a_single_node_has_none() {
+fn plan_refuses_local_data_and_a_single_node_has_none() {
     let site = site();
-    site.services("services:\n  app: {image: app, volumes: [{source: /srv, target: /data}]}\n");
+    site.services(
+        "services:\n  app: {image: app, replicas: 2, volumes: [{source: /srv, target: /data}]}\n",
+    );
     assert_has(
         &site.hive(&["plan"]),
-        &["exit 100", "warning: service app: the bind mount"],
+        &["blocked", "the local directory /srv"],
     );
     site.edit("number_of_hosts: 3", "number_of_hosts: 1");
     assert_finding(&site, SERVICES, "");

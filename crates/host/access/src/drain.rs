@@ -27,7 +27,7 @@ impl Drain {
             if let Some(host) = host.filter(|it| hosts.contains(it) && service.replicas != Some(0))
             {
                 drain.effects.push(format!(
-                    "service {name} stops while {host} is away, since its local volumes are there"
+                    "service {name} stops while {host} is away, since its local data is there"
                 ));
             }
         }

@@ -55,7 +55,7 @@ pub(crate) fn filter(key: &str, value: &str) -> String {
 }
 
 /// The result of a request.
-pub type Result<T> = std::result::Result<T, Error>;
+pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A Docker socket.
 #[derive(Debug, Clone)]

@@ -7,23 +7,15 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use hive_system::{Failure, Program};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::client::Client;
+use crate::deployer::REPOSITORY;
 use crate::engine::{Engine, Error, Result};
-use crate::failed_releases;
-use crate::history::{self, Entry, Outcome};
-use crate::jobs::{self, Execution, Progress};
-use crate::lock::{Attempt, EXPIRY, Holder, Lock, POLL, RENEWAL};
 use crate::operators::{Operator, Role, authorized_keys_file};
-use crate::read_only;
-use crate::release::{self, Released, Target};
-use crate::{checkpoints, host_key_proof, key_list};
+use crate::{deployer, host_key_proof, key_list, read_only};
 
 /// Succeeds on a host that has the gate.
 pub const SUPPORTED: &str = "hived access supported";
@@ -33,43 +25,17 @@ pub const HOLD: &str = "hived access hold";
 pub const READY: &str = "hive: access granted";
 /// Serves one request of the read-only Docker API.
 pub const DOCKER: &str = "hived access docker";
-/// Reads a line with a [`Release`], and prints one with a list of [`Released`]. It holds the stage lock until it
-/// reads a line with the [`Outcome`], its input ends, or [`HEARTBEAT`]s have stopped for [`EXPIRY`].
+/// Reads a line with a [`crate::release::Request`], and prints one with a list of [`crate::release::Released`]. It holds the stage lock until it
+/// reads a line with the [`crate::history::Outcome`], its input ends, or [`HEARTBEAT`]s have stopped for [`crate::lock::EXPIRY`].
 pub const RELEASE: &str = "hived access release";
-/// What the client of a [`RELEASE`] sends every [`RENEWAL`] to show that it is still there.
+/// What the client of a [`RELEASE`] sends every [`crate::lock::RENEWAL`] to show that it is still there.
 pub const HEARTBEAT: &[u8] = b" ";
 
-const REPOSITORY: &str = "sudo -n hived repository request";
 /// The requests for collected logs, the list of backups and the open alerts.
 const REPOSITORY_READS: [&str; 3] = ["history", "list", "alerts"];
 const MAX_LINE: u64 = 64 << 10;
 /// How often a session checks that its key is still listed.
 const RECHECK: Duration = Duration::from_secs(2);
-/// A deployer cannot keep the administrators waiting for longer.
-const MAX_HOLD: Duration = Duration::from_secs(3600);
-
-/// A deployer's request.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Release {
-    /// The services and their tags.
-    pub targets: Vec<Target>,
-    /// The commit of the deployer's checkout, for the history.
-    pub commit: Option<String>,
-    /// How long to wait for the stage lock, in seconds.
-    pub lock_timeout: u64,
-}
-
-/// A [`Release`] with the options that the hosts of release 0.4.0 ignore.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct ReleaseWithOptions {
-    /// What all hosts read.
-    #[serde(flatten)]
-    pub release: Release,
-    /// Take no snapshot before it.
-    #[serde(default)]
-    pub no_snapshot: bool,
-}
-
 /// Runs `hived access ARGUMENTS` with all paths below `root`.
 pub fn run(root: &Path, arguments: &[&str]) -> ExitCode {
     let result = match arguments {
@@ -167,7 +133,9 @@ fn dispatch(engine: &Engine, operator: &Operator, authorized_keys: &Path) -> Res
             });
             read_only::respond(engine, &request, &mut unbuffered_stdout()?)?;
         }
-        RELEASE if operator.role == Role::Deployer => release(engine, operator, read_line()?)?,
+        RELEASE if operator.role == Role::Deployer => {
+            deployer::release(engine, operator, read_line()?)?
+        }
         _ => return Err(denied()),
     }
     Ok(ExitCode::SUCCESS)
@@ -206,145 +174,4 @@ fn relay(command: &str, input: Option<Vec<u8>>) -> Result<ExitCode> {
         .code()
         .and_then(|code| u8::try_from(code).ok());
     Ok(ExitCode::from(code.unwrap_or(1)))
-}
-
-/// Takes the snapshots that a release needs.
-fn snapshot(engine: &Engine, targets: &[Target]) -> Result<()> {
-    let send = |request| {
-        let mut words = REPOSITORY.split(' ');
-        let program = Program::new(words.next().unwrap_or_default()).args(words);
-        let input = serde_json::to_vec(&serde_json::json!({"snapshot": request}))?;
-        match program.stdin(input).output() {
-            Ok(output) => Ok(serde_json::from_slice(&output.stdout)?),
-            Err(Failure::Failed { stderr, .. }) => Err(Error::Refused(stderr.trim().into())),
-            Err(error) => Err(Error::Refused(error.to_string())),
-        }
-    };
-    let planned = checkpoints::plan(engine, &release::updates(engine, targets)?)?;
-    for checkpoint in planned {
-        let line = (checkpoint.take(engine, false, send))
-            .map_err(|error| Error::Refused(format!("{error}; {}", checkpoints::WAIVE)))?;
-        writeln!(io::stderr(), "  {line}")?;
-    }
-    Ok(())
-}
-
-/// Records the outcome, and prints the ways back after a failure.
-fn settle(engine: &Engine, targets: &[Target], outcome: Outcome) -> Result<()> {
-    let names = Vec::from_iter(targets.iter().map(|it| it.service().to_owned()));
-    let failed = match outcome {
-        Outcome::Succeeded => &[][..],
-        _ => &names,
-    };
-    match outcome {
-        Outcome::Succeeded => failed_releases::record(engine, &[], &names)?,
-        Outcome::Failed => failed_releases::record(engine, &names, &[])?,
-        _ => {}
-    }
-    for offer in checkpoints::settle(engine, &names, failed)? {
-        writeln!(io::stderr(), "for an administrator, {offer}")?;
-    }
-    Ok(())
-}
-
-fn release(engine: &Engine, operator: &Operator, request: ReleaseWithOptions) -> Result<()> {
-    let (no_snapshot, request) = (request.no_snapshot, request.release);
-    let mut services = request.targets.iter().map(Target::service);
-    if let Some(service) = services.find(|service| {
-        !operator
-            .services
-            .iter()
-            .any(|permitted| permitted == service)
-    }) {
-        return Err(Error::Refused(format!(
-            "permission denied: {} may deploy {}, but not {service}",
-            operator.name,
-            operator.services.join(", ")
-        )));
-    }
-    let commit = request
-        .commit
-        .filter(|commit| commit.len() <= 64 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let mut client = Client::follow(|| io::stdin().lock(), EXPIRY);
-    let mut lock = Lock::new(Holder::new(&operator.name, "deploy", commit));
-    let (start, mut is_announced) = (Instant::now(), false);
-    while let Attempt::Taken(holder) | Attempt::Active(holder) = lock.attempt(engine)? {
-        let text = format!("the stage is locked by {holder}");
-        // A cancelled job must not deploy later.
-        if start.elapsed().as_secs() >= request.lock_timeout || client.wait(POLL).is_some() {
-            return Err(Error::Refused(format!("{text}; nothing was changed")));
-        }
-        if !std::mem::replace(&mut is_announced, true) {
-            writeln!(io::stderr(), "{text}; waiting")?;
-        }
-    }
-    let (mut entry, mut done) = (Entry::new(lock.holder(), Outcome::Failed), Vec::new());
-    let mut has_started = false;
-    let result = release::prepare(engine, &request.targets).and_then(|jobs| {
-        if !no_snapshot {
-            snapshot(engine, &request.targets)?;
-        }
-        has_started = true;
-        for job in jobs {
-            entry.changes.push(job.note());
-            pre_deploy(engine, job, &mut lock, &mut client)?;
-        }
-        if client.wait(Duration::ZERO).is_some() {
-            return Err(Error::Refused("the release was cancelled".into()));
-        }
-        if !matches!(lock.attempt(engine)?, Attempt::Held) {
-            return Err(Error::Refused(
-                "the stage lock was lost; no service was changed".into(),
-            ));
-        }
-        release::run(engine, &request.targets, &mut done)?;
-        entry.outcome = Outcome::Unfinished;
-        writeln!(io::stdout(), "{}", serde_json::to_string(&done)?)?;
-        let start = Instant::now();
-        while start.elapsed() < MAX_HOLD {
-            if let Some(reported) = client.wait(RENEWAL) {
-                entry.outcome = reported;
-                break;
-            }
-            // An election may delay one renewal.
-            drop(lock.attempt(engine));
-        }
-        Ok(())
-    });
-    entry.changes.extend(done.iter().filter_map(Released::note));
-    let mut recorded = history::append(engine, &entry, false);
-    if has_started {
-        recorded = recorded.and(settle(engine, &request.targets, entry.outcome));
-    }
-    result.and(lock.release(engine)).and(recorded)
-}
-
-/// Follows a job while renewing the lock. If the client disconnects, the job continues and nothing is released.
-fn pre_deploy(
-    engine: &Engine,
-    mut job: Execution,
-    lock: &mut Lock,
-    client: &mut Client,
-) -> Result<()> {
-    let mut renewed = Instant::now();
-    loop {
-        let progress = job.step(engine);
-        for event in job.take_events() {
-            io::stderr().write_all(event.bytes())?;
-        }
-        if client.wait(jobs::POLL).is_some() {
-            return Err(Error::Refused("the release was cancelled".into()));
-        }
-        if renewed.elapsed() >= RENEWAL {
-            renewed = Instant::now();
-            if let Ok(Attempt::Lost) = lock.attempt(engine) {
-                return Err(Error::Refused(format!(
-                    "the stage lock expired during the {job}; no service was changed"
-                )));
-            }
-        }
-        if let Progress::Finished(outcome) = progress? {
-            return job.require_success(&outcome);
-        }
-    }
 }

@@ -1,4 +1,5 @@
-//! Data that a new task of a service would not get: local volumes, which stay on their node, and anonymous volumes.
+//! Data that a new task of a service would not get: local volumes and directories, which stay on their node, and anonymous
+//! volumes.
 //!
 //! A single task is pinned to its *data host*, the node that has its local volumes. Any other service needs a decision.
 
@@ -18,9 +19,10 @@ pub const HOST_LABEL: &str = "hive.data-host";
 const STACK_LABEL: &str = "com.docker.stack.namespace";
 const OWNER_LABEL: &str = "hive.owner";
 /// Paths that hold the state of the host or temporary files, and not the data of a service.
-const NOT_DATA: [&str; 10] = [
+const NOT_DATA: [&str; 11] = [
     "/dev",
     "/etc/localtime",
+    "/etc/machine-id",
     "/etc/timezone",
     "/lib/modules",
     "/proc",
@@ -70,6 +72,14 @@ pub struct Mount {
     pub is_writable: bool,
     /// Whether the site has marked its data as disposable.
     pub is_disposable: bool,
+}
+
+impl Mount {
+    /// Whether it may have data that only its node has: a named volume, or a directory that the service writes to.
+    pub fn is_on_node(&self) -> bool {
+        self.kind == Kind::Named
+            || self.kind == Kind::Bind && self.is_writable && is_data(&self.source)
+    }
 }
 
 /// Where a mount's data is, as far as the specification shows.
@@ -192,12 +202,10 @@ impl Service {
         self.labels.get("HIVE_MARK").map(|name| name.trim())
     }
 
-    /// The mounts of local volumes whose data has to be kept. `remote` names the volumes that are not local.
+    /// The local volumes and directories whose data has to be kept. `remote` names the volumes that are not local.
     pub fn local<'s>(&'s self, remote: &'s BTreeSet<String>) -> impl Iterator<Item = &'s Mount> {
         let mounts = self.mounts.iter();
-        mounts.filter(|it| {
-            it.kind == Kind::Named && !it.is_disposable && !remote.contains(&it.source)
-        })
+        mounts.filter(|it| it.is_on_node() && !it.is_disposable && !remote.contains(&it.source))
     }
 
     /// Why it cannot be pinned to one host. `marks` are those of all services.
@@ -305,7 +313,12 @@ impl Service {
         Some(Undecided {
             target: first.target.clone(),
             cause: format!(
-                "{mobility}, but the local volume {} stays on its node",
+                "{mobility}, but the local {} {} stays on its node",
+                if first.kind == Kind::Bind {
+                    "directory"
+                } else {
+                    "volume"
+                },
                 list.join(" and ")
             ),
             remedy,
@@ -407,7 +420,7 @@ impl<'e> Swarm<'e> {
 
     /// The host that has the local volumes of a service with a single task, whether or not it is pinned.
     pub fn data_host(&self, service: &Service) -> Result<Option<String>> {
-        let has_volumes = service.mounts.iter().any(|it| it.kind == Kind::Named);
+        let has_volumes = service.mounts.iter().any(Mount::is_on_node);
         if service.data_host.is_some() || !has_volumes || !matches!(service.replicas, Some(0 | 1)) {
             return Ok(service.data_host.clone());
         }

@@ -14,6 +14,7 @@ mod logs;
 mod mounts;
 mod objects;
 mod overview;
+pub mod puller;
 pub mod runner;
 mod schedule;
 pub mod scheduler;

@@ -175,6 +175,14 @@ impl Swarm {
         })
     }
 
+    /// The number of nodes that take new tasks.
+    pub fn available(&self) -> usize {
+        let is_available = |node: &&Value| {
+            node["Status"]["State"] == "ready" && node["Spec"]["Availability"] == "active"
+        };
+        self.nodes.iter().filter(is_available).count()
+    }
+
     pub fn is_leader(&self) -> bool {
         self.nodes
             .iter()

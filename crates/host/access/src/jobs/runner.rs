@@ -16,7 +16,7 @@ use crate::{Engine, Error, Result};
 /// Starts the name of a runner for a single command.
 pub(super) const ONE_OFF_PREFIX: &str = "hive-run-";
 /// The digest of a service's registry login.
-const LOGIN_LABEL: &str = "hive.registry-login";
+pub(super) const LOGIN_LABEL: &str = "hive.registry-login";
 /// How many seconds a client has to read the rest of the output, which is removed with the task.
 const READ_GRACE: u64 = 30;
 
@@ -271,7 +271,7 @@ impl Active {
     }
 }
 
-fn post(engine: &Engine, path: &str, spec: &Value, login: Option<&Login>) -> Result<()> {
+pub(super) fn post(engine: &Engine, path: &str, spec: &Value, login: Option<&Login>) -> Result<()> {
     let header = login.map(|login| format!("X-Registry-Auth: {}\r\n", login.0));
     let target = format!("POST /services/{path}");
     engine

@@ -1,24 +1,18 @@
-//! Changes the tag of a service's image, and nothing else.
+//! The argument of `hive deploy`.
 
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use crate::checkpoints::Update;
-use crate::engine::{Engine, Error, Result};
-use crate::jobs::{Execution, Service};
-use crate::local_data;
+use crate::engine::{Error, Result};
 use crate::operators::is_name;
-
-const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
 
 /// `SERVICE=TAG`. The tag may end with `@sha256:DIGEST`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Target {
     service: String,
-    tag: String,
+    pub(super) tag: String,
 }
 
 impl Target {
@@ -108,159 +102,12 @@ impl From<Target> for String {
     }
 }
 
-/// What a release did to a service.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Released {
-    /// The service.
-    pub service: String,
-    /// Its image now.
-    pub image: String,
-    /// False if it already had that image.
-    pub changed: bool,
-}
-
-impl Released {
-    /// The line for the history, if it changed.
-    pub fn note(&self) -> Option<String> {
-        self.changed
-            .then(|| format!("service {} updated: image {}", self.service, self.image))
-    }
-}
-
 /// An image reference without its tag and digest.
 pub fn repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);
     match name.rsplit_once(':') {
         Some((repository, tag)) if !tag.contains('/') => repository,
         _ => name,
-    }
-}
-
-impl Service {
-    fn released(&self, target: &Target) -> Released {
-        let running = self
-            .spec
-            .pointer(IMAGE)
-            .and_then(Value::as_str)
-            .unwrap_or_default();
-        let image = format!("{}:{}", repository(running), target.tag);
-        Released {
-            service: target.service.clone(),
-            changed: running != image && running.split('@').next() != Some(&image),
-            image,
-        }
-    }
-}
-
-/// Checks all targets. Returns the `pre_deploy` jobs that have to succeed before [`run`].
-pub fn prepare(engine: &Engine, targets: &[Target]) -> Result<Vec<Execution>> {
-    let (mut jobs, swarm) = (Vec::new(), local_data::Swarm::read(engine)?);
-    for (index, target) in targets.iter().enumerate() {
-        if targets[..index]
-            .iter()
-            .any(|other| other.service == target.service)
-        {
-            return Err(Error::Refused(format!(
-                "service `{}` is named twice",
-                target.service
-            )));
-        }
-        let mut service = Service::named(engine, &target.service)?;
-        service.require_not_restoring()?;
-        let released = service.released(target);
-        // The "tag" would select any image of the host.
-        if repository(&released.image) == "sha256" {
-            return Err(Error::Refused(format!(
-                "service `{}` runs an image ID, which has no tags",
-                target.service
-            )));
-        }
-        if released.changed {
-            check_exists(engine, &released.image)?;
-            if let Some(host) = swarm.check(&target.service, Some(&released.image))? {
-                local_data::pin(&mut service.spec, &host);
-            }
-            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = released.image.into();
-            jobs.extend(Execution::pre_deploy(service.spec)?);
-        }
-    }
-    Ok(jobs)
-}
-
-/// The services that would change.
-pub fn updates(engine: &Engine, targets: &[Target]) -> Result<Vec<Update>> {
-    let mut updates = Vec::new();
-    for target in targets {
-        let mut service = Service::named(engine, &target.service)?;
-        let released = service.released(target);
-        if released.changed {
-            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = released.image.into();
-            updates.push(Update {
-                spec: service.spec,
-                may_migrate: true,
-                existing: Default::default(),
-            });
-        }
-    }
-    Ok(updates)
-}
-
-/// The images that the services would get.
-pub fn images(engine: &Engine, targets: &[Target]) -> Result<Vec<String>> {
-    let mut images = Vec::new();
-    for target in targets {
-        let released = Service::named(engine, &target.service)?.released(target);
-        images.extend(released.changed.then_some(released.image));
-    }
-    Ok(images)
-}
-
-/// Updates each service and adds it to `done`.
-pub fn run(engine: &Engine, targets: &[Target], done: &mut Vec<Released>) -> Result<()> {
-    for target in targets {
-        done.push(update(engine, target)?);
-    }
-    Ok(())
-}
-
-/// A mistyped tag would stop a task. Only a registry that needs no login says for certain that one is missing.
-fn check_exists(engine: &Engine, image: &str) -> Result<()> {
-    let inspect = |kind: &str| engine.call::<Value>(&format!("GET /{kind}/{image}/json"), "");
-    match inspect("images").or_else(|_| inspect("distribution")) {
-        Err(Error::Docker(_, message)) if message.contains("manifest unknown") => {
-            Err(Error::Refused(format!(
-                "the registry has no image {image}; nothing was changed"
-            )))
-        }
-        _ => Ok(()),
-    }
-}
-
-fn update(engine: &Engine, target: &Target) -> Result<Released> {
-    let mut attempts = 0..5;
-    loop {
-        let mut service = Service::named(engine, &target.service)?;
-        service.require_not_restoring()?;
-        let released = service.released(target);
-        let Some(image) = service.spec.pointer_mut(IMAGE).filter(|_| released.changed) else {
-            return Ok(released);
-        };
-        *image = released.image.clone().into();
-        let swarm = local_data::Swarm::read(engine)?;
-        if let Some(host) = swarm.check(&target.service, Some(&released.image))? {
-            local_data::pin(&mut service.spec, &host);
-        }
-        // Without new credentials, Docker keeps those that the service has.
-        let request = format!(
-            "POST /services/{}/update?version={}",
-            service.id, service.version.index
-        );
-        match engine.call::<Value>(&request, &service.spec.to_string()) {
-            Err(Error::Docker(_, message))
-                if message.contains("out of sequence") && attempts.next().is_some() => {}
-            result => return result.map(|_| released),
-        }
     }
 }
 

@@ -255,7 +255,7 @@ pub(super) fn rewrite(
                     mount.source
                 ),
             ),
-            // `hive check` reports a writable one as local data.
+            // A writable one keeps the service on the host that has it.
             None if mount.is_read_only => warn_of_missing_path(&mount, report),
             None => {}
         }

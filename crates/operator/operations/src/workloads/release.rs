@@ -5,10 +5,11 @@ use std::io;
 
 use anyhow::{Context as _, anyhow};
 use bollard::models::ServiceSpec;
+use hive_access::checkpoints::Update;
 use hive_access::history::Outcome;
 use hive_access::jobs::Execution;
 use hive_access::lock::RENEWAL;
-use hive_access::release::{self, Released, Target, repository};
+use hive_access::release::{self, Released, Request, Target, repository};
 use hive_access::{Engine, gate};
 use hive_context::terminal;
 use hive_deploy::convergence::{Goal, Phase};
@@ -48,22 +49,18 @@ pub fn deploy(
         );
         declared::warn_of_unreleased_one_shots(&link.docker(), &targets).await;
         if !ssh_files::is_restricted(&config) {
-            let engine = Engine(link.socket().to_owned());
-            pull(context, &cluster, release::images(&engine, &targets)?).await;
-            let jobs = release::prepare(&engine, &targets)?;
-            let updates = release::updates(&engine, &targets)?;
-            checkpoints::before(context, &cluster, updates, waiver).await?;
-            let result = directly(context, &cluster, (jobs, &targets), timeout).await;
-            let services = Vec::from_iter(targets.iter().map(|it| it.service().to_owned()));
-            return checkpoints::settle(&cluster, services.clone(), services, result).await;
+            let mut administrator = Administrator {
+                context,
+                cluster: &cluster,
+                waiver,
+                timeout,
+            };
+            return release::run(&mut administrator, &targets).await;
         }
-        let release = gate::Release {
+        let request = Request {
             targets,
             commit: checkout::commit(&context.folder.root),
             lock_timeout,
-        };
-        let request = gate::ReleaseWithOptions {
-            release,
             no_snapshot: waiver.no_snapshot,
         };
         through_gate(context, &cluster, link.host(), &request, timeout).await
@@ -74,41 +71,53 @@ pub fn deploy(
     })
 }
 
-/// Pulls the new images to every host, so that a standby has them and their volumes can be checked.
-///
-/// A failure is left to the tasks, since a service may have a login that the site does not know.
-async fn pull(context: &Context<'_>, cluster: &Cluster, images: Vec<String>) {
-    if !images.is_empty() {
-        let connected = Connected::to_all(cluster, "it pulls the images when a task starts").await;
-        let logins = stack::deploy::logins(context).unwrap_or_default();
-        pulls::attempt(
-            &connected.service_engines(),
-            images.into_iter().collect(),
-            &logins,
-        )
-        .await;
-    }
+struct Administrator<'a> {
+    context: &'a Context<'a>,
+    cluster: &'a Cluster,
+    waiver: checkpoints::Waiver,
+    timeout: u64,
 }
 
-/// An administrator's release.
-async fn directly(
-    context: &Context<'_>,
-    cluster: &Cluster,
-    (jobs, targets): (Vec<Execution>, &[Target]),
-    timeout: u64,
-) -> Result<()> {
-    for job in jobs {
-        follow::pre_deploy(context.global, cluster, job).await?;
+impl release::Operator for Administrator<'_> {
+    type Error = CommandError;
+
+    async fn engine(&self) -> Engine {
+        Engine(self.cluster.manager().await.socket().to_owned())
     }
-    claim::before_change(context.global)?;
-    let link = cluster.manager().await;
-    let mut done = Vec::new();
-    let result = release::run(&Engine(link.socket().to_owned()), targets, &mut done);
-    done.iter()
-        .filter_map(Released::note)
-        .for_each(|change| history::note(context.global, change));
-    result?;
-    wait(context, cluster, &done, timeout).await
+
+    /// A failure is left to the tasks, since a service may have a login that the site does not know.
+    async fn pull(&mut self, changes: &[Released]) -> Result<()> {
+        let connected =
+            Connected::to_all(self.cluster, "it pulls the images when a task starts").await;
+        let logins = stack::deploy::logins(self.context).unwrap_or_default();
+        let images = changes.iter().map(|it| it.image.clone()).collect();
+        pulls::attempt(&connected.service_engines(), images, &logins).await;
+        Ok(())
+    }
+
+    async fn snapshot(&mut self, updates: Vec<Update>) -> Result<()> {
+        checkpoints::before(self.context, self.cluster, updates, self.waiver).await
+    }
+
+    async fn run_job(&mut self, job: Execution) -> Result<()> {
+        follow::pre_deploy(self.context.global, self.cluster, job).await
+    }
+
+    fn require_lock(&mut self) -> Result<()> {
+        claim::before_change(self.context.global)
+    }
+
+    fn note(&mut self, change: String) {
+        history::note(self.context.global, change);
+    }
+
+    async fn wait(&mut self, done: &[Released]) -> Result<()> {
+        wait(self.context, self.cluster, done, self.timeout).await
+    }
+
+    async fn record(&mut self, services: Vec<String>, result: Result<()>) -> Result<()> {
+        checkpoints::settle(self.cluster, services.clone(), services, result).await
+    }
 }
 
 /// A deployer's release, which `host` carries out.
@@ -116,7 +125,7 @@ async fn through_gate(
     context: &Context<'_>,
     cluster: &Cluster,
     host: &str,
-    request: &gate::ReleaseWithOptions,
+    request: &Request,
     timeout: u64,
 ) -> Result<()> {
     let config = ssh_files::config_file(&context.private);

@@ -99,6 +99,12 @@ impl Cluster {
         self.witness.as_deref()
     }
 
+    /// The output of a shell command on a host.
+    pub async fn run(&self, host: &str, command: &str) -> anyhow::Result<String> {
+        let output = remote::told(remote::on_host(&self.config, host, 20, &[command])).await;
+        output.with_context(|| format!("running a command on {host}"))
+    }
+
     /// The manager that is asked now.
     pub async fn manager(&self) -> Arc<Link> {
         self.manager.lock().await.clone()

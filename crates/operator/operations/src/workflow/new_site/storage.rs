@@ -16,20 +16,6 @@ use crate::error::Result;
 
 const MIRRORED: Storage = Storage::Mirrored(None);
 const MAX_VOLUME_NAME: usize = 52;
-/// What every host has, and a service means to share with it.
-const OF_HOSTS: [&str; 11] = [
-    "/dev",
-    "/etc/localtime",
-    "/etc/machine-id",
-    "/etc/timezone",
-    "/lib/modules",
-    "/proc",
-    "/run",
-    "/sys",
-    "/tmp",
-    "/var/lib/docker",
-    "/var/run",
-];
 /// Official images only read the scripts in these.
 const SCRIPT_DIRECTORIES: [&str; 3] = [
     "/docker-entrypoint-initdb.d",
@@ -231,10 +217,7 @@ fn classify(
         let advice =
             format!("In `volumes`, write `{source}: local` to do so, or `none` to omit it.");
         return Ok(of_host(draft.require(text, &["no", "yes"], &advice)?));
-    } else if OF_HOSTS
-        .iter()
-        .any(|root| Path::new(source).starts_with(root))
-    {
+    } else if !hive_access::local_data::is_data(source) {
         return Ok((
             (!mount.is_read_only).then_some(Storage::Local),
             "the host's own".into(),

@@ -19,7 +19,7 @@ pub struct Connected<'c> {
     pub engines: BTreeMap<String, Docker>,
     /// Keeps the engines in reach.
     everyone: Everyone,
-    witness: Option<&'c str>,
+    cluster: &'c Cluster,
 }
 
 impl<'c> Connected<'c> {
@@ -30,7 +30,7 @@ impl<'c> Connected<'c> {
             swarm: Swarm::new(docker, cluster),
             engines: BTreeMap::new(),
             everyone: Everyone::default(),
-            witness: cluster.witness(),
+            cluster,
         }
     }
 
@@ -50,11 +50,11 @@ impl<'c> Connected<'c> {
     /// The engines that may run tasks, and so need images.
     pub(crate) fn service_engines(&self) -> BTreeMap<String, Docker> {
         let mut engines = self.engines.clone();
-        engines.retain(|host, _| Some(host.as_str()) != self.witness);
+        engines.retain(|host, _| Some(host.as_str()) != self.cluster.witness());
         engines
     }
 
-    /// For each of these local volumes, the reachable hosts on which it has content.
+    /// For each of these local volumes and directories, the reachable hosts on which it has content.
     ///
     /// Docker measures all volumes of a host at once, so only the hosts that have one of them are asked.
     pub(crate) async fn filled(
@@ -70,6 +70,10 @@ impl<'c> Connected<'c> {
             .volumes
             .retain(|_, own| volumes.iter().any(|name| own.contains_key(*name)));
         let mut filled = BTreeMap::<_, BTreeSet<_>>::new();
+        for path in volumes.iter().filter(|name| name.starts_with('/')) {
+            let hosts = self.with_directory(path).await?;
+            filled.extend((!hosts.is_empty()).then(|| ((*path).to_owned(), hosts)));
+        }
         for (host, own) in &hosts.volumes {
             let link = &self.everyone.links[host];
             let usage =
@@ -96,6 +100,32 @@ impl<'c> Connected<'c> {
             }
         }
         Ok(filled)
+    }
+
+    /// The hosts on which a path has content. Swarm does not create it, so without any, one host on which it exists counts.
+    async fn with_directory(&self, path: &str) -> Result<BTreeSet<String>> {
+        let path = shlex::try_quote(path)?;
+        let find = format!(
+            "sudo -n find -H {path} -maxdepth 0 -empty -printf empty -o -printf filled 2>/dev/null || true"
+        );
+        let (mut filled, mut empty) = (BTreeSet::new(), None);
+        for host in self.service_engines().into_keys() {
+            match self
+                .cluster
+                .run(self.everyone.links[&host].host(), &find)
+                .await?
+                .trim()
+            {
+                "filled" => filled.extend([host]),
+                "empty" => empty = empty.or(Some(host)),
+                _ => {}
+            }
+        }
+        Ok(if filled.is_empty() {
+            empty.into_iter().collect()
+        } else {
+            filled
+        })
     }
 
     /// Whether hosts are missing.

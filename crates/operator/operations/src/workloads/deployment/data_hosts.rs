@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hive_access::local_data::{Kind, Service};
+use hive_access::local_data::Service;
 use hive_volumes::sets::{Availability, Node};
 
 /// A service that needs a host.
 pub(super) struct Member<'a> {
     pub service: &'a Service,
-    /// Its local volumes.
+    /// Its local volumes, and the paths of its directories.
     pub volumes: BTreeSet<&'a str>,
     /// Whether its constraints allow several hosts.
     pub can_move: bool,
@@ -65,7 +65,7 @@ fn list<'t>(names: impl IntoIterator<Item = &'t str>) -> String {
 
 fn mounts_any(service: &Service, volumes: &BTreeSet<&str>) -> bool {
     let mut mounts = service.mounts.iter();
-    mounts.any(|it| it.kind == Kind::Named && volumes.contains(it.source.as_str()))
+    mounts.any(|it| it.is_on_node() && volumes.contains(it.source.as_str()))
 }
 
 impl Facts {
@@ -134,8 +134,8 @@ impl Facts {
         let allowed = Vec::from_iter(filled.iter().copied().filter(|host| is_allowed(host)));
         let names = list(volumes);
         let constrain = |cause| {
-            let remedy =
-                "name the host of its data with the placement constraint `node.hostname == HOST`";
+            let remedy = "name the host of its data with the placement constraint `node.hostname == HOST`; \
+                if any host will do, add the label `hive.local-data: true`";
             Choice::Blocked(cause, remedy.into())
         };
         match (&allowed[..], filled.first()) {

@@ -16,7 +16,7 @@ pub(crate) struct LocalData<'a> {
     /// The named volumes that are not on one node's disk.
     pub remote: BTreeSet<String>,
     marks: BTreeSet<String>,
-    /// Of each named volume, the services that mount it, and whether any writes to it.
+    /// Of each named volume and writable directory, the services that mount it, and whether any writes to it.
     users: BTreeMap<String, (BTreeSet<String>, bool)>,
 }
 
@@ -37,7 +37,7 @@ impl<'a> LocalData<'a> {
         let remote = (declared.map(|it| &it.name)).chain(existing.map(|it| &it.name));
         let mut users = BTreeMap::<_, (BTreeSet<_>, bool)>::new();
         for service in &services {
-            for mount in service.mounts.iter().filter(|it| it.kind == Kind::Named) {
+            for mount in service.mounts.iter().filter(|it| it.is_on_node()) {
                 let (names, is_written) = users.entry(mount.source.clone()).or_default();
                 names.insert(service.name.clone());
                 *is_written |= mount.is_writable;
@@ -68,55 +68,23 @@ impl<'a> LocalData<'a> {
         local.into_iter().chain(anonymous).collect()
     }
 
-    /// What may be a mistake, although the site has asked for it: a directory of the host, and a disposable volume
-    /// through which services pass files.
+    /// The volumes that the site has declared as `local`, although services may pass files through them.
     pub fn warnings(&self, service: &Service) -> Vec<Undecided> {
         let warning = |mount: &Mount| {
-            let Mount { source, target, .. } = mount;
-            let (cause, remedy) = match (mount.kind, self.users.get(source)) {
-                (Kind::Bind, _)
-                    if mount.is_writable && !mount.is_disposable && local_data::is_data(source) =>
-                {
-                    (
-                        format!(
-                            "the bind mount {source} at {target} stays on its node, so a task that moves starts without the data"
-                        ),
-                        match service.declared_stack() {
-                            Some(_) => format!(
-                                "in `volumes` of the stack, write `{source}: 10G` for a mirrored volume, or `none` to omit it"
-                            ),
-                            None => format!(
-                                "use a volume, or constrain the service to one node; {}",
-                                service.disposal([target])
-                            ),
-                        },
-                    )
-                }
-                (Kind::Named, Some((names, true)))
-                    if names.len() > 1
-                        && mount.is_disposable
-                        && !service.is_all_disposable()
-                        && !self.remote.contains(source)
-                        && service.declared_stack().is_some() =>
-                {
-                    let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
-                    (
-                        format!(
-                            "services {names} share the local volume {source}, but each node has its own"
-                        ),
-                        format!(
-                            "give it a size in `volumes` of the stack to mirror it; if they need not see each other's files, add the label `{}: true` to each",
-                            local_data::DISPOSABLE_LABEL
-                        ),
-                    )
-                }
-                _ => return None,
-            };
-            let target = target.clone();
-            (service.replicas != Some(0) && self.can_move(service)).then_some(Undecided {
-                target,
-                cause,
-                remedy,
+            let (names, is_written) = self.users.get(&mount.source)?;
+            let is_shared = mount.kind == Kind::Named && *is_written && names.len() > 1;
+            let is_declared = mount.is_disposable
+                && !service.is_all_disposable()
+                && service.declared_stack().is_some();
+            let moves = service.replicas != Some(0) && self.can_move(service);
+            let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+            (is_shared && is_declared && moves && !self.remote.contains(&mount.source)).then(|| Undecided {
+                target: mount.target.clone(),
+                cause: format!("services {names} share the local volume {}, but each node has its own", mount.source),
+                remedy: format!(
+                    "give it a size in `volumes` of the stack to mirror it; if they need not see each other's files, add the label `{}: true` to each",
+                    local_data::DISPOSABLE_LABEL
+                ),
             })
         };
         service.mounts.iter().filter_map(warning).collect()

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use hive_access::local_data::{Kind as MountKind, Service, Swarm, Undecided};
+use hive_access::local_data::{Mount, Service, Swarm, Undecided};
 use hive_deploy::actual::Actual;
 use hive_deploy::desired::{Desired, DesiredService};
 use hive_deploy::plan::{Action, Images, Kind, Plan};
@@ -169,7 +169,7 @@ async fn facts(cluster: &Cluster, connected: &mut Connected<'_>, stage: &Stage) 
     let deployed = call(cluster, |engine| {
         let (swarm, mut deployed) = (Swarm::read(engine)?, Vec::new());
         for service in swarm.services() {
-            if service.mounts.iter().any(|it| it.kind == MountKind::Named) {
+            if service.mounts.iter().any(Mount::is_on_node) {
                 deployed.extend(
                     swarm
                         .data_host(service)?

@@ -1,9 +1,11 @@
-//! The sequence by which definitions reach the swarm: pull, check, plan, confirm, snapshot, write, wait, record.
+//! The steps of [`hive_access::sequence`] for definitions.
 //!
-//! A [`Source`], the inventory or a stack's files, supplies only what differs between them. Every safeguard is here.
+//! A [`Source`], the inventory or a stack's files, supplies only what differs between them.
 
 use std::collections::BTreeSet;
 
+use hive_access::checkpoints::Update;
+use hive_access::sequence::{self, Decision, Safeguard, Steps};
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::convergence::ServiceState;
@@ -18,7 +20,7 @@ use super::reveal::Reveal;
 use super::safeguards::Obstacles;
 use super::waiting::{self, Waiting};
 use super::{approval, carrying_out, closed_ports, failure, plan_text, proxy_first};
-use crate::error::{Result, Usage};
+use crate::error::{CommandError, Result, Usage};
 use crate::output;
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::Cluster;
@@ -69,6 +71,8 @@ pub(crate) struct Run<'a> {
 pub(crate) struct Planned {
     pub plan: Plan,
     pub actual: Actual,
+    /// The plan as the operator has read it.
+    shown: Plan,
     images: Images,
     request: Request,
 }
@@ -111,59 +115,152 @@ pub(crate) trait Source {
     fn task_list(&self) -> String;
 }
 
-impl Run<'_> {
-    /// Runs the sequence.
-    pub async fn deploy(&mut self, source: &mut impl Source) -> Result<()> {
-        let (context, cluster, waiver) = (self.context, self.cluster, self.options.snapshot);
-        let mut planned = self.plan(source).await?;
-        (self.wanted.unstored).refuse_replacement(context, &planned.actual)?;
-        let shown = source.show(self, &mut planned.plan)?;
-        self.outcome.plan = Some(self.options.reveal.plan(&planned.plan));
-        let Planned { plan, actual, .. } = &planned;
-        if !context.options.destroy {
-            source.check(self, &planned)?;
-        }
-        self.check(&planned).await?;
+/// A run with its source.
+struct Definitions<'r, 'a, S> {
+    run: &'r mut Run<'a>,
+    source: &'r mut S,
+    images: Images,
+}
 
-        let updates = checkpoints::updates(context, plan, actual, &BTreeSet::new())?;
+impl<S: Source> Steps for Definitions<'_, '_, S> {
+    type Plan = Planned;
+    type Error = CommandError;
+
+    async fn pull(&mut self) -> Result<()> {
+        if !self.run.context.options.destroy {
+            self.images = self.source.pull(self.run).await?;
+        }
+        Ok(())
+    }
+
+    async fn plan(&mut self) -> Result<Planned> {
+        let Self {
+            run,
+            source,
+            images,
+        } = self;
+        let mut planned = run.plan(*source, std::mem::take(images)).await?;
+        (run.wanted.unstored).refuse_replacement(run.context, &planned.actual)?;
+        planned.shown = source.show(run, &mut planned.plan)?;
+        run.outcome.plan = Some(run.options.reveal.plan(&planned.plan));
+        if !run.context.options.destroy {
+            source.check(run, &planned)?;
+        }
+        Ok(planned)
+    }
+
+    async fn guard(
+        &mut self,
+        Planned { plan, actual, .. }: &mut Planned,
+        safeguard: Safeguard,
+    ) -> Result<()> {
+        match safeguard {
+            // The plan shows these among its conflicts.
+            Safeguard::LocalData => carrying_out::refuse_blocked(plan),
+            Safeguard::Passwords | Safeguard::Ports if self.run.context.options.destroy => Ok(()),
+            Safeguard::Passwords => super::passwords::refuse_unapplied(plan, actual),
+            Safeguard::Ports => closed_ports::check(plan, actual, self.run.context.stage),
+        }
+    }
+
+    async fn confirm(&mut self, planned: &Planned) -> Result<Decision> {
+        let (Planned { plan, actual, .. }, run) = (planned, &mut *self.run);
+        let (context, cluster) = (run.context, run.cluster);
+        if !context.options.destroy {
+            run.validate(planned).await?;
+        }
         let first_mounts =
-            first_mount::of(plan, actual, &self.wanted.desired, &source.owners(self)?);
+            first_mount::of(plan, actual, &run.wanted.desired, &self.source.owners(run)?);
         if context.options.check {
-            let mut notes = checkpoints::preview(context, cluster, updates, waiver).await?;
-            notes.extend(jobs::deployment::notes(plan, &self.wanted.services)?);
+            let updates = planned.updates(context)?;
+            let mut notes =
+                checkpoints::preview(context, cluster, updates, run.options.snapshot).await?;
+            notes.extend(jobs::deployment::notes(plan, &run.wanted.services)?);
             notes.extend(first_mounts.iter().filter_map(|first| first.note()));
             notes.iter().for_each(|note| output::say(note));
-            return Ok(());
+            return Ok(Decision::Preview);
         }
         if context.options.destroy && !plan.is_empty() {
-            self.confirm_removal(plan).await?;
+            run.confirm_removal(plan).await?;
         }
-        approval::require(self.context.global, plan, &shown).await?;
-        first_mount::refuse_lost_anonymous(cluster, &mut self.connected, plan, actual).await?;
+        approval::require(context.global, plan, &planned.shown).await?;
+        // Finding out whether a volume is empty may mount it, which needs the confirmation.
+        first_mount::refuse_lost_anonymous(cluster, &mut run.connected, plan, actual).await?;
         for first in first_mounts {
-            first.prepare(context, cluster, &mut self.connected).await?;
+            first.prepare(context, cluster, &mut run.connected).await?;
         }
+        Ok(Decision::Apply)
+    }
 
-        checkpoints::before(context, cluster, updates, waiver).await?;
-        self.wanted.unstored.store(context)?;
-        source.prepare(self, &planned)?;
-        checkpoints::note_mounted(context, plan, actual)?;
-        let result = self.write_and_wait(source, &planned).await;
-        let steps = plan.steps.iter().filter(|step| step.kind == Kind::Service);
+    async fn snapshot(&mut self, planned: &Planned) -> Result<()> {
+        let (context, run) = (self.run.context, &mut *self.run);
+        checkpoints::before(
+            context,
+            run.cluster,
+            planned.updates(context)?,
+            run.options.snapshot,
+        )
+        .await?;
+        run.wanted.unstored.store(context)?;
+        self.source.prepare(run, planned)?;
+        checkpoints::note_mounted(context, &planned.plan, &planned.actual)
+    }
+
+    async fn write(&mut self, planned: &Planned) -> Result<()> {
+        let written = self.run.write(planned).await;
+        let recorded = self.source.record(self.run, planned, written.is_ok()).await;
+        match written.and(recorded) {
+            Err(error) => {
+                Err(https::load_despite(&mut self.run.connected, &planned.plan, error).await)
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+
+    async fn wait(&mut self, planned: &Planned) -> Result<()> {
+        let waited = self.run.wait(self.source, planned).await;
+        if waited.is_err() {
+            // Swarm may have rolled an update back.
+            self.source.record(self.run, planned, false).await?;
+        }
+        waited
+    }
+
+    async fn record(&mut self, planned: &Planned, result: Result<()>) -> Result<()> {
+        let steps = planned
+            .plan
+            .steps
+            .iter()
+            .filter(|step| step.kind == Kind::Service);
         let updated = steps
             .clone()
             .filter(|it| matches!(it.action, Action::Update { .. }));
         let [deployed, updated] = [Vec::from_iter(steps), Vec::from_iter(updated)]
             .map(|steps| Vec::from_iter(steps.into_iter().map(|step| step.name.clone())));
-        checkpoints::settle(cluster, deployed, updated, result).await
+        checkpoints::settle(self.run.cluster, deployed, updated, result).await
+    }
+}
+
+impl Planned {
+    fn updates(&self, context: &Context<'_>) -> Result<Vec<Update>> {
+        checkpoints::updates(context, &self.plan, &self.actual, &BTreeSet::new())
+    }
+}
+
+impl Run<'_> {
+    /// Runs the sequence.
+    pub async fn deploy(&mut self, source: &mut impl Source) -> Result<()> {
+        let images = Images::default();
+        sequence::run(&mut Definitions {
+            run: self,
+            source,
+            images,
+        })
+        .await
     }
 
-    async fn plan(&mut self, source: &mut impl Source) -> Result<Planned> {
+    async fn plan(&mut self, source: &mut impl Source, images: Images) -> Result<Planned> {
         let removes = self.context.options.destroy;
-        let images = match removes {
-            true => Images::default(),
-            false => source.pull(self).await?,
-        };
         let (actual, request) = source.request(self).await?;
         let Wanted {
             desired, services, ..
@@ -190,23 +287,18 @@ impl Run<'_> {
         Ok(Planned {
             plan,
             actual,
+            shown: Plan::default(),
             images,
             request,
         })
     }
 
-    async fn check(&self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
-        carrying_out::refuse_blocked(plan)?;
-        if self.context.options.destroy {
-            return Ok(());
-        }
+    async fn validate(&self, Planned { plan, actual, .. }: &Planned) -> Result<()> {
         let Wanted {
             services, desired, ..
         } = &self.wanted;
         https::checks::refuse_shared_names(plan, actual)?;
         declared::refuse_unsupported(plan)?;
-        super::passwords::refuse_unapplied(plan, actual)?;
-        closed_ports::check(plan, actual, self.context.stage)?;
         if plan.touched_services().iter().any(|name| name == SERVICE) {
             // The running proxy reports the warnings afterwards.
             https::checks::own_certificate(desired)?;
@@ -227,20 +319,6 @@ impl Run<'_> {
             "{count} objects of stage {stage} will be removed, as listed above; volumes and networks are kept."
         );
         confirmation::ask_async(self.context.global, &what, &stage, yes).await
-    }
-
-    async fn write_and_wait(&mut self, source: &mut impl Source, planned: &Planned) -> Result<()> {
-        let written = self.write(planned).await;
-        let recorded = source.record(self, planned, written.is_ok()).await;
-        if let Err(error) = written.and(recorded) {
-            return Err(https::load_despite(&mut self.connected, &planned.plan, error).await);
-        }
-        let waited = self.wait(source, planned).await;
-        if waited.is_err() {
-            // Swarm may have rolled an update back.
-            source.record(self, planned, false).await?;
-        }
-        waited
     }
 
     async fn write(&mut self, planned: &Planned) -> Result<()> {
@@ -278,7 +356,7 @@ impl Run<'_> {
             })?;
         }
         let deployment = Deployment {
-            global: self.context.global,
+            context: self.context,
             cluster: self.cluster,
             plan: parts.as_ref().map_or(&planned.plan, |(_, rest)| rest),
             services: &self.wanted.services,

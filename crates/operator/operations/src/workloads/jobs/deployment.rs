@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use bollard::models::ServiceSpec;
 use futures_util::future::join_all;
-use hive_access::jobs::{COMMAND_PREFIX, Job, PRE_DEPLOY, runner};
+use hive_access::jobs::{COMMAND_PREFIX, Job, PRE_DEPLOY, puller, runner};
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::desired::Owner;
@@ -24,8 +24,8 @@ use super::follow::call;
 use super::order::{self, Event, Order};
 use super::rollout::Rollout;
 use crate::error::{CommandError, Result};
-use crate::invocation::args::Global;
 use crate::output;
+use crate::site::phase_context::Context;
 use crate::swarm::cluster::Cluster;
 use crate::workloads::deployment::account::Account;
 use crate::workloads::deployment::connected::Connected;
@@ -135,7 +135,7 @@ pub(crate) async fn check_hosts(
 
 /// A plan, and what it was made from.
 pub(crate) struct Deployment<'a> {
-    pub global: &'a Global,
+    pub context: &'a Context<'a>,
     pub cluster: &'a Cluster,
     pub plan: &'a Plan,
     pub services: &'a Services,
@@ -156,7 +156,44 @@ impl Deployment<'_> {
         self.prepare_runners().await?;
         let jobs = jobs(self.plan, self.services)?;
         Rollout::run(self, &self.order(&jobs), swarm, done).await?;
+        self.prepare_pullers().await?;
         self.prune_runners().await
+    }
+
+    /// Keeps the logins with which the releases of deployers pull their images.
+    async fn prepare_pullers(&self) -> Result<()> {
+        let operators = self.context.stage.operators.iter();
+        let releasable = BTreeSet::from_iter(operators.flat_map(|it| it.services.clone()));
+        let services = self.inputs.desired.services.iter();
+        for service in services.filter(|it| releasable.contains(&it.name) && self.deploys(&it.name))
+        {
+            if let Some(login) = super::login(self.inputs.credentials, service.image())? {
+                let spec = serde_json::to_value(&service.spec)?;
+                call(self.cluster, move |engine| {
+                    puller::prepare(engine, &spec, &login)
+                })
+                .await?;
+            }
+        }
+        if self.has_runners() {
+            call(self.cluster, move |engine| {
+                puller::prune(engine, &releasable)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    fn deploys(&self, service: &str) -> bool {
+        self.plan.steps.iter().any(|step| {
+            step.kind == Kind::Service
+                && step.name == service
+                && !matches!(step.action, Action::Remove { .. })
+        })
+    }
+
+    fn has_runners(&self) -> bool {
+        (self.actual.services.values()).any(|found| is_runner(&found.spec.labels))
     }
 
     fn order<'s>(&'s self, jobs: &'s BTreeMap<String, Vec<String>>) -> Order<'s> {
@@ -210,12 +247,7 @@ impl Deployment<'_> {
 
     async fn prepare_runners(&self) -> Result<()> {
         for service in &self.inputs.desired.services {
-            let is_deployed = self.plan.steps.iter().any(|step| {
-                step.kind == Kind::Service
-                    && step.name == service.name
-                    && !matches!(step.action, Action::Remove { .. })
-            });
-            if !is_deployed || self.runners_of(&service.name).is_empty() {
+            if !self.deploys(&service.name) || self.runners_of(&service.name).is_empty() {
                 continue;
             }
             let (spec, login) = (
@@ -246,10 +278,7 @@ impl Deployment<'_> {
 
     async fn prune_runners(&self) -> Result<()> {
         // Only the inventory has jobs.
-        let mut services = self.actual.services.values();
-        if self.inputs.desired.owner != Owner::site()
-            || !services.any(|found| is_runner(&found.spec.labels))
-        {
+        if self.inputs.desired.owner != Owner::site() || !self.has_runners() {
             return Ok(());
         }
         // An interrupted job may still be running for a service that does not exist yet.

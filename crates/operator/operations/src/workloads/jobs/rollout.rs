@@ -67,7 +67,7 @@ impl<'a> Rollout<'a> {
         let jobs = stream::poll_fn(|context| queued.poll_recv(context));
         let jobs = jobs.for_each_concurrent(None, async |(name, execution)| {
             let outcome =
-                follow::pre_deploy(deployment.global, deployment.cluster, execution).await;
+                follow::pre_deploy(deployment.context.global, deployment.cluster, execution).await;
             outcomes.borrow_mut().insert(name, outcome);
         });
         let start = |name, execution| drop(queue.send((name, execution)));
@@ -207,7 +207,7 @@ impl<'a> Rollout<'a> {
             return Ok(());
         }
         carrying_out::carry_out_part(
-            self.deployment.global,
+            self.deployment.context.global,
             swarm,
             &part,
             (done.len(), self.all),
