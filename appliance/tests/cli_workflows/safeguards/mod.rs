@@ -269,7 +269,7 @@ fn failed_release(case: &Case<'_>) {
             .1
             .replace([' ', '\n'], "")
     };
-    let listed = format!(r#""failed_releases":["{}"]"#, case.service());
+    let listed = format!(r#""{}","rollbacks":"#, case.service());
     case.passes(DATABASE);
     assert!(!failed().contains(&listed));
     assert_eq!(case.deploy(tagged("broken"), "").0, 1);

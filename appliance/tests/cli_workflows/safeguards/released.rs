@@ -11,8 +11,8 @@ configs:
 networks:
   back: {}
 services:
-  plain: {image: 'IMAGE:1'}
-  full:
+  simple: {image: 'IMAGE:1'}
+  whole:
     image: 'IMAGE:1'
     replicas: 2
     environment: {B: two, A: one}

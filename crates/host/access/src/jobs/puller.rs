@@ -1,6 +1,7 @@
 //! Pulls an image to every node through Swarm, for a deployer, who can reach neither their engines nor a registry login.
 //!
-//! A *puller* is a global job whose program does not exist, so nothing of the image runs. If the service has a login, an
+//! A *puller* is a service with a task for each node, whose program does not exist, so nothing of the image runs. Swarm's
+//! `global-job` mode is unsuitable: it repeats a failed task whatever the restart condition. If the service has a login, an
 //! administrator's deployment leaves an idle puller with it, since Swarm keeps a login through updates and never reveals it.
 
 use std::collections::BTreeSet;
@@ -37,7 +38,7 @@ fn remove(engine: &Engine, puller: &Service) -> Result<()> {
     (engine.call::<Value>(&format!("DELETE /services/{}", puller.id), "")).map(drop)
 }
 
-/// Creates or updates the puller of `service`. Without a `run`, no node satisfies its constraint.
+/// Creates or updates the puller of `service`. Without a `run`, it has no task.
 fn write(
     engine: &Engine,
     service: &str,
@@ -51,19 +52,18 @@ fn write(
         .map(|(_, digest)| digest)
         .or(stored)
         .and_then(Value::as_str);
-    let base = json!({"TaskTemplate": {"ContainerSpec": {"Image": image, "Command": ["/hive-pull-only"]}, "Placement": {}}});
-    let task = template::of_run(
-        &base,
-        &[],
-        run.unwrap_or_default(),
-        run.is_none().then_some("none"),
-    );
+    let base = json!({"TaskTemplate": {"ContainerSpec": {"Image": image, "Command": ["/hive-pull-only"]}, "Placement": {"MaxReplicas": 1}}});
+    let task = template::of_run(&base, &[], run.unwrap_or_default(), None);
+    let replicas = match run {
+        Some(_) => Swarm::read(engine)?.available(),
+        None => 0,
+    };
     let name = format!("hive-pull-{service}");
     let spec = json!({
         "Name": name[..name.len().min(MAX_NAME)].trim_end_matches(['-', '_']),
         "Labels": {LABEL: service, RUNNER_LABEL: "{}", LOGIN_LABEL: digest.unwrap_or_default()},
         "TaskTemplate": task,
-        "Mode": {"GlobalJob": {}},
+        "Mode": {"Replicated": {"Replicas": replicas}},
         "EndpointSpec": {"Mode": "dnsrr"},
     });
     let path = found.map_or("create".into(), |it| {
@@ -120,6 +120,10 @@ impl<'a> Pull<'a> {
             Service::named(engine, service)?,
             jiff::Timestamp::now().to_string(),
         );
+        // Swarm does not replace the ended tasks that a killed release has left.
+        if find(engine, service)?.is_some_and(|it| it.spec["Mode"]["Replicated"]["Replicas"] != 0) {
+            write(engine, service, image, None, None)?;
+        }
         write(engine, service, image, Some(&run), None)?;
         let removed = || Error::Refused(format!("the pull of {image} was cancelled"));
         let puller = find(engine, service)?.ok_or_else(removed)?;

@@ -127,9 +127,23 @@ fn summary(reading: &Reading) -> String {
     } = reading;
     let mut text = String::new();
     for line in format!("{services:#?}\n{kept:#?}").lines() {
-        let nothing = [": None,", ": [],", ": {},"];
-        if !nothing.iter().any(|end| line.ends_with(end)) {
-            writeln!(text, "{line}").unwrap();
+        let nothing = [": None,", ": [],", ": {},", ": false,"];
+        if nothing.iter().any(|end| line.ends_with(end)) {
+            continue;
+        }
+        // Parentheses get no line of their own, and an empty struct is left out.
+        match line.trim() {
+            ")," if text.ends_with(",\n") => text.replace_range(text.len() - 2.., "),\n"),
+            "}," if text.ends_with(" {\n")
+                && !text.ends_with("Nfs {\n")
+                && !text.lines().last().unwrap().contains('(') =>
+            {
+                text.truncate(text.trim_end().rfind('\n').unwrap() + 1);
+            }
+            rest if text.ends_with("(\n") => {
+                text.replace_range(text.len() - 1.., &format!("{rest}\n"))
+            }
+            _ => writeln!(text, "{line}").unwrap(),
         }
     }
     for warning in warnings {
