@@ -263,24 +263,22 @@ fn snapshot(case: &Case<'_>) {
 
 /// A failed update is remembered until it is resolved.
 fn failed_release(case: &Case<'_>) {
-    let failed = || {
-        case.team
-            .run("alice", "hive status --json")
-            .1
-            .replace([' ', '\n'], "")
+    let has_failed = || {
+        let (_, text) = case.team.run("alice", "hive status --json 2>/dev/null");
+        let status: serde_json::Value = serde_json::from_str(&text).unwrap();
+        status["services"]["failed_releases"][0]["service"] == case.service()
     };
-    let listed = format!(r#""{}","rollbacks":"#, case.service());
     case.passes(DATABASE);
-    assert!(!failed().contains(&listed));
+    assert!(!has_failed());
     assert_eq!(case.deploy(tagged("broken"), "").0, 1);
-    assert!(failed().contains(&listed));
+    assert!(has_failed());
     let (_, status) = case.team.run("alice", "hive status");
     assert!(
         status.contains(&format!("update of service {} failed", case.service())),
         "{status}"
     );
     case.passes(tagged("2"));
-    assert!(!failed().contains(&listed));
+    assert!(!has_failed());
 }
 
 #[test]
