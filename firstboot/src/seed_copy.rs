@@ -5,8 +5,6 @@
 //! nothing that is there is ever changed. The folder's entry is written last, so that a power cut
 //! leaves a partition without the file, and never half a file.
 
-use std::io::{self, Read, Seek, SeekFrom, Write};
-
 use hive_fat::{FatError, Volume};
 use hive_inventory::disk::{NAME_SEED, SEED_FILE};
 
@@ -46,7 +44,7 @@ pub fn keep(disk: &dyn Disk, table: &Table, chosen: &Chosen) -> Result<Kept, Fat
         return Ok(Kept::NoPlace);
     };
     let window = Window::new(disk, partition.offset(), partition.bytes());
-    let mut volume = match Volume::open(Recorder::new(window)) {
+    let mut volume = match Volume::open(window) {
         Ok(volume) => volume,
         Err(FatError::NotFat(_)) => return Ok(Kept::NoPlace),
         Err(other) => return Err(other),
@@ -61,19 +59,7 @@ pub fn keep(disk: &dyn Disk, table: &Table, chosen: &Chosen) -> Result<Kept, Fat
     if occupied {
         return Ok(Kept::Occupied);
     }
-    volume.add_file(SEED_FILE, chosen.text.as_bytes())?;
-    let (folder, rest): (Vec<_>, Vec<_>) = volume
-        .finish()?
-        .writes
-        .into_iter()
-        .partition(|(_, bytes)| names_the_file(bytes));
-    for writes in [rest, folder] {
-        for (at, bytes) in writes {
-            disk.write_at(partition.offset() + at, &bytes)
-                .map_err(failed)?;
-        }
-        disk.flush().map_err(failed)?;
-    }
+    volume.write_atomically(SEED_FILE, chosen.text.as_bytes())?;
     Ok(Kept::Written)
 }
 
@@ -84,67 +70,9 @@ pub(crate) fn replace(disk: &dyn Disk, table: &Table, chosen: &Chosen) -> Result
         let mut volume = Volume::open(Window::new(disk, partition.offset(), partition.bytes()))?;
         if volume.exists(SEED_FILE)? && volume.read_file(SEED_FILE)? != chosen.text.as_bytes() {
             volume.wipe_file(SEED_FILE)?;
-            volume.finish()?;
         }
     }
     keep(disk, table, chosen)
-}
-
-fn failed(source: io::Error) -> FatError {
-    FatError::Io {
-        doing: "write the seed",
-        source,
-    }
-}
-
-/// Whether these bytes are the folder with the file's entry: its long name begins there.
-fn names_the_file(bytes: &[u8]) -> bool {
-    let start: Vec<u8> = SEED_FILE
-        .encode_utf16()
-        .take(5)
-        .flat_map(u16::to_le_bytes)
-        .collect();
-    bytes.windows(start.len()).any(|w| w == start)
-}
-
-/// Reads from the disk, and only remembers what is to be written.
-struct Recorder<'a> {
-    window: Window<'a, dyn Disk + 'a>,
-    writes: Vec<(u64, Vec<u8>)>,
-}
-
-impl<'a> Recorder<'a> {
-    fn new(window: Window<'a, dyn Disk + 'a>) -> Self {
-        Self {
-            window,
-            writes: Vec::new(),
-        }
-    }
-}
-
-impl Read for Recorder<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.window.read(buffer)
-    }
-}
-
-impl Write for Recorder<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let at = self.window.stream_position()?;
-        self.writes.push((at, bytes.to_vec()));
-        self.window.seek(SeekFrom::Current(bytes.len() as i64))?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Seek for Recorder<'_> {
-    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        self.window.seek(to)
-    }
 }
 
 #[cfg(test)]

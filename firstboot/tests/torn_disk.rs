@@ -193,9 +193,8 @@ fn flashed() -> TornDisk {
     hive_fat::format(&mut esp, ESP, 1, "ESP").unwrap();
     let mut volume = Volume::open(esp).unwrap();
     for path in FILES {
-        volume.add_file(path, &content(path)[..]).unwrap();
+        volume.write_atomically(path, &content(path)[..]).unwrap();
     }
-    volume.finish().unwrap();
     disk.write_at(seed_at, b"seed").unwrap();
     disk.write_at(root_at, b"root begins").unwrap();
     disk.write_at(root_at + ROOT_BYTES - 4096, b"root ends")

@@ -48,8 +48,9 @@ fn create_disk(path: &Path) {
         let mut window = Window::new(&disk, part.offset(), part.bytes());
         hive_fat::format(&mut window, part.bytes(), 1, &part.name).unwrap();
         let mut volume = hive_fat::Volume::open(window).unwrap();
-        volume.add_file("loader/loader.conf", &b"\n"[..]).unwrap();
-        volume.finish().unwrap();
+        volume
+            .write_atomically("loader/loader.conf", &b"\n"[..])
+            .unwrap();
     }
     let last = 20 * 2048 - 1;
     let table = Table {

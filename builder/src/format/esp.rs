@@ -106,16 +106,15 @@ pub(crate) fn write_with(
         LABEL,
     )?;
     let mut volume = Volume::open(device)?;
-    volume.add_file(architecture.boot_loader(), content.boot_loader)?;
-    volume.add_file(
+    volume.write_atomically(architecture.boot_loader(), content.boot_loader)?;
+    volume.write_atomically(
         "loader/loader.conf",
         [LOADER_CONF, additions.loader_conf].concat().as_bytes(),
     )?;
     for (path, content) in &additions.files {
-        volume.add_file(path, content.as_slice())?;
+        volume.write_atomically(path, content.as_slice())?;
     }
-    volume.add_file(&format!("{IMAGES}/{}", file_name(version)), content.uki)?;
-    volume.finish()?;
+    volume.write_atomically(&format!("{IMAGES}/{}", file_name(version)), content.uki)?;
     Ok(size)
 }
 

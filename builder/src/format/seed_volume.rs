@@ -161,12 +161,10 @@ fn fill(mut window: Window<'_>, size: u64, documents: &[Document]) -> Result<(),
 }
 
 fn add(mut volume: Volume<Window<'_>>, documents: &[Document]) -> Result<(), SeedVolumeError> {
-    let added = documents
-        .iter()
-        .try_for_each(|new| volume.add_file(&new.name, new.content.as_slice()).map(drop));
-    // After an error, too: the folder has what was added before it.
-    volume.finish()?;
-    Ok(added?)
+    for new in documents {
+        volume.write_atomically(&new.name, &new.content)?;
+    }
+    Ok(())
 }
 
 /// Writes zeros where there is anything else, so that holes stay holes.

@@ -244,11 +244,10 @@ fn iso_task(
 ) -> Result<ToolTask> {
     let size = (installer.len() as u64 + 2 * MIB).next_multiple_of(MIB);
     let mut volume = Volume::open(fat(&work.join("esp"), size, "HIVE-BOOT")?)?;
-    volume.add_file(architecture.boot_loader(), installer)?;
+    volume.write_atomically(architecture.boot_loader(), installer)?;
     if let Some(certificate) = certificate {
-        volume.add_file(CERTIFICATE_FILE, certificate)?;
+        volume.write_atomically(CERTIFICATE_FILE, certificate)?;
     }
-    volume.finish()?;
     seed_volume::write(&content::create(&work.join("seed"))?, None)?;
     let tree = MediaFormat::Pxe.output();
     let binds = vec![(work.to_owned(), "out".to_owned())];

@@ -76,10 +76,8 @@ mod tests {
             let mut medium = Cursor::new(vec![0u8; 4 << 20]);
             hive_fat::format(&mut medium, 4 << 20, 1, label).unwrap();
             let mut volume = Volume::open(medium).unwrap();
-            volume.add_dir("openstack").unwrap();
-            volume.add_dir("openstack/latest").unwrap();
-            volume.add_file(USER_DATA, &b"{}"[..]).unwrap();
-            assert_eq!(from_fat(volume.finish().unwrap()), expected);
+            volume.write_atomically(USER_DATA, &b"{}"[..]).unwrap();
+            assert_eq!(from_fat(volume.into_inner()), expected);
         }
     }
 }

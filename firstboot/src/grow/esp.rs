@@ -26,14 +26,13 @@ pub(super) fn copy(
         for entry in source.list(&folder)? {
             let path = format!("{folder}/{}", entry.name);
             if entry.folder {
-                target.add_dir(&path)?;
+                target.create_directories(&path)?;
                 folders.push(path);
             } else {
                 let content = source.read_file(&path)?;
-                target.add_file(&path, &content[..])?;
+                target.write_atomically(&path, &content[..])?;
             }
         }
     }
-    target.finish()?;
     Ok(())
 }

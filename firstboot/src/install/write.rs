@@ -187,9 +187,8 @@ fn fat(
     )?;
     let mut volume = Volume::open(window())?;
     for (path, content) in files {
-        volume.add_file(path, &content[..])?;
+        volume.write_atomically(path, &content[..])?;
     }
-    volume.finish()?;
     disk.flush_and_evict()?;
     let mut volume = Volume::open(window())?;
     for (path, content) in files {

@@ -1,6 +1,7 @@
 //! Keeping a seed, on a disk in memory that remembers the order of what was written.
 
 use std::cell::RefCell;
+use std::io;
 
 use hive_inventory::disk::{MIB, SECTOR, TYPE_SEED};
 
@@ -53,9 +54,8 @@ fn disk(files: &[(&str, &str)]) -> Memory {
     hive_fat::format(&mut window, SIZE, 1, NAME_SEED).unwrap();
     let mut volume = Volume::open(window).unwrap();
     for (name, content) in files {
-        volume.add_file(name, content.as_bytes()).unwrap();
+        volume.write_atomically(name, content.as_bytes()).unwrap();
     }
-    volume.finish().unwrap();
     disk.log.borrow_mut().clear();
     disk
 }

@@ -138,9 +138,9 @@ mod tests {
         hive_fat::format(&mut medium, 4 << 20, 1, label).unwrap();
         let mut volume = Volume::open(medium).unwrap();
         for (name, content) in files {
-            volume.add_file(name, *content).unwrap();
+            volume.write_atomically(name, *content).unwrap();
         }
-        volume.finish().unwrap()
+        volume.into_inner()
     }
 
     #[test]

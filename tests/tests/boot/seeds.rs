@@ -98,8 +98,9 @@ fn write_stick(path: &Path, seed: &str) {
     file.set_len(size).unwrap();
     hive_fat::format(&mut file, size, 7, "HIVE-SEED").unwrap();
     let mut volume = hive_fat::Volume::open(file).unwrap();
-    volume.add_file("seed.json", seed.as_bytes()).unwrap();
-    volume.finish().unwrap();
+    volume
+        .write_atomically("seed.json", seed.as_bytes())
+        .unwrap();
 }
 
 #[test]

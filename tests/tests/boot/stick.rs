@@ -94,7 +94,6 @@ fn seed_stick(site: &Site, path: &Path) {
     for host in ["p-hive0", "p-hive1", "p-hive2"] {
         let seed = site.ok(&["seed", host, "--stdout"]);
         let name = format!("{host}.hive.example.seed.json");
-        volume.add_file(&name, seed.as_bytes()).unwrap();
+        volume.write_atomically(&name, seed.as_bytes()).unwrap();
     }
-    volume.finish().unwrap();
 }

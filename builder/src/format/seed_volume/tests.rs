@@ -66,8 +66,7 @@ fn many_seeds_lie_side_by_side_and_a_persons_files_stay() {
     image.set_len(size).unwrap();
     hive_fat::format(&mut &image, size, 7, "HIVE-SEED").unwrap();
     let mut volume = Volume::open(Window::new(&image, 0, size)).unwrap();
-    volume.add_file("notes.txt", &b"mine"[..]).unwrap();
-    volume.finish().unwrap();
+    volume.write_atomically("notes.txt", &b"mine"[..]).unwrap();
     let first = [
         Document::of("p-hive0.example", b"SECRET-0"),
         Document::of("p-hive1.example", &[b"SECRET-1".as_slice(); 9000].concat()),

@@ -48,6 +48,18 @@ impl<T: Read + Write + Seek> Volume<T> {
         self.free(entry.cluster)
     }
 
+    /// Removes the file `path`, after all its clusters were overwritten with zeros.
+    pub fn wipe_file(&mut self, path: &str) -> Result<(), FatError> {
+        let entry = self.entry(path)?;
+        if !entry.folder && entry.cluster != 0 {
+            let zeros = vec![0u8; self.geometry.cluster_bytes() as usize];
+            for cluster in self.table.chain(entry.cluster)? {
+                self.write_at(self.geometry.cluster_offset(cluster), &zeros)?;
+            }
+        }
+        self.remove_atomically(path)
+    }
+
     /// Zeroes the clusters that belong to no file or directory, including leaked ones. Writes nothing if they are zero.
     pub fn wipe_unused(&mut self) -> Result<(), FatError> {
         let mut used = BTreeSet::new();
@@ -71,9 +83,7 @@ impl<T: Read + Write + Seek> Volume<T> {
             let at = self.geometry.cluster_offset(first);
             let zeros = vec![0; count * self.geometry.cluster_bytes() as usize];
             let mut bytes = zeros.clone();
-            self.disk
-                .seek(SeekFrom::Start(at))
-                .and_then(|_| self.disk.read_exact(&mut bytes))
+            self.read_at(at, &mut bytes)
                 .map_err(io("read unused clusters"))?;
             if bytes != zeros {
                 self.write_at(at, &zeros)?;
@@ -82,24 +92,15 @@ impl<T: Read + Write + Seek> Volume<T> {
         self.disk.flush().map_err(io("flush unused clusters"))
     }
 
-    fn file_entry(&mut self, path: &str) -> Result<Option<directory::Entry>, FatError> {
-        match self.entry(path) {
-            Ok(entry) if entry.folder => Err(FatError::Kind {
-                path: path.to_owned(),
-                wanted: "file",
-            }),
-            Err(FatError::Missing(_)) => Ok(None),
-            other => other.map(Some),
-        }
-    }
-
-    fn create_directories(&mut self, path: &str) -> Result<(), FatError> {
+    /// Creates a directory and its parents, unless they exist.
+    pub fn create_directories(&mut self, path: &str) -> Result<(), FatError> {
         if path.is_empty() || self.exists(path)? {
             return Ok(());
         }
         let (parent, last) = split(path)?;
         name::check(last)?;
         self.create_directories(parent)?;
+        // `..` of a directory in the root is 0, also where the root is a cluster.
         let above = if parent.is_empty() {
             0
         } else {
@@ -183,4 +184,46 @@ impl<T: Read + Write + Seek> Volume<T> {
         }
         Ok(())
     }
+
+    fn write_tables(&mut self) -> Result<(), FatError> {
+        let bytes = self.table.bytes().to_vec();
+        for copy in 0..self.geometry.fats {
+            self.write_at(self.geometry.fat_offset(copy), &bytes)?;
+        }
+        if !matches!(self.geometry.info_sector, 0 | 0xFFFF) {
+            let info = info_sector(self.table.free(), self.table.hint());
+            let at = u64::from(self.geometry.info_sector) * u64::from(self.geometry.sector);
+            self.write_at(at, &info)?;
+        }
+        self.disk.flush().map_err(io("flush the tables"))
+    }
+
+    fn write_at(&mut self, at: u64, bytes: &[u8]) -> Result<(), FatError> {
+        self.disk
+            .seek(SeekFrom::Start(at))
+            .and_then(|_| self.disk.write_all(bytes))
+            .map_err(io("write into a file or directory"))
+    }
+
+    fn full(&self, path: &str) -> FatError {
+        FatError::Full {
+            path: path.to_owned(),
+            free: self.free_bytes(),
+        }
+    }
+
+    fn take(&mut self, previous: Option<u32>, path: &str) -> Result<u32, FatError> {
+        self.table.take(previous).ok_or_else(|| self.full(path))
+    }
+}
+
+/// FAT32's hint of free clusters and of where to look for the next.
+fn info_sector(free: u32, next: u32) -> [u8; 512] {
+    let mut s = [0u8; 512];
+    s[0..4].copy_from_slice(b"RRaA");
+    s[484..488].copy_from_slice(b"rrAa");
+    s[488..492].copy_from_slice(&free.to_le_bytes());
+    s[492..496].copy_from_slice(&next.to_le_bytes());
+    s[510..].copy_from_slice(&[0x55, 0xAA]);
+    s
 }

@@ -17,14 +17,9 @@ pub enum FatError {
     /// There is no FAT volume here, or it is damaged.
     #[error("this is not a FAT volume, or it is damaged: {0}")]
     NotFat(String),
-    /// A volume of this size can't be made.
-    #[error("a FAT volume of {size} bytes cannot be made: {why}")]
-    Size {
-        /// The size asked for.
-        size: u64,
-        /// What is wrong with it.
-        why: &'static str,
-    },
+    /// No volume can have this size in bytes.
+    #[error("a FAT volume cannot have {0} bytes")]
+    Size(u64),
     /// A name that FAT can't keep.
     #[error("{0:?} is not a name that a FAT volume can keep")]
     Name(String),

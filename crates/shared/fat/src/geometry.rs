@@ -2,13 +2,6 @@
 
 use crate::FatError;
 
-/// Bytes of a sector in the volumes that we make.
-pub(crate) const SECTOR: u64 = 512;
-/// Entries of the fixed root folder of the FAT16 volumes that we make.
-const ROOT_ENTRIES: u32 = 512;
-/// Below this size in bytes a volume becomes FAT16: FAT32 needs at least 65525 clusters.
-const FAT32_FROM: u64 = 48 << 20;
-
 /// The width of the table's entries, which follows from the number of clusters alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FatKind {
@@ -30,71 +23,12 @@ pub(crate) struct Geometry {
     pub fats: u32,
     pub fat_sectors: u32,
     pub root_entries: u32,
-    pub total_sectors: u32,
     pub root_cluster: u32,
     pub info_sector: u32,
     pub clusters: u32,
 }
 
 impl Geometry {
-    /// Decides the layout of a new volume of `size` bytes.
-    pub fn plan(size: u64) -> Result<Self, FatError> {
-        let refuse = |why| FatError::Size { size, why };
-        let total = u32::try_from(size / SECTOR).map_err(|_| refuse("the limit is 2 TiB"))?;
-        let fat32 = size >= FAT32_FROM;
-        let mut spc = 1;
-        if fat32 {
-            // The largest cluster up to 4 KiB that leaves enough of them; above 8 GiB Microsoft's steps.
-            while spc < 8 && total / (spc * 2) >= 70_000 {
-                spc *= 2;
-            }
-            while spc < 64 && u64::from(total / spc) > 2 << 20 {
-                spc *= 2;
-            }
-        } else {
-            while total / spc >= 65_000 {
-                spc *= 2;
-            }
-        }
-        let (reserved, root_entries, width) = if fat32 {
-            (32, 0, 4)
-        } else {
-            (1, ROOT_ENTRIES, 2)
-        };
-        let root_sectors = root_entries * 32 / SECTOR as u32;
-        let mut fat_sectors = 1;
-        let clusters = loop {
-            let overhead = reserved + 2 * fat_sectors + root_sectors;
-            let clusters = total
-                .checked_sub(overhead)
-                .ok_or(refuse("it is too small"))?
-                / spc;
-            let needed = ((clusters + 2) * width).div_ceil(SECTOR as u32);
-            if needed <= fat_sectors {
-                break clusters;
-            }
-            fat_sectors = needed;
-        };
-        let kind = kind_of(clusters);
-        match (fat32, kind) {
-            (true, FatKind::Fat32) | (false, FatKind::Fat16) => {}
-            _ => return Err(refuse("the least is 3 MiB")),
-        }
-        Ok(Self {
-            kind,
-            sector: SECTOR as u32,
-            sectors_per_cluster: spc,
-            reserved,
-            fats: 2,
-            fat_sectors,
-            root_entries,
-            total_sectors: total,
-            root_cluster: if fat32 { 2 } else { 0 },
-            info_sector: if fat32 { 1 } else { 0 },
-            clusters,
-        })
-    }
-
     /// Reads the layout from a boot sector.
     pub fn read(boot: &[u8; 512]) -> Result<Self, FatError> {
         let bad = |why: &str| FatError::NotFat(why.to_owned());
@@ -161,7 +95,6 @@ impl Geometry {
             fats,
             fat_sectors,
             root_entries,
-            total_sectors,
             root_cluster: if fat32 { u32_at(44) } else { 0 },
             info_sector: if fat32 { u16_at(48) } else { 0 },
             clusters,
@@ -197,11 +130,6 @@ impl Geometry {
     pub fn cluster_offset(&self, cluster: u32) -> u64 {
         self.root_offset() + self.root_bytes() + u64::from(cluster - 2) * self.cluster_bytes()
     }
-
-    /// Whether `cluster` is one of the volume's.
-    pub fn has_cluster(&self, cluster: u32) -> bool {
-        cluster >= 2 && cluster - 2 < self.clusters
-    }
 }
 
 fn kind_of(clusters: u32) -> FatKind {
@@ -215,19 +143,6 @@ fn kind_of(clusters: u32) -> FatKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn sizes_choose_the_kind() {
-        assert_eq!(Geometry::plan(16 << 20).unwrap().kind, FatKind::Fat16);
-        for mib in [48, 64, 100, 200, 256, 512, 1024, 40 << 10] {
-            let g = Geometry::plan(mib << 20).unwrap();
-            assert_eq!(g.kind, FatKind::Fat32, "{mib} MiB");
-            assert!(u64::from(g.fat_sectors) * 512 >= (u64::from(g.clusters) + 2) * 4);
-        }
-        assert_eq!(Geometry::plan(1 << 30).unwrap().cluster_bytes(), 4096);
-        assert!(Geometry::plan(1 << 20).is_err());
-        assert!(Geometry::plan(0).is_err());
-    }
 
     #[test]
     fn odd_sectors_are_not_taken_for_a_volume() {

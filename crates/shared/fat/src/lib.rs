@@ -1,17 +1,15 @@
 //! FAT12, FAT16 and FAT32 volumes, made, filled and read without mounting them.
 //!
-//! [`format()`] makes an empty volume, [`Volume`] fills and reads it. What is written depends on
-//! nothing but the arguments: every timestamp is FAT's first day, and space is taken in the order
-//! of the calls. `fsck.fat` finds nothing to say about the result, which is why this is not the
-//! `fatfs` crate: its released versions write subdirectories whose `.` and `..` are not the first
-//! two entries.
+//! [`format()`] creates an empty volume with the crate `fatfs`. [`Volume`] reads and changes one without it, because
+//! `fatfs` 0.3.6 does not order its writes for a power failure, writes directories that `fsck.fat` rejects, and does not
+//! detect cyclic chains on a damaged drive. What is written depends only on the arguments: every timestamp is FAT's
+//! first day, and space is allocated in the order of the calls.
 //!
 //! Format: Microsoft, "FAT: General Overview of On-Disk Format", version 1.03.
 
 mod atomic;
 mod directory;
 mod error;
-mod fill;
 mod format;
 mod geometry;
 mod name;

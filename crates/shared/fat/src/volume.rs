@@ -1,6 +1,6 @@
-//! An open volume: list and read. Adding and removing is in `fill.rs`.
+//! An open volume: list and read. Adding and removing is in `atomic.rs`.
 
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{Read, Seek, SeekFrom};
 
 use crate::directory::{self, Entry};
 use crate::error::io;
@@ -84,44 +84,31 @@ impl<T: Read + Seek> Volume<T> {
 
     /// The whole file `path`.
     pub fn read_file(&mut self, path: &str) -> Result<Vec<u8>, FatError> {
-        let mut out = Vec::new();
-        self.copy_file(path, &mut out)?;
-        Ok(out)
-    }
-
-    /// Writes the file `path` into `out`, and returns its size in bytes.
-    pub fn copy_file(&mut self, path: &str, out: &mut dyn Write) -> Result<u64, FatError> {
-        let entry = self.entry(path)?;
-        if entry.folder {
-            return Err(FatError::Kind {
-                path: path.to_owned(),
-                wanted: "file",
-            });
+        let entry = self.file_entry(path)?;
+        let entry = entry.ok_or_else(|| FatError::Missing(path.to_owned()))?;
+        let (size, mut out) = (entry.size as usize, Vec::new());
+        if size == 0 {
+            return Ok(out);
         }
-        let mut left = u64::from(entry.size);
-        if left == 0 {
-            return Ok(0);
-        }
-        let chain = self.table.chain(entry.cluster)?;
-        for (first, count) in runs(&chain, self.clusters_at_once()) {
-            let n = left.min(count as u64 * self.geometry.cluster_bytes());
-            let mut buffer = vec![0u8; n as usize];
-            self.disk
-                .seek(SeekFrom::Start(self.geometry.cluster_offset(first)))
-                .and_then(|_| self.disk.read_exact(&mut buffer))
+        for (first, count) in runs(&self.table.chain(entry.cluster)?, self.clusters_at_once()) {
+            let start = out.len();
+            out.resize(
+                size.min(start + count * self.geometry.cluster_bytes() as usize),
+                0,
+            );
+            self.read_at(self.geometry.cluster_offset(first), &mut out[start..])
                 .map_err(io("read a file"))?;
-            out.write_all(&buffer).map_err(io("hand on a file"))?;
-            left -= n;
-            if left == 0 {
-                return Ok(u64::from(entry.size));
+            if out.len() == size {
+                return Ok(out);
             }
         }
         Err(FatError::NotFat(format!(
-            "the file {path:?} is {left} bytes shorter than its directory entry specifies"
+            "the file {path:?} is {} bytes shorter than its directory entry specifies",
+            size - out.len()
         )))
     }
 
-    /// Gives the disk back. Changes are on it only after [`Volume::finish`].
+    /// Returns the disk.
     pub fn into_inner(self) -> T {
         self.disk
     }
@@ -156,14 +143,28 @@ impl<T: Read + Seek> Volume<T> {
             .ok_or_else(|| FatError::Missing(path.to_owned()))
     }
 
+    pub(crate) fn file_entry(&mut self, path: &str) -> Result<Option<Entry>, FatError> {
+        match self.entry(path) {
+            Ok(entry) if entry.folder => Err(FatError::Kind {
+                path: path.to_owned(),
+                wanted: "file",
+            }),
+            Err(FatError::Missing(_)) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    pub(crate) fn read_at(&mut self, at: u64, buffer: &mut [u8]) -> std::io::Result<()> {
+        self.disk.seek(SeekFrom::Start(at))?;
+        self.disk.read_exact(buffer)
+    }
+
     pub(crate) fn folder_bytes(&mut self, place: &Place) -> Result<Vec<u8>, FatError> {
         let mut out = Vec::new();
         for (at, length) in self.extents(place) {
             let start = out.len();
             out.resize(start + length as usize, 0);
-            self.disk
-                .seek(SeekFrom::Start(at))
-                .and_then(|_| self.disk.read_exact(&mut out[start..]))
+            self.read_at(at, &mut out[start..])
                 .map_err(io("read a directory"))?;
         }
         Ok(out)
@@ -185,7 +186,7 @@ impl<T: Read + Seek> Volume<T> {
     }
 }
 
-pub(crate) fn parts(path: &str) -> impl Iterator<Item = &str> {
+fn parts(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|part| !part.is_empty())
 }
 

@@ -31,21 +31,23 @@ fn fsck(bytes: &[u8]) {
 
 fn esp(size: u64) -> Vec<u8> {
     let mut volume = Volume::open(blank(size, "esp")).unwrap();
-    volume.add_dir("EFI/BOOT").unwrap();
+    volume.create_directories("EFI/BOOT").unwrap();
     volume
-        .add_file("EFI/BOOT/BOOTX64.EFI", &vec![7u8; 123_456][..])
+        .write_atomically("EFI/BOOT/BOOTX64.EFI", &vec![7u8; 123_456][..])
         .unwrap();
     for index in 0..60 {
         let name = format!("EFI/Linux/hive_trixie-{index:08x}+3.efi");
         volume
-            .add_file(&name, &vec![index as u8; 10_000 + index][..])
+            .write_atomically(&name, &vec![index as u8; 10_000 + index][..])
             .unwrap();
     }
     volume
-        .add_file("loader/loader.conf", &b"timeout 3\n"[..])
+        .write_atomically("loader/loader.conf", &b"timeout 3\n"[..])
         .unwrap();
-    volume.add_file("loader/entries.srel", &b""[..]).unwrap();
-    volume.finish().unwrap().into_inner()
+    volume
+        .write_atomically("loader/entries.srel", &b""[..])
+        .unwrap();
+    volume.into_inner().into_inner()
 }
 
 #[test]
@@ -55,6 +57,22 @@ fn fsck_accepts_fat32_and_fat16() {
         assert_eq!(Volume::open(Cursor::new(&bytes)).unwrap().kind(), kind);
         fsck(&bytes);
     }
+}
+
+#[test]
+fn every_size_gets_a_valid_volume_of_its_kind() {
+    for mib in (3..=70).chain([136, 137, 273, 274, 512, 1024, 2048]) {
+        let mut head = Cursor::new(Vec::new());
+        format(&mut head, mib << 20, 1, "ESP").unwrap();
+        let kind = if mib < 48 {
+            FatKind::Fat16
+        } else {
+            FatKind::Fat32
+        };
+        assert_eq!(Volume::open(head).unwrap().kind(), kind, "{mib} MiB");
+    }
+    assert!(format(&mut Cursor::new(Vec::new()), 0, 1, "ESP").is_err());
+    fsck(blank(64 << 20, "ESP").get_ref());
 }
 
 #[test]
@@ -119,16 +137,16 @@ fn we_read_what_another_implementation_writes() {
 fn a_file_is_replaced_and_its_room_given_back() {
     let mut volume = Volume::open(blank(16 << 20, "HIVE-SEED")).unwrap();
     volume
-        .add_file("seed.json", &vec![1u8; 3 << 20][..])
+        .write_atomically("seed.json", &vec![1u8; 3 << 20][..])
         .unwrap();
     let free = volume.free_bytes();
     for round in 0..20u8 {
         volume
-            .add_file("seed.json", &vec![round; 3 << 20][..])
+            .write_atomically("seed.json", &vec![round; 3 << 20][..])
             .unwrap();
     }
     assert_eq!(volume.free_bytes(), free);
-    let bytes = volume.finish().unwrap().into_inner();
+    let bytes = volume.into_inner().into_inner();
     fsck(&bytes);
     let mut volume = Volume::open(Cursor::new(bytes)).unwrap();
     assert_eq!(volume.read_file("seed.json").unwrap(), vec![19; 3 << 20]);
@@ -139,11 +157,11 @@ fn a_file_is_replaced_and_its_room_given_back() {
 fn a_full_volume_says_so_and_stays_whole() {
     let mut volume = Volume::open(blank(16 << 20, "x")).unwrap();
     let error = volume
-        .add_file("big", std::io::repeat(1).take(20 << 20))
+        .write_atomically("big", &vec![1; 20 << 20])
         .unwrap_err();
     assert!(matches!(error, FatError::Full { .. }), "{error}");
-    volume.add_file("small", &b"fits"[..]).unwrap();
-    fsck(&volume.finish().unwrap().into_inner());
+    volume.write_atomically("small", &b"fits"[..]).unwrap();
+    fsck(&volume.into_inner().into_inner());
 }
 
 #[test]
@@ -165,8 +183,7 @@ fn a_volume_of_mkfs_reads() {
         .unwrap();
     let mut volume = Volume::open(disk).unwrap();
     assert_eq!(volume.label().unwrap().as_deref(), Some("HIVE-SEED"));
-    volume.add_file("seed.json", &b"{}"[..]).unwrap();
-    volume.finish().unwrap();
+    volume.write_atomically("seed.json", &b"{}"[..]).unwrap();
     let mut bytes = Vec::new();
     File::open(file.path())
         .unwrap()

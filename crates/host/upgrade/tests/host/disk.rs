@@ -20,8 +20,7 @@ fn rename(disk: &dyn Disk, from: &str, to: &str) {
     let mut esp = volume(disk, "esp");
     let content = esp.read_file(from).unwrap();
     esp.remove_file(from).unwrap();
-    esp.add_file(to, content.as_slice()).unwrap();
-    esp.finish().unwrap();
+    esp.write_atomically(to, content.as_slice()).unwrap();
 }
 
 /// Flashes an image and does to the disk what a successful first boot does.

@@ -117,11 +117,10 @@ impl Site {
         };
         gpt::write(&disk, &table).unwrap();
         let mut esp = volume(&disk, "esp");
-        esp.add_file(&format!("EFI/Linux/hive_{version}+3.efi"), uki.as_slice())
+        esp.write_atomically(&format!("EFI/Linux/hive_{version}+3.efi"), uki.as_slice())
             .unwrap();
-        esp.add_file("EFI/BOOT/BOOTX64.EFI", noise(200 + root, 9000).as_slice())
+        esp.write_atomically("EFI/BOOT/BOOTX64.EFI", noise(200 + root, 9000).as_slice())
             .unwrap();
-        esp.finish().unwrap();
         Image::open(&path).unwrap()
     }
 
