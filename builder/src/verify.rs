@@ -11,10 +11,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use hive_fat::Volume;
+use hive_gpt::blockdev::Window;
 use hive_inventory::disk::{NAME_ESP, NAME_ROOT_A, NAME_ROOT_B, NAME_SEED, SECTOR, VERITY_BLOCK};
 use serde::Serialize;
-
-use crate::format::window::Window;
 
 /// Compared at a time.
 const CHUNK: usize = 1 << 20;

@@ -4,10 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hive_gpt::blockdev::FileDisk;
 use hive_inventory::disk::SECTOR;
-
-use crate::blockdev::FileDisk;
-use crate::gpt;
 
 /// A whole disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +28,7 @@ pub struct DiskInfo {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Content {
     /// A partition table.
-    Table(Box<gpt::Found>),
+    Table(Box<hive_gpt::Found>),
     /// None, with the reason.
     Other(String),
 }
@@ -42,7 +40,7 @@ impl DiskInfo {
     }
 
     /// The partition table, if there is one.
-    pub fn found(&self) -> Option<&gpt::Found> {
+    pub fn found(&self) -> Option<&hive_gpt::Found> {
         match &self.content {
             Content::Table(found) => Some(found),
             Content::Other(_) => None,
@@ -79,8 +77,8 @@ fn info(name: String) -> Option<DiskInfo> {
     let model = text("device/model");
     let content = if logical_block == SECTOR {
         match FileDisk::read_only(&Path::new("/dev").join(&name))
-            .map_err(gpt::GptError::from)
-            .and_then(|disk| gpt::read(&disk))
+            .map_err(hive_gpt::GptError::from)
+            .and_then(|disk| hive_gpt::read(&disk))
         {
             Ok(found) => Content::Table(Box::new(found)),
             Err(why) => Content::Other(why.to_string()),

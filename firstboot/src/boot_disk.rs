@@ -4,10 +4,11 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use hive_gpt::Guid;
+
 use crate::block_scan::{self, DiskInfo};
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
-use crate::guid::Guid;
 use crate::modules::Drivers;
 use crate::slot::{self, Choice};
 

@@ -3,10 +3,9 @@
 //! The record is a file on the seed partition, because the seed is chosen before the state partition is mounted.
 
 use hive_fat::{FatError, Volume};
+use hive_gpt::Table;
+use hive_gpt::blockdev::{Disk, Window};
 use hive_inventory::disk::NAME_SEED;
-
-use crate::blockdev::{Disk, Window};
-use crate::gpt::Table;
 
 const FILE: &str = "OWNER";
 

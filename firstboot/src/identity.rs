@@ -4,19 +4,19 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use hive_gpt::Table;
+use hive_gpt::blockdev::{Disk, FileDisk};
 use hive_inventory::disk::{ETC_SEED_KEY, INITRD_SITE_ETC, NAME_SEED};
 use hive_inventory::image::BakedImage;
 use hive_inventory::seed::{Seed, VerifyingKey};
 
 use crate::block_scan::{self, DiskInfo};
-use crate::blockdev::{Disk, FileDisk};
 use crate::boot_disk::BootDisk;
 use crate::cloud::{self, Cloud};
 use crate::cmdline::{self, ARG_HOST, ARG_SEED_WAIT, CHOICE_SECONDS, FAULT_SECONDS};
 use crate::console::Console;
 use crate::encryption::Store;
 use crate::etc_layer::{self, SiteLayer, UNSEEDED};
-use crate::gpt::Table;
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::mounts::SYSROOT;
@@ -25,7 +25,7 @@ use crate::seed_copy::{self, Kept};
 use crate::seed_keys;
 use crate::seed_source::{self, Class, Source};
 use crate::seed_wait::{self, Look, Outcome, Patience, Surroundings};
-use crate::{disk_owner, gpt, hardware};
+use crate::{disk_owner, hardware};
 
 /// How long to wait for a stick when no seed was found elsewhere, in seconds.
 const STICK_PATIENCE: u64 = 10;
@@ -198,7 +198,7 @@ impl Surroundings for Machinery<'_> {
 
     fn disk_owner(&self) -> Option<String> {
         let disk = FileDisk::read_only(&Path::new("/dev").join(&self.boot_disk)).ok()?;
-        disk_owner::read(&disk, &gpt::read(&disk).ok()?.table)
+        disk_owner::read(&disk, &hive_gpt::read(&disk).ok()?.table)
     }
 
     fn pause(&mut self, at_most: Duration) -> Vec<String> {

@@ -7,10 +7,10 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+use hive_gpt::Table;
 use hive_inventory::disk::SECTOR;
 
 use crate::block_scan;
-use crate::gpt::Table;
 
 const BLKPG: u64 = 0x1269;
 const BLKRRPART: u64 = 0x125f;

@@ -5,7 +5,7 @@
 //!
 //! - words: [`console`] says them, [`failure`] and [`last_words`] end the boot with them
 //! - start: [`mounts`], [`sealed_image`] and [`cmdline`] (the sealed words), [`modules`] and [`modalias`] (drivers)
-//! - the disk: [`boot_disk`] (which one: [`block_scan`], [`slot`]), [`gpt`], [`grow`] (once), [`kernel_partitions`]
+//! - the disk: [`boot_disk`] (which one: [`block_scan`], [`slot`]), [`grow`] (once), [`kernel_partitions`]
 //! - the root: [`verity`]
 //! - what lasts: [`state`], [`encryption`], [`tree_copy`]
 //! - identity: [`identity`] puts together [`seed_source`] (where seeds are), [`seed_choice`] (which one
@@ -16,7 +16,6 @@
 //! On install media it runs [`install`] instead.
 
 pub mod block_scan;
-pub mod blockdev;
 pub mod boot_disk;
 pub mod cloud;
 pub mod cmdline;
@@ -25,9 +24,7 @@ mod disk_owner;
 pub mod encryption;
 pub mod etc_layer;
 pub mod failure;
-pub mod gpt;
 pub mod grow;
-pub mod guid;
 pub mod handover;
 pub mod hardware;
 pub mod identity;

@@ -4,15 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hive_firstboot::blockdev::FileDisk;
 use hive_firstboot::boot_disk::{self, BootDisk};
 use hive_firstboot::cmdline::{self, SealedRoot};
 use hive_firstboot::console::Console;
 use hive_firstboot::encryption::{self, Opener};
 use hive_firstboot::failure::{Explain, Failure};
-use hive_firstboot::gpt::{self, Partition, Table};
 use hive_firstboot::grow::GrowError;
-use hive_firstboot::guid::Guid;
 use hive_firstboot::identity::Identity;
 use hive_firstboot::modules::Drivers;
 use hive_firstboot::root_program::RootPrograms;
@@ -21,6 +18,8 @@ use hive_firstboot::{
     block_scan, etc_layer, grow, handover, identity, kernel_partitions, last_words, mounts,
     sealed_image, seed_override, slot, switch_root, trial, verity,
 };
+use hive_gpt::blockdev::FileDisk;
+use hive_gpt::{Guid, Partition, Table};
 use hive_inventory::disk::{NAME_STATE, NAME_STATE_NEW};
 use hive_inventory::encryption::DiskEncryption;
 use rustix::mount::{MountFlags, mount};
@@ -203,11 +202,11 @@ fn grow_disk(
         REPLACE,
     )?;
     let found =
-        gpt::read(&disk).explain(format!("cannot read the partitions of {name}"), REPLACE)?;
+        hive_gpt::read(&disk).explain(format!("cannot read the partitions of {name}"), REPLACE)?;
     let first_boot = grow::stage(&found.table) != grow::Stage::Complete;
     if grow::stage(&found.table) == grow::Stage::Flashed {
         // Who flashes a disk gives up what was on it; that should still be said once.
-        if gpt::former(&disk).is_some_and(|t| grow::stage(&t) == grow::Stage::Complete) {
+        if hive_gpt::former(&disk).is_some_and(|t| grow::stage(&t) == grow::Stage::Complete) {
             notices.push(format!(
                 "{name} was flashed over a disk that held another host's state; that state is gone"
             ));

@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use hive_gpt::Guid;
 use hive_inventory::disk::{INITRD_CMDLINE, INITRD_IMAGE, root_partition_uuid};
 use hive_inventory::image::BakedImage;
 
 use crate::cmdline::{self, SealedRoot};
 use crate::failure::{Explain, Failure};
-use crate::guid::Guid;
 
 const REBAKE: &str = "bake the image again and flash it";
 

@@ -6,10 +6,10 @@
 //! leaves a partition without the file, and never half a file.
 
 use hive_fat::{FatError, Volume};
+use hive_gpt::Table;
+use hive_gpt::blockdev::{Disk, Window};
 use hive_inventory::disk::{NAME_SEED, SEED_FILE};
 
-use crate::blockdev::{Disk, Window};
-use crate::gpt::Table;
 use crate::seed_choice::Chosen;
 use crate::seed_source::{Class, is_seed_file};
 

@@ -4,18 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use hive_fat::Volume;
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_inventory::disk::{ETC_SEED_KEY, INITRD_SITE_ETC, NAME_ESP};
 use hive_inventory::seed::VerifyingKey;
 use hive_inventory::upgrade::ESP_SEED_KEYS;
 
 use crate::block_scan::DiskInfo;
-use crate::blockdev::{Disk, FileDisk, Window};
-use crate::gpt;
 use crate::seed_source::{Class, Source};
 
 /// The keys on a disk's ESP, if it has any.
 pub fn installed(disk: &dyn Disk) -> Option<VerifyingKey> {
-    let table = gpt::read(disk).ok()?.table;
+    let table = hive_gpt::read(disk).ok()?.table;
     let esp = table.named(NAME_ESP)?;
     let mut volume = Volume::open(Window::new(disk, esp.offset(), esp.bytes())).ok()?;
     let text = String::from_utf8(volume.read_file(ESP_SEED_KEYS).ok()?).ok()?;

@@ -1,11 +1,10 @@
 //! Which disk and partition the machine boots from.
 
+use hive_gpt::{Guid, Partition};
 use hive_inventory::disk::{GIB, MIB, TYPE_ESP, TYPE_ROOT};
 
 use crate::block_scan::{Content, DiskInfo};
-use crate::gpt::Partition;
 use crate::grow::{self, Stage};
-use crate::guid::Guid;
 
 /// What the disks seen so far allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +129,7 @@ pub fn size_text(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gpt::{Found, Table};
+    use hive_gpt::{Found, Table};
     use hive_inventory::disk::NAME_STATE;
 
     fn disk(name: &str, esp: u8, root: u8) -> DiskInfo {
@@ -204,5 +203,13 @@ mod tests {
             table.contains("vda") && table.contains("8192 MiB"),
             "{table}"
         );
+    }
+
+    #[test]
+    fn the_partition_types_are_well_formed() {
+        use hive_inventory::disk::{TYPE_ESP, TYPE_ROOT, TYPE_SEED, TYPE_STATE};
+        for text in [TYPE_ESP, TYPE_ROOT, TYPE_SEED, TYPE_STATE] {
+            assert_eq!(Guid::known(text).to_string(), text);
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hive_gpt::Guid;
 use hive_inventory::disk::{FACTORY_VAR, STATE_LABEL};
 use hive_system::atomic::{self, Durability};
 use rustix::mount::{MountFlags, mount};
@@ -11,7 +12,6 @@ use rustix::mount::{MountFlags, mount};
 use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
-use crate::guid::Guid;
 use crate::mounts::SYSROOT;
 use crate::root_program::{RootPrograms, said};
 use crate::tree_copy::{Existing, copy_tree};

@@ -7,10 +7,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use hive_fat::Volume;
+use hive_gpt::blockdev::{FileDisk, Window};
 use hive_inventory::upgrade::{ESP_FAILURE, RUN_ACCEPTED, TRIAL_ENTRY};
 use rustix::system::{RebootCommand, reboot};
 
-use crate::blockdev::{FileDisk, Window};
 use crate::console::Console;
 use crate::failure::Failure;
 use crate::{block_scan, boot_disk};

@@ -12,10 +12,9 @@ use std::io;
 use std::rc::Rc;
 
 use hive_fat::Volume;
-use hive_firstboot::blockdev::{Disk, Window};
-use hive_firstboot::gpt::{self, Partition, Table};
 use hive_firstboot::grow::{self, Stage};
-use hive_firstboot::guid::Guid;
+use hive_gpt::blockdev::{Disk, Window};
+use hive_gpt::{Guid, Partition, Table};
 use hive_inventory::disk::{
     MIB, NAME_ESP, NAME_ROOT_A, NAME_SEED, NAME_STATE, NAME_STATE_NEW, SECTOR, SEED_SIZE, TYPE_ESP,
     TYPE_ROOT, TYPE_SEED,
@@ -188,7 +187,7 @@ fn flashed() -> TornDisk {
             part(3, NAME_ROOT_A, TYPE_ROOT, ROOT, root_at, ROOT_BYTES),
         ],
     };
-    gpt::write(&disk, &table).unwrap();
+    hive_gpt::write(&disk, &table).unwrap();
     let mut esp = Window::new(&disk, MIB, ESP);
     hive_fat::format(&mut esp, ESP, 1, "ESP").unwrap();
     let mut volume = Volume::open(esp).unwrap();
@@ -207,7 +206,7 @@ fn flashed() -> TornDisk {
 
 /// What firmware and the next boot need of any disk that lost its power.
 fn bootable(disk: &TornDisk) -> Table {
-    let table = gpt::read(disk).unwrap().table;
+    let table = hive_gpt::read(disk).unwrap().table;
     let esp = table.named(NAME_ESP).unwrap();
     let mut volume = Volume::open(Window::new(disk, esp.offset(), esp.bytes())).unwrap();
     for path in FILES {
@@ -238,7 +237,7 @@ const STATE_BLOCKS: u64 = 6;
 
 /// One boot, as `hive-init` does it; `Err` when the power goes.
 fn boot(disk: &TornDisk, generation: u64) -> Result<(), grow::GrowError> {
-    let found = gpt::read(disk).unwrap();
+    let found = hive_gpt::read(disk).unwrap();
     let complete = grow::stage(&found.table) == Stage::Complete;
     let mut next = generation as u8;
     let random = || {
@@ -268,7 +267,7 @@ fn boot(disk: &TornDisk, generation: u64) -> Result<(), grow::GrowError> {
 fn converge(disk: TornDisk) {
     bootable(&disk);
     boot(&disk, 200).unwrap();
-    let found = gpt::read(&disk).unwrap();
+    let found = hive_gpt::read(&disk).unwrap();
     assert!(found.primary_good && found.backup_good);
     assert_eq!(found.table.backup_at, DISK / SECTOR - 1);
     let table = bootable(&disk);

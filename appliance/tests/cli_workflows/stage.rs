@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use hive_firstboot::blockdev::{FileDisk, Window};
 use hive_firstboot::etc_layer::{SiteLayer, render};
-use hive_firstboot::gpt::{self, Partition, Table};
 use hive_firstboot::state::{random_guid, write_lasting};
+use hive_gpt::blockdev::{FileDisk, Window};
+use hive_gpt::{Partition, Table};
 use hive_inventory::seed::{Seed, SignedSeed};
 use hive_testkit::host::write;
 pub use hive_testkit::host::{TREE, stdout};
@@ -60,7 +60,7 @@ fn create_disk(path: &Path) {
         backup_at: last,
         partitions: partitions.into(),
     };
-    gpt::write(&disk, &table).unwrap();
+    hive_gpt::write(&disk, &table).unwrap();
 }
 
 impl Stage {

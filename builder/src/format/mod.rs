@@ -16,4 +16,3 @@ pub mod seed_volume;
 pub mod uki;
 pub mod verity;
 pub mod vhd;
-pub mod window;

@@ -8,10 +8,10 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 
 use hive_fat::{FatError, Volume};
+use hive_gpt::blockdev::Window;
 use hive_inventory::disk::{NAME_SEED, SEED_FILE, SEED_FILE_SUFFIX, SEED_SIZE};
 
 use super::guid;
-use super::window::Window;
 
 /// Bytes that are looked at for something to wipe at a time.
 const GRAIN: usize = 64 << 10;
@@ -155,12 +155,19 @@ fn check(image: &File, offset: u64, length: u64) -> Result<(), SeedVolumeError> 
     Ok(())
 }
 
-fn fill(mut window: Window<'_>, size: u64, documents: &[Document]) -> Result<(), SeedVolumeError> {
+fn fill(
+    mut window: Window<'_, File>,
+    size: u64,
+    documents: &[Document],
+) -> Result<(), SeedVolumeError> {
     hive_fat::format(&mut window, size, guid::volume_id("seed", b""), NAME_SEED)?;
     add(Volume::open(window)?, documents)
 }
 
-fn add(mut volume: Volume<Window<'_>>, documents: &[Document]) -> Result<(), SeedVolumeError> {
+fn add(
+    mut volume: Volume<Window<'_, File>>,
+    documents: &[Document],
+) -> Result<(), SeedVolumeError> {
     for new in documents {
         volume.write_atomically(&new.name, &new.content)?;
     }

@@ -7,13 +7,13 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use hive_fat::Volume;
+use hive_gpt::blockdev::Window;
 use hive_inventory::disk::{NAME_ESP, NAME_ROOT_A};
 use hive_inventory::install::{
     HostInstall, INITRD_BUSYBOX, INITRD_MANIFEST, MEDIA_ESP, MEDIA_MANIFEST, Manifest, MediaFile,
 };
 
 use super::describe;
-use crate::format::window::Window;
 use crate::format::{esp, initrd, iso, uki};
 
 const ROOT: &str = "root.erofs";

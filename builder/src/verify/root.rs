@@ -7,11 +7,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use hive_gpt::blockdev::Window;
 use hive_inventory::disk::{NAME_ROOT_A, SECTOR};
 
 use crate::cache::{Cache, sha256_file};
 use crate::chroot::ToolTask;
-use crate::format::window::Window;
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
 

@@ -12,17 +12,17 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use hive_fat::{FatError, Volume};
+use hive_gpt::Table;
+use hive_gpt::blockdev::{Disk, Window};
 use hive_inventory::disk::{INITRD_SITE_ETC, NAME_SEED, NAME_STATE};
 use hive_inventory::encryption::{
     DiskEncryption, ETC_DISK_ENCRYPTION, POOL_MAPPING, RECOVERY_KEYS, STATE_MAPPING,
     parse_recovery_key,
 };
 
-use crate::blockdev::{Disk, Window};
 use crate::console::Console;
 use crate::etc_layer::EtcFile;
 use crate::failure::{Explain, Failure};
-use crate::gpt::Table;
 use crate::identity::{self, Identity};
 use crate::keyboard::Keyboards;
 use crate::mounts::SYSROOT;

@@ -1,10 +1,9 @@
+use hive_gpt::blockdev::FileDisk;
+use hive_gpt::{Guid, Partition};
 use hive_inventory::disk::{MIB, SEED_FILE};
 use hive_inventory::seed::{KeyPolicy, Seed, SigningKey};
 
 use super::*;
-use crate::blockdev::FileDisk;
-use crate::gpt::Partition;
-use crate::guid::Guid;
 use crate::seed_choice::world::one;
 use crate::seed_source::Class;
 

@@ -1,9 +1,8 @@
 //! Moving the files of the flashed ESP into the bigger one.
 
 use hive_fat::{FatError, Volume, format};
-
-use crate::blockdev::{Disk, Window};
-use crate::gpt::Partition;
+use hive_gpt::Partition;
+use hive_gpt::blockdev::{Disk, Window};
 
 /// Bytes that the files on the ESP take up.
 pub(super) fn used(disk: &dyn Disk, esp: &Partition) -> Result<u64, FatError> {

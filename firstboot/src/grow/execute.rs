@@ -3,13 +3,12 @@
 use std::io;
 
 use hive_fat::FatError;
+use hive_gpt::blockdev::Disk;
+use hive_gpt::{Found, Guid, Partition, Table};
 use hive_inventory::disk::{NAME_ESP, NAME_STATE, NAME_STATE_NEW};
 
 use super::esp;
 use super::plan::{Refusal, Stage, plan, stage};
-use crate::blockdev::Disk;
-use crate::gpt::{self, Found, Partition, Table};
-use crate::guid::Guid;
 
 /// Why a disk could not be grown.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +44,7 @@ pub fn prepare(
 ) -> Result<Table, GrowError> {
     if stage(&found.table) != Stage::Flashed {
         if !(found.primary_good && found.backup_good) {
-            gpt::write(disk, &found.table).map_err(GrowError::Table)?;
+            hive_gpt::write(disk, &found.table).map_err(GrowError::Table)?;
         }
         return Ok(found.table.clone());
     }
@@ -66,7 +65,7 @@ pub fn prepare(
     esp::copy(disk, &growth.old_esp, &growth.new_esp, volume_id)?;
     // The new table must not be on the medium before what it points at.
     disk.flush().map_err(GrowError::Table)?;
-    gpt::write(disk, &growth.table).map_err(GrowError::Table)?;
+    hive_gpt::write(disk, &growth.table).map_err(GrowError::Table)?;
     Ok(growth.table)
 }
 
@@ -89,6 +88,6 @@ pub fn complete(
             p.name = NAME_STATE.to_owned();
         }
     }
-    gpt::write(disk, &complete).map_err(GrowError::Table)?;
+    hive_gpt::write(disk, &complete).map_err(GrowError::Table)?;
     Ok(complete)
 }

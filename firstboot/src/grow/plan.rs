@@ -1,13 +1,12 @@
 //! What the grown disk looks like: sizes and the new table, decided without touching anything.
 
+use hive_gpt::{Guid, Partition, TAIL_SECTORS, Table};
 use hive_inventory::disk::{
     ATTR_NO_AUTO, NAME_ESP, NAME_ROOT_A, NAME_ROOT_B, NAME_SEED, NAME_STATE, NAME_STATE_NEW,
     SECTOR, TYPE_ESP, TYPE_ROOT, TYPE_STATE,
 };
 
 use super::sizes::{LEAST_STATE, Sizes, down, up};
-use crate::gpt::{Partition, TAIL_SECTORS, Table};
-use crate::guid::Guid;
 use crate::slot::size_text;
 
 /// How far a disk came, from its table alone.

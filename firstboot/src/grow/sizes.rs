@@ -1,9 +1,9 @@
 //! How big the slots and the ESP become on a disk.
 
+use hive_gpt::TAIL_SECTORS;
 use hive_inventory::disk::{ALIGNMENT, GIB, MIB, SECTOR};
 
 use super::plan::Refusal;
-use crate::gpt::TAIL_SECTORS;
 
 /// From this size on a disk gets full slots, in bytes.
 const FULL_DISK: u64 = 24 * GIB;

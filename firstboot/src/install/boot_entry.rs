@@ -4,9 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use hive_gpt::Partition;
 use hive_inventory::architecture::Architecture;
-
-use crate::gpt::Partition;
 
 /// Where efivarfs is mounted.
 pub const VARIABLES: &str = "/sys/firmware/efi/efivars";

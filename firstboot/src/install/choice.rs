@@ -1,12 +1,12 @@
 //! Choosing the system disk, without I/O.
 
+use hive_gpt::Guid;
 use hive_inventory::disk::GIB;
 use hive_inventory::install::{HostInstall, Manifest, Target};
 use hive_inventory::seed::MirroredDisk;
 
 use super::drives::{Drive, Holds};
 use super::layout::{self, Layout, Volumes};
-use crate::guid::Guid;
 use crate::slot::size_text;
 
 /// What is to be installed.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use hive_gpt::Partition;
 use hive_inventory::disk::{INITRD_SITE_ETC, NAME_ESP};
 use hive_inventory::image::BakedImage;
 use hive_inventory::install::Manifest;
@@ -20,7 +21,6 @@ use super::write::Writer;
 use super::{boot_entry, check, interfaces, network};
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
-use crate::gpt::Partition;
 use crate::keyboard::Keyboards;
 use crate::modules::Drivers;
 use crate::seed_choice::{Chosen, Reader, Verdict, decide, decide_for_installation};

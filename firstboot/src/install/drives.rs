@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use hive_gpt::blockdev::{Disk, FileDisk};
+use hive_gpt::{Partition, Table};
 use hive_inventory::disk::{MIB, NAME_ROOT_A, SECTOR};
 use hive_inventory::install::VOLUME_ID;
-
-use crate::blockdev::{Disk, FileDisk};
-use crate::gpt::{self, Partition, Table};
 
 /// A disk is empty if this many bytes at both ends are zero. Partition tables and the signatures
 /// of file systems, RAID and LVM are all in there.
@@ -125,10 +124,10 @@ pub fn inspect(disk: &dyn Disk) -> io::Result<(Holds, Option<Table>)> {
             .chunks(4096)
             .all(|chunk| *chunk == [0; 4096][..chunk.len()])
     };
-    let table = gpt::read(disk).ok().map(|found| found.table);
+    let table = hive_gpt::read(disk).ok().map(|found| found.table);
     // Some tools leave sector 0 alone, so the marker counts only if nothing follows it.
     let ours = if table.is_some() {
-        gpt::HEAD_SECTORS * SECTOR
+        hive_gpt::HEAD_SECTORS * SECTOR
     } else {
         SECTOR
     };

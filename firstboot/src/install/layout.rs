@@ -4,6 +4,7 @@
 //! move, so the ESP keeps the GUID that the firmware's boot entry refers to.
 
 use hive_gpt::mirrored;
+use hive_gpt::{Guid, HEAD_SECTORS, Partition, TAIL_SECTORS, Table};
 use hive_inventory::disk::{
     ATTR_NO_AUTO, ATTR_READ_ONLY, GIB, MIB, NAME_ESP, NAME_ROOT_A, NAME_SEED, NAME_STATE, SECTOR,
     SEED_SIZE, TYPE_ESP, TYPE_ROOT, TYPE_SEED,
@@ -12,9 +13,7 @@ use hive_inventory::install::MediaFile;
 
 use super::choice::Request;
 use super::drives::{Drive, EDGE, Holds};
-use crate::gpt::{HEAD_SECTORS, Partition, TAIL_SECTORS, Table};
 use crate::grow::{self, Refusal};
-use crate::guid::Guid;
 use crate::slot::size_text;
 use crate::state::random_guid;
 

@@ -4,12 +4,12 @@ use std::fs::{self, File};
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
 
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_inventory::disk::{MIB, NAME_SEED, SEED_SIZE};
 use hive_inventory::install::{INITRD_MEDIA, MEDIA_MANIFEST, MEDIA_SEEDS, MEDIA_URL};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use super::{drives, network};
-use crate::blockdev::{Disk, FileDisk, Window};
 use crate::failure::Cause;
 use crate::seed_source::{Document, seeds_on};
 

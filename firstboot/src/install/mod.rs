@@ -25,11 +25,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use hive_gpt::blockdev::FileDisk;
 use hive_inventory::disk::INITRD_CMDLINE;
 use hive_inventory::install::{INITRD_MANIFEST, Manifest};
 use rustix::system::{RebootCommand, reboot};
 
-use crate::blockdev::FileDisk;
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::keyboard::Keyboards;

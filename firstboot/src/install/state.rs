@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use hive_gpt::blockdev::flush_and_evict;
 use hive_inventory::install::{HOST_PAYLOAD, MEDIA_PAYLOAD, Takeover};
 use hive_layers::{Name, Store};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
@@ -11,7 +12,6 @@ use super::CHECK_DISK;
 use super::layout::Layout;
 use super::write::Writer;
 use crate::block_scan::{device_number, partition_name};
-use crate::blockdev::flush_and_evict;
 use crate::cmdline::SealedRoot;
 use crate::failure::{Explain, Failure};
 use crate::mounts::SYSROOT;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use hive_gpt::blockdev::{Disk, FileDisk};
 use hive_inventory::image::BakedImage;
 use hive_inventory::install::{DiskFingerprint, INITRD_TAKEOVER, Takeover};
 use sha2::{Digest, Sha256};
@@ -12,7 +13,6 @@ use super::choice::Request;
 use super::dialog::{self, Dialog};
 use super::drives::Drive;
 use super::layout::{self, Layout, Volumes};
-use crate::blockdev::{Disk, FileDisk};
 use crate::cmdline::hex;
 use crate::failure::{Explain, Failure};
 use crate::seed_choice::{Chosen, Verdict};

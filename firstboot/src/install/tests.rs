@@ -6,6 +6,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use hive_gpt::Guid;
+use hive_gpt::blockdev::Disk;
 use hive_inventory::disk::{GIB, MIB};
 use hive_inventory::install::{HostInstall, Manifest, MediaFile, Target};
 use hive_inventory::seed::MirroredDisk;
@@ -17,12 +19,10 @@ use super::layout::{self, Layout, Volumes};
 use super::media::Media;
 use super::write::Writer;
 use super::{boot_entry, network};
-use crate::blockdev::Disk;
 use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::Failure;
-use crate::guid::Guid;
-use crate::{gpt, grow};
+use crate::grow;
 
 struct TestDisk {
     file: File,
@@ -199,7 +199,7 @@ fn machine(description: &str) -> Vec<Drive> {
                         2048,
                         table.last_usable,
                     )];
-                    gpt::write(&disk, &table).unwrap();
+                    hive_gpt::write(&disk, &table).unwrap();
                 }
                 _ => {}
             }
@@ -338,7 +338,7 @@ fn first_boot_leaves_an_installed_table_alone() {
     disk.writes.set(0);
     let table = grow::prepare(
         &disk,
-        &gpt::read(&disk).unwrap(),
+        &hive_gpt::read(&disk).unwrap(),
         layout.root.guid,
         8192,
         Guid::default,
@@ -396,7 +396,7 @@ fn a_bad_disk_and_bad_media_are_distinguished() {
             ..TestDisk::new(8 * GIB)
         };
         let story = fixture.install(&disk).unwrap_err().story();
-        assert!(gpt::read(&disk).is_err());
+        assert!(hive_gpt::read(&disk).is_err());
         story
     };
     assert!(fail(Some(18 * MIB)).contains("differs from the original"));

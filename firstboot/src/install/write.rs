@@ -3,6 +3,8 @@
 use std::io::{self, Read, Write};
 
 use hive_fat::Volume;
+use hive_gpt::Partition;
+use hive_gpt::blockdev::{Disk, Window};
 use hive_inventory::disk::{MIB, NAME_SEED, SECTOR, SEED_FILE};
 use hive_inventory::install::{MEDIA_ESP, Manifest, MediaFile};
 use sha2::{Digest, Sha256};
@@ -11,11 +13,9 @@ use super::CHECK_DISK;
 use super::drives::{EDGE, marker};
 use super::layout::{Layout, Volumes};
 use super::media::Media;
-use crate::blockdev::{Disk, Window};
 use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::{Cause, Explain, Failure};
-use crate::gpt::{self, Partition};
 
 const REWRITE: &str = "write the install media again, or check the connection to it";
 
@@ -70,7 +70,7 @@ impl Writer<'_> {
         fat(disk, &layout.seed, NAME_SEED, seed.as_slice())
             .explain("cannot write the seed", CHECK_DISK)?;
         create_state()?;
-        gpt::write(disk, &layout.table).explain("cannot write the partition table", CHECK_DISK)
+        hive_gpt::write(disk, &layout.table).explain("cannot write the partition table", CHECK_DISK)
     }
 
     /// Copies a file from the media, with progress for large files.
@@ -148,16 +148,16 @@ fn sha256(mut from: impl Read) -> io::Result<String> {
 fn invalidate(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
     let zero = |from: u64, to: u64| disk.write_at(from, &vec![0; (to - from) as usize]);
     if layout.volumes == Volumes::Kept
-        && let Ok(old) = gpt::read(disk)
+        && let Ok(old) = hive_gpt::read(disk)
         && !old.primary_good
     {
         // The new table overwrites the backup first, which must not be the only copy.
-        gpt::write_primary(disk, &old.table)?;
+        hive_gpt::write_primary(disk, &old.table)?;
     }
     disk.write_at(0, &marker())?;
     disk.flush()?;
     if layout.volumes == Volumes::Kept {
-        zero(gpt::HEAD_SECTORS * SECTOR, EDGE)?;
+        zero(hive_gpt::HEAD_SECTORS * SECTOR, EDGE)?;
     } else {
         zero(SECTOR, EDGE)?;
         disk.flush()?;

@@ -3,11 +3,10 @@
 use std::cell::RefCell;
 use std::io;
 
+use hive_gpt::{Guid, Partition};
 use hive_inventory::disk::{MIB, SECTOR, TYPE_SEED};
 
 use super::*;
-use crate::gpt::Partition;
-use crate::guid::Guid;
 use crate::seed_choice::world::World;
 
 const AT: u64 = MIB;

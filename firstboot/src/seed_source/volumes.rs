@@ -4,11 +4,11 @@ use std::io::{Read, Seek};
 use std::path::Path;
 
 use hive_fat::{FatError, Volume};
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_inventory::disk::{NAME_SEED, SEED_FILE, SEED_FILE_SUFFIX};
 
 use super::{Class, Document, Source};
 use crate::block_scan::{self, Content, DiskInfo};
-use crate::blockdev::{Disk, FileDisk, Window};
 
 /// Largest seed document in bytes; a seed with its certificates has about ten thousand.
 const LARGEST: u32 = 1 << 20;
@@ -138,7 +138,7 @@ mod tests {
         hive_fat::format(&mut medium, 4 << 20, 1, label).unwrap();
         let mut volume = Volume::open(medium).unwrap();
         for (name, content) in files {
-            volume.write_atomically(name, *content).unwrap();
+            volume.write_atomically(name, content).unwrap();
         }
         volume.into_inner()
     }

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use hive_gpt::blockdev::Disk;
 use hive_inventory::disk::VERITY_BLOCK;
 use sha2::{Digest, Sha256};
 
-use crate::blockdev::Disk;
 use crate::cmdline::SealedRoot;
 
 const BLOCK: usize = VERITY_BLOCK as usize;

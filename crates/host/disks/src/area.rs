@@ -1,7 +1,8 @@
 //! What lies where a physical volume of LVM keeps its metadata.
 
+use hive_gpt::data_disk::is_zero;
+
 use crate::disk::Area;
-use crate::gpt::is_zero;
 
 /// Bytes from the start of a physical volume that are looked at; data begins behind them.
 pub const LENGTH: usize = 1 << 20;

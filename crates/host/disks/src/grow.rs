@@ -8,12 +8,14 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use hive_gpt::data_disk::MINIMUM;
+use hive_gpt::data_disk::growth::{self, Blocked};
+use hive_gpt::{Guid, Partition};
+use hive_inventory::disk::{NAME_STATE, TYPE_STATE};
 use hive_system::Program;
 
 use crate::decide::MAKING;
 use crate::error::Error;
-use crate::gpt::growth::{self, Blocked};
-use crate::gpt::{MINIMUM, Partition};
 use crate::layout::Layout;
 use crate::scan::{self, Block, lvm, rows};
 use crate::{encrypted, size};
@@ -55,7 +57,7 @@ pub fn system_disk(disk: &str) -> Result<Option<String>, Error> {
     let Ok((partition, device)) = extend_partition(&block)? else {
         return Ok(None);
     };
-    if !growth::is_state(&partition) {
+    if !is_state(&partition) {
         return Ok(None);
     }
     let device = encrypted::grow(&device)?;
@@ -148,7 +150,7 @@ fn extend_partition(block: &Block) -> Result<Result<(Partition, PathBuf), Blocke
     }
     let edges = File::open(path).and_then(|disk| scan::edges(block, &disk));
     let edges = edges.map_err(Error::io("reading", path))?;
-    let growth = match growth::plan(&edges) {
+    let growth = match growth::plan(&edges, is_state) {
         Ok(growth) => growth,
         Err(blocked) => return Ok(Err(blocked)),
     };
@@ -200,4 +202,9 @@ fn ext4_bytes(device: &Path) -> io::Result<u64> {
         return Err(io::Error::other("it has no ext4 file system"));
     }
     Ok((word(0x150) << 32 | word(0x04)) << (10 + shift))
+}
+
+/// Whether this is the partition of `/var`.
+fn is_state(partition: &Partition) -> bool {
+    partition.name == NAME_STATE && partition.kind == Guid::known(TYPE_STATE)
 }

@@ -5,15 +5,15 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
+use hive_gpt::data_disk::state::{State, state};
+use hive_gpt::data_disk::target::{Target, added, fresh};
+use hive_gpt::data_disk::{Edges, Table};
 use hive_inventory::seed::MirroredDisk;
 use hive_system::Program;
 
 use crate::area;
 use crate::decide::{MAKING, Step};
 use crate::error::Error;
-use crate::gpt::state::{State, state};
-use crate::gpt::target::{Target, added, fresh};
-use crate::gpt::{Edges, Table};
 use crate::layout::Layout;
 use crate::scan::{self, Block, lvm};
 

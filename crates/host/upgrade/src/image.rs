@@ -4,8 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use hive_firstboot::blockdev::{Disk, FileDisk, Window};
-use hive_firstboot::gpt;
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 
 use crate::manifest::{Manifest, split};
 use crate::slots::esp::{Esp, UKIS};
@@ -36,7 +35,7 @@ impl Image {
 
     fn read(path: &Path) -> Result<Self> {
         let disk = FileDisk::read_only(path)?;
-        let table = gpt::read(&disk)?.table;
+        let table = hive_gpt::read(&disk)?.table;
         let mut esp = Esp::open(&disk)?;
         let (uki_path, _) = esp.own_files(UKIS)?.pop().context("it has no UKI")?;
         let uki = esp.volume.read_file(&uki_path)?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use hive_firstboot::guid::Guid;
 use hive_firstboot::{cmdline, sealed_image, verity};
+use hive_gpt::Guid;
 use hive_inventory::disk::{INITRD_CMDLINE, INITRD_IMAGE, INITRD_SITE_ETC};
 use hive_inventory::image::BakedImage;
 

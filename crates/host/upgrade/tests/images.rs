@@ -7,7 +7,7 @@ mod disk;
 
 use std::path::PathBuf;
 
-use hive_firstboot::blockdev::FileDisk;
+use hive_gpt::blockdev::FileDisk;
 use hive_inventory::seed::SigningKey;
 use hive_upgrade::image::Image;
 use hive_upgrade::slots::Transfer;

@@ -4,29 +4,20 @@ use std::fmt;
 use std::str::FromStr;
 
 use sha2::{Digest, Sha256};
+use uuid::fmt::Hyphenated;
+use uuid::{Builder, Uuid, Variant, Version};
 
 /// A GUID, in the order of its bytes on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Guid(pub [u8; 16]);
-
-/// The text is no GUID.
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{0:?} is not a GUID")]
-pub struct GuidError(String);
-
-/// For each byte of the text form, its place on disk.
-const ORDER: [usize; 16] = [3, 2, 1, 0, 5, 4, 7, 6, 8, 9, 10, 11, 12, 13, 14, 15];
 
 impl Guid {
     /// No GUID: marks an unused entry.
     pub const ZERO: Self = Self([0; 16]);
 
     /// A random GUID (version 4, RFC 9562) of 16 random bytes.
-    pub fn from_random(mut random: [u8; 16]) -> Self {
-        // Version and variant lie in bytes 6 and 8 of the text form.
-        random[ORDER[6]] = random[ORDER[6]] & 0x0F | 0x40;
-        random[8] = random[8] & 0x3F | 0x80;
-        Self(random)
+    pub fn from_random(random: [u8; 16]) -> Self {
+        Self::with_version(random, Version::Random)
     }
 
     /// The GUID that belongs to these words (version 8, RFC 9562: made of a hash).
@@ -40,61 +31,63 @@ impl Guid {
             hash.update((word.len() as u64).to_le_bytes());
             hash.update(word);
         }
-        let mut guid = [0; 16];
-        guid.copy_from_slice(&hash.finalize()[..16]);
-        guid[ORDER[6]] = guid[ORDER[6]] & 0x0F | 0x80;
-        guid[8] = guid[8] & 0x3F | 0x80;
-        Self(guid)
+        Self::with_version(crate::field(&hash.finalize(), 0), Version::Custom)
     }
 
     /// A GUID from the contract's constants, which are known to be well-formed.
     pub fn known(text: &str) -> Self {
         text.parse().unwrap_or(Self::ZERO)
     }
+
+    fn with_version(bytes: [u8; 16], version: Version) -> Self {
+        let builder = Builder::from_bytes_le(bytes).with_variant(Variant::RFC4122);
+        Self(builder.with_version(version).as_uuid().to_bytes_le())
+    }
 }
 
 impl FromStr for Guid {
-    type Err = GuidError;
+    type Err = uuid::Error;
 
-    fn from_str(text: &str) -> Result<Self, GuidError> {
-        let bad = || GuidError(text.to_owned());
-        let dashes = [8, 13, 18, 23];
-        let well_formed = text.len() == 36
-            && text.bytes().enumerate().all(|(i, b)| {
-                if dashes.contains(&i) {
-                    b == b'-'
-                } else {
-                    b.is_ascii_hexdigit()
-                }
-            });
-        if !well_formed {
-            return Err(bad());
-        }
-        let bytes = u128::from_str_radix(&text.replace('-', ""), 16)
-            .map_err(|_| bad())?
-            .to_be_bytes();
-        let mut out = [0; 16];
-        for (at, place) in ORDER.iter().enumerate() {
-            out[*place] = bytes[at];
-        }
-        Ok(Self(out))
+    fn from_str(text: &str) -> Result<Self, uuid::Error> {
+        Ok(Self(text.parse::<Hyphenated>()?.as_uuid().to_bytes_le()))
     }
 }
 
 impl fmt::Display for Guid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, place) in ORDER.iter().enumerate() {
-            if [4, 6, 8, 10].contains(&at) {
-                f.write_str("-")?;
-            }
-            write!(f, "{:02X}", self.0[*place])?;
-        }
-        Ok(())
+        write!(f, "{:X}", Uuid::from_bytes_le(self.0))
     }
 }
 
 impl fmt::Debug for Guid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mirrored::LVM;
+
+    #[test]
+    fn text_and_bytes_agree() {
+        let text = "E6D6D379-F507-44C2-A23C-238F2A3DF928";
+        assert_eq!((text.parse(), LVM.to_string()), (Ok(LVM), text.into()));
+        assert!(text[1..].parse::<Guid>().is_err());
+    }
+
+    #[test]
+    fn random_ones_are_version_4() {
+        let text = Guid::from_random([0xFF; 16]).to_string();
+        assert_eq!(text, "FFFFFFFF-FFFF-4FFF-BFFF-FFFFFFFFFFFF");
+    }
+
+    /// Existing disks are recognized by this derivation.
+    #[test]
+    fn derived_ones_never_change() {
+        let one = Guid::derived(&[b"a", b"bc"]);
+        assert_eq!(one.to_string(), "A1CC8A9A-C6B6-8EC0-BD3F-BC756AED625D");
+        assert_ne!(one, Guid::derived(&[b"ab", b"c"]));
     }
 }

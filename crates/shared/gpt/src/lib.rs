@@ -1,17 +1,23 @@
-//! The GUID partition table (UEFI 2.10, chapter 5) as bytes. Callers do the I/O, because the
-//! order of writes and flushes decides what survives a power failure.
+//! The GUID partition table (UEFI 2.10, chapter 5) of a host's disks.
 //!
-//! Use this crate to read or change an existing table. The third-party crate `gpt` only lays out the new table of the raw
-//! image, in the builder.
+//! The third-party crate `gpt` lays out and verifies the raw image, in the builder. Hosts cannot use it: the order of
+//! writes and flushes decides what survives a power failure, and a test must be able to cut the power between any two.
+//! [`read()`] and [`write()`] handle the boot disk, whose table hive created. [`data_disk`] adds a partition to any other.
 
+pub mod blockdev;
+mod boot_disk;
+pub mod data_disk;
 mod entry;
 mod guid;
 mod header;
 pub mod mirrored;
 
+pub use boot_disk::{
+    Found, GptError, HEAD_SECTORS, TAIL_SECTORS, Table, former, read, write, write_primary,
+};
 pub use entry::{ENTRY_BYTES, Partition};
-pub use guid::{Guid, GuidError};
-pub use header::{Header, SIGNATURE, protect, seal};
+pub use guid::Guid;
+pub use header::{Header, seal};
 
 /// Why a table cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -6,11 +6,11 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
+use hive_gpt::data_disk::{EDGE, MINIMUM};
 use hive_inventory::cloud::Platform;
 use hive_inventory::seed::MirroredDisk;
 
 use crate::error::Error;
-use crate::gpt::{EDGE, MINIMUM};
 use crate::layout::Layout;
 use crate::scan::{self, Block};
 use crate::size;

@@ -5,14 +5,16 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use hive_gpt::Partition;
+use hive_gpt::data_disk::state::{State, state};
+use hive_gpt::data_disk::target::added;
+use hive_gpt::data_disk::{EDGE, Edges, MINIMUM, Table};
+
 use super::block::Block;
 use super::probe;
 use crate::decide::MAKING;
 use crate::disk::{Content, Device, Part, Physical, Room, TableView};
 use crate::error::Error;
-use crate::gpt::state::{State, state};
-use crate::gpt::target::added;
-use crate::gpt::{EDGE, Edges, MINIMUM, Partition, Table};
 use crate::layout::Layout;
 use crate::{area, encrypted};
 

@@ -12,8 +12,8 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use hive_firstboot::blockdev::{Disk, FileDisk};
 use hive_firstboot::state::write_lasting;
+use hive_gpt::blockdev::{Disk, FileDisk};
 use hive_inventory::disk::{BOOT_REPORT, RUN_SEED, RUN_STATUS};
 use hive_inventory::node::BootReport;
 use hive_inventory::seed::{Member, Seed};

@@ -9,11 +9,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use hive_disks::encrypted::Keys;
 use hive_fat::Volume;
-use hive_firstboot::blockdev::{FileDisk, Window};
 use hive_firstboot::encryption::Store;
 use hive_firstboot::etc_layer::{self, EtcFile, SiteLayer};
+use hive_firstboot::hardware;
 use hive_firstboot::state::write_lasting;
-use hive_firstboot::{gpt, hardware};
+use hive_gpt::blockdev::{FileDisk, Window};
 use hive_inventory::disk::{
     ETC_SEED_KEY, HIVED_PORT, NAME_SEED, RUN_SEED, SEED_FILE, SEED_FILE_SUFFIX,
 };
@@ -131,7 +131,7 @@ impl Agent {
 
     fn write_seed_partition(&self, text: &str) -> Result<()> {
         let (disk, _) = self.disk(FileDisk::read_write)?;
-        let table = gpt::read(&disk)?.table;
+        let table = hive_gpt::read(&disk)?.table;
         let partition = table
             .named(NAME_SEED)
             .context("the disk has no seed partition")?;

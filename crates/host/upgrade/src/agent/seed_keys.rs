@@ -2,10 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use hive_fat::Volume;
-use hive_firstboot::blockdev::{Disk, FileDisk, Window};
 use hive_firstboot::encryption::Store;
-use hive_firstboot::gpt;
 use hive_firstboot::state::write_lasting;
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_inventory::disk::{ETC_SEED_KEY, NAME_SEED, SEED_FILE};
 use hive_inventory::seed::VerifyingKey;
 use hive_inventory::upgrade::ESP_SEED_KEYS;
@@ -19,7 +18,7 @@ use crate::uki;
 const ESP_IMAGES: &str = "loader/hive-seed-images.txt";
 
 fn stored_seed(disk: &dyn Disk) -> Option<String> {
-    let table = gpt::read(disk).ok()?.table;
+    let table = hive_gpt::read(disk).ok()?.table;
     let partition = table.named(NAME_SEED)?;
     let mut volume = Volume::open(Window::new(disk, partition.offset(), partition.bytes())).ok()?;
     String::from_utf8(volume.read_file(SEED_FILE).ok()?).ok()

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use hive_firstboot::blockdev::FileDisk;
+use hive_gpt::blockdev::FileDisk;
 use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::node::{NodeStatus, SwarmRole};
 use hive_inventory::options::ETC_SECURE_BOOT;

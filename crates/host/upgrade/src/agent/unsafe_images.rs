@@ -1,7 +1,7 @@
 //! Installed images with which a thief could unlock disks that are bound to Secure Boot.
 
 use anyhow::{Result, ensure};
-use hive_firstboot::blockdev::{Disk as _, FileDisk};
+use hive_gpt::blockdev::{Disk as _, FileDisk};
 use hive_inventory::encryption::{DIRECTORY, ETC_DISK_ENCRYPTION};
 use hive_inventory::upgrade::RUN_LOCK;
 use hive_system::LockFile;

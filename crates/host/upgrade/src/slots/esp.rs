@@ -6,8 +6,7 @@
 
 use anyhow::{Context, Result, ensure};
 use hive_fat::{FatError, Volume};
-use hive_firstboot::blockdev::{Disk, Window};
-use hive_firstboot::gpt;
+use hive_gpt::blockdev::{Disk, Window};
 use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{NAME_ESP, uki_name};
 use hive_inventory::upgrade::{ESP_FAILURE, TRIAL_ENTRY};
@@ -53,7 +52,7 @@ fn entry(title: &str, sort_key: u8, version: &str) -> String {
 impl<'a> Esp<'a> {
     /// Opens the ESP of a disk.
     pub fn open(disk: &'a dyn Disk) -> Result<Self> {
-        let table = gpt::read(disk)?.table;
+        let table = hive_gpt::read(disk)?.table;
         let esp = table.named(NAME_ESP).context("the disk has no ESP")?;
         Ok(Self {
             volume: Volume::open(Window::new(disk, esp.offset(), esp.bytes()))?,

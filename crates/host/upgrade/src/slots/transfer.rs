@@ -6,11 +6,10 @@ use std::io::Read;
 use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
-use hive_firstboot::blockdev::{Disk, Window};
 use hive_firstboot::encryption::encrypted_state;
-use hive_firstboot::gpt::{self, Partition};
-use hive_firstboot::guid::Guid;
 use hive_firstboot::state::random_guid;
+use hive_gpt::blockdev::{Disk, Window};
+use hive_gpt::{Guid, Partition};
 use hive_inventory::disk::{ETC_SEED_KEY, MIB, NAME_ROOT_A, NAME_ROOT_B, root_partition_uuid};
 use hive_inventory::encryption::ETC_DISK_ENCRYPTION;
 use hive_inventory::seed::VerifyingKey;
@@ -168,7 +167,7 @@ impl<'a> Transfer<'a> {
         if self.manifest.image.root_hash == self.running.image.root_hash {
             return Ok(());
         }
-        let table = gpt::read(self.disk)?.table;
+        let table = hive_gpt::read(self.disk)?.table;
         let active = table
             .with_guid(self.running.root_guid)
             .context("the running slot is not on the disk")?;
@@ -266,7 +265,7 @@ impl<'a> Transfer<'a> {
         );
         ensure!(
             settings.contains_key(ETC_DISK_ENCRYPTION)
-                || encrypted_state(self.disk, &gpt::read(self.disk)?.table).is_none(),
+                || encrypted_state(self.disk, &hive_gpt::read(self.disk)?.table).is_none(),
             "the host's disks are encrypted, and the image could not open them; restore `encryption.disks` and run `hive bake`, or reinstall the host"
         );
         let version = &self.manifest.image.image_version;
@@ -316,7 +315,7 @@ impl<'a> Transfer<'a> {
     }
 
     fn set_guid(&self, slot: &Partition, guid: Guid) -> Result<()> {
-        let mut table = gpt::read(self.disk)?.table;
+        let mut table = hive_gpt::read(self.disk)?.table;
         for partition in table
             .partitions
             .iter_mut()
@@ -324,6 +323,6 @@ impl<'a> Transfer<'a> {
         {
             partition.guid = guid;
         }
-        gpt::write(self.disk, &table).context("writing the partition table")
+        hive_gpt::write(self.disk, &table).context("writing the partition table")
     }
 }

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use hive_firstboot::blockdev::{Disk as _, FileDisk};
 use hive_firstboot::etc_layer::{SiteLayer, render};
 use hive_firstboot::state::write_lasting;
+use hive_gpt::blockdev::{Disk as _, FileDisk};
 use hive_inventory::encryption::NO_CREDENTIALS;
 use hive_inventory::options::ETC_SECURE_BOOT;
 use hive_inventory::seed::Seed;
@@ -260,7 +260,7 @@ fn signed_images_that_bypass_the_binding_are_reported_and_removed() {
         host.write("etc/hive/disk-encryption.json", &mode);
     };
     let is_on_disk = |version: &str| {
-        let table = hive_firstboot::gpt::read(&host.disk).unwrap().table;
+        let table = hive_gpt::read(&host.disk).unwrap().table;
         // Clusters are allocated from the start, and the images are small.
         let mut disk = vec![0; 16 << 20];
         let offset = table.named("esp").unwrap().offset();

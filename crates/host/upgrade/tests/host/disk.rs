@@ -4,14 +4,14 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use hive_fat::Volume;
-use hive_firstboot::blockdev::{Disk, FileDisk, Window};
+use hive_firstboot::grow;
 use hive_firstboot::state::random_guid;
-use hive_firstboot::{gpt, grow};
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_upgrade::image::Image;
 use hive_upgrade::uki;
 
 pub fn volume<'a>(disk: &'a dyn Disk, name: &str) -> Volume<Window<'a, dyn Disk + 'a>> {
-    let table = gpt::read(disk).unwrap().table;
+    let table = hive_gpt::read(disk).unwrap().table;
     let partition = table.named(name).unwrap();
     Volume::open(Window::new(disk, partition.offset(), partition.bytes())).unwrap()
 }
@@ -19,7 +19,7 @@ pub fn volume<'a>(disk: &'a dyn Disk, name: &str) -> Volume<Window<'a, dyn Disk 
 fn rename(disk: &dyn Disk, from: &str, to: &str) {
     let mut esp = volume(disk, "esp");
     let content = esp.read_file(from).unwrap();
-    esp.remove_file(from).unwrap();
+    esp.remove_atomically(from).unwrap();
     esp.write_atomically(to, content.as_slice()).unwrap();
 }
 
@@ -33,7 +33,7 @@ pub fn install(source: &Path, image: &Image, path: &Path) -> FileDisk {
         .set_len(24 << 30)
         .unwrap();
     let (disk, about) = (FileDisk::read_write(path).unwrap(), &image.description);
-    let found = gpt::read(&disk).unwrap();
+    let found = hive_gpt::read(&disk).unwrap();
     let table = grow::prepare(
         &disk,
         &found,
@@ -90,7 +90,7 @@ pub fn bootable(disk: &dyn Disk) -> (String, [Vec<u8>; 3]) {
     let mut esp = volume(disk, "esp");
     let uki = esp.read_file(&default_entry(disk).1).unwrap();
     let about = uki::describe(&uki).unwrap();
-    let table = gpt::read(disk).unwrap().table;
+    let table = hive_gpt::read(disk).unwrap().table;
     let mut root = vec![0; about.root_bytes as usize];
     disk.read_at(
         table.with_guid(about.root_guid).unwrap().offset(),

@@ -4,10 +4,9 @@ use std::fs::File;
 use std::io::Cursor;
 use std::path::PathBuf;
 
-use hive_firstboot::blockdev::{Disk, FileDisk, Window};
-use hive_firstboot::gpt::{self, Partition, Table};
-use hive_firstboot::guid::Guid;
 use hive_firstboot::state::random_guid;
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
+use hive_gpt::{Guid, Partition, Table};
 use hive_inventory::disk::{TYPE_ESP, TYPE_ROOT, TYPE_SEED, root_partition_uuid};
 use hive_inventory::seed::SigningKey;
 use hive_upgrade::image::Image;
@@ -115,7 +114,7 @@ impl Site {
             backup_at: last,
             partitions: partitions.into(),
         };
-        gpt::write(&disk, &table).unwrap();
+        hive_gpt::write(&disk, &table).unwrap();
         let mut esp = volume(&disk, "esp");
         esp.write_atomically(&format!("EFI/Linux/hive_{version}+3.efi"), uki.as_slice())
             .unwrap();

@@ -6,8 +6,7 @@ use std::fs::File;
 use std::io::{self, Seek};
 use std::process::Command;
 
-use hive_firstboot::blockdev::{Disk, FileDisk, Window};
-use hive_firstboot::gpt;
+use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_upgrade::image::Image;
 use hive_upgrade::slots::Transfer;
 use hive_upgrade::slots::esp::Esp;
@@ -133,7 +132,7 @@ fn a_power_failure_at_any_write_leaves_a_bootable_slot() {
     let Some(fsck) = hive_testkit::which("fsck.fat") else {
         return hive_testkit::skip("fsck.fat is not installed");
     };
-    let esp = gpt::read(&disk)
+    let esp = hive_gpt::read(&disk)
         .unwrap()
         .table
         .named("esp")
@@ -169,10 +168,10 @@ fn only_missing_chunks_are_sent() {
     let site = Site::new();
     let disk = site.install("a");
     let (settings, package) = (site.bake("b", 1), site.bake("c", 2));
-    let table = gpt::read(&disk).unwrap();
+    let table = hive_gpt::read(&disk).unwrap();
     let (offsets, _) = site.stage(&disk, "a", &settings).unwrap();
     assert!(offsets[0] > settings.description.root_bytes);
-    assert_eq!(gpt::read(&disk).unwrap(), table);
+    assert_eq!(hive_gpt::read(&disk).unwrap(), table);
     let sent = || site.stage(&disk, "a", &package).unwrap().1.len() as u64;
     assert!((1..package.bytes() / 5).contains(&sent()));
     assert_eq!(sent(), 0);

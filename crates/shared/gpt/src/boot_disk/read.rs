@@ -2,11 +2,9 @@
 
 use std::io;
 
-use hive_gpt::{ENTRY_BYTES, Header};
-use hive_inventory::disk::SECTOR;
-
-use super::{ARRAY_SECTORS, ENTRIES, HEAD_SECTORS, Partition, TAIL_SECTORS, Table};
+use super::{ARRAY_SECTORS, ENTRIES, HEAD_SECTORS, SECTOR, TAIL_SECTORS, Table};
 use crate::blockdev::Disk;
+use crate::{ENTRY_BYTES, Header, Partition};
 
 /// A table, and how its two copies are.
 #[derive(Debug, Clone, PartialEq, Eq)]

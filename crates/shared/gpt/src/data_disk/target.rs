@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hive_gpt::{ENTRY_BYTES, Header, mirrored, seal};
-
 use super::{ALIGNMENT, Edges, MINIMUM, NAME, Partition, Places, Table, codec};
-use crate::guid::Guid;
+use crate::header::{protect, seal};
+use crate::{ENTRY_BYTES, Guid, Header, mirrored};
 
 /// Sectors by number.
 pub type Image = BTreeMap<u64, Vec<u8>>;
@@ -58,7 +57,7 @@ pub fn fresh(edges: &Edges, identity: &[&[u8]]) -> Result<Target, NoRoom> {
     };
     let mut target = added(edges, &empty)?;
     let mut mbr = vec![0; edges.sector as usize];
-    hive_gpt::protect(&mut mbr, edges.sectors);
+    protect(&mut mbr, edges.sectors);
     target.image.insert(0, mbr);
     Ok(target)
 }

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use hive_gpt::{ENTRY_BYTES, Header};
-use hive_inventory::disk::SECTOR;
-
-use super::{ARRAY_SECTORS, ENTRIES, Table};
+use super::{ARRAY_SECTORS, ENTRIES, SECTOR, Table};
 use crate::blockdev::Disk;
+use crate::header::{protect, seal};
+use crate::{ENTRY_BYTES, Header};
 
 /// Makes `table` the disk's table.
 ///
@@ -28,7 +27,7 @@ pub fn write(disk: &dyn Disk, table: &Table) -> io::Result<()> {
 }
 
 /// Writes the first copy alone.
-pub(crate) fn write_primary(disk: &dyn Disk, table: &Table) -> io::Result<()> {
+pub fn write_primary(disk: &dyn Disk, table: &Table) -> io::Result<()> {
     write_copy(disk, table, 1, table.backup_at, 2)
 }
 
@@ -46,10 +45,7 @@ fn write_copy(
     let usable = (table.first_usable, table.last_usable);
     let template = Header::template(SECTOR, table.disk, usable, ENTRIES as u32);
     disk.write_at(array_at * SECTOR, &array)?;
-    disk.write_at(
-        own * SECTOR,
-        &hive_gpt::seal(&template, own, other, array_at, &array),
-    )?;
+    disk.write_at(own * SECTOR, &seal(&template, own, other, array_at, &array))?;
     disk.flush()
 }
 
@@ -57,6 +53,6 @@ fn write_copy(
 fn protective_mbr(disk: &dyn Disk) -> io::Result<[u8; SECTOR as usize]> {
     let mut s = [0; SECTOR as usize];
     disk.read_at(0, &mut s)?;
-    hive_gpt::protect(&mut s, disk.size() / SECTOR);
+    protect(&mut s, disk.size() / SECTOR);
     Ok(s)
 }

@@ -1,8 +1,8 @@
 //! Reading one copy of a table from the ends of a disk.
 
-use hive_gpt::{ENTRY_BYTES, Header, SIGNATURE};
-
 use super::{Edges, Places, Table};
+use crate::header::SIGNATURE;
+use crate::{ENTRY_BYTES, Header};
 
 /// More entries than anybody makes; it bounds what is read.
 const MOST_ENTRIES: u32 = 1024;

@@ -23,7 +23,7 @@ pub trait Disk {
 }
 
 /// [`Disk::flush_and_evict`] for a file.
-pub(crate) fn flush_and_evict(file: &File) -> io::Result<()> {
+pub fn flush_and_evict(file: &File) -> io::Result<()> {
     file.sync_all()?;
     Ok(rustix::fs::fadvise(
         file,
@@ -77,6 +77,25 @@ impl Disk for FileDisk {
 
     fn flush_and_evict(&self) -> io::Result<()> {
         flush_and_evict(&self.file)
+    }
+}
+
+/// A plain file is not flushed. Its owner syncs it once, if at all.
+impl Disk for File {
+    fn size(&self) -> u64 {
+        self.metadata().map_or(0, |metadata| metadata.len())
+    }
+
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.read_exact_at(buffer, offset)
+    }
+
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.write_all_at(bytes, offset)
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -139,5 +158,26 @@ impl<D: Disk + ?Sized> Seek for Window<'_, D> {
         };
         self.position = target.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
         Ok(self.position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_outside_is_read_or_written() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"0123456789", 0).unwrap();
+        let mut window = Window::new(&file, 2, 4);
+        assert!(window.write_all(b"abcdef").is_err());
+        window.seek(SeekFrom::End(-2)).unwrap();
+        let mut text = String::new();
+        window.read_to_string(&mut text).unwrap();
+        assert_eq!(text, "cd");
+        let mut all = [0; 10];
+        file.read_exact_at(&mut all, 0).unwrap();
+        assert_eq!(&all, b"01abcd6789");
+        assert!(window.seek(SeekFrom::Current(-9)).is_err());
     }
 }

@@ -1,23 +1,18 @@
-//! The GUID partition table (UEFI 2.10, chapter 5), read, changed and written.
-//!
-//! Not the `gpt` crate: what matters here is which sector is written when and flushed before
-//! which, and that a test can cut the power between any two of them. [`write()`] has the order.
+//! The table of the boot disk, which has 128 entries and sectors of 512 bytes.
 
 mod read;
 mod write;
 
-use hive_gpt::ENTRY_BYTES;
-pub use hive_gpt::Partition;
 pub use read::{Found, GptError, former, read};
-pub use write::write;
-pub(crate) use write::write_primary;
+pub use write::{write, write_primary};
 
-use crate::guid::Guid;
+use crate::{ENTRY_BYTES, Guid, Partition};
 
+const SECTOR: u64 = 512;
 /// Entries in the table; the specification asks for room for at least 128.
-pub const ENTRIES: usize = 128;
+const ENTRIES: usize = 128;
 /// Sectors of the entry array.
-pub const ARRAY_SECTORS: u64 = (ENTRIES * ENTRY_BYTES) as u64 / hive_inventory::disk::SECTOR;
+const ARRAY_SECTORS: u64 = (ENTRIES * ENTRY_BYTES) as u64 / SECTOR;
 /// Sectors at the start of the disk that belong to the table: protective MBR, header, array.
 pub const HEAD_SECTORS: u64 = 2 + ARRAY_SECTORS;
 /// Sectors at the end of the disk that belong to the table: array, header.

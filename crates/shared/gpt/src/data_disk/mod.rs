@@ -1,4 +1,4 @@
-//! The GUID partition table (UEFI 2.10, chapter 5), as far as one partition is added to it.
+//! The table of any disk, as far as one partition is added to it or enlarged.
 //!
 //! Pure: it works on the first and last bytes of a disk and gives the sectors to write. [`state`]
 //! tells what is there, work of ours that a power cut left half done included; [`target`] makes the
@@ -9,10 +9,8 @@ pub mod growth;
 pub mod state;
 pub mod target;
 
-pub use hive_gpt::Partition;
-use hive_gpt::mirrored::{NAME, is_ours};
-
-use crate::guid::Guid;
+use crate::mirrored::{NAME, is_ours};
+use crate::{Guid, Partition};
 
 /// Bytes that are looked at on either end of a disk. Tables lie there, and so do the signatures of
 /// most things, also those of a partition that once began at the first MiB.

@@ -1,11 +1,8 @@
 //! Extends hive's last partition to the end of a disk that was enlarged.
 
-use hive_gpt::{ENTRY_BYTES, mirrored};
-use hive_inventory::disk::{NAME_STATE, TYPE_STATE};
-
 use super::target::{self, Image};
 use super::{ALIGNMENT, Edges, Partition, Table, codec};
-use crate::guid::Guid;
+use crate::{ENTRY_BYTES, mirrored};
 
 /// Why a disk's new space cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -27,16 +24,9 @@ pub struct Growth {
     pub image: Image,
 }
 
-/// Whether this is the partition of `/var`.
-pub fn is_state(partition: &Partition) -> bool {
-    partition.name == NAME_STATE && partition.kind == Guid::known(TYPE_STATE)
-}
-
 /// Plans from the primary table alone, which is written last. An interrupted growth is therefore planned again.
-///
-/// # Errors
-/// The table is unusable, or the last partition is not hive's.
-pub fn plan(edges: &Edges) -> Result<Growth, Blocked> {
+/// `is_state` recognizes the partition of `/var`.
+pub fn plan(edges: &Edges, is_state: impl Fn(&Partition) -> bool) -> Result<Growth, Blocked> {
     let mut table = codec::copy(edges, 1).ok_or(Blocked::NoTable)?;
     let last = table.partitions.iter().max_by_key(|p| p.last);
     let mut partition = last
