@@ -44,12 +44,7 @@ fn main() -> Result<(), String> {
         println!("cargo::rerun-if-changed={path}");
         sources(Path::new(path), &mut hash);
     }
-    let hex: String = hash
-        .finalize()
-        .iter()
-        .take(8)
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    let hex = hex::encode(&hash.finalize()[..8]);
     println!("cargo::rustc-env=HIVE_BUILDER_SOURCES={hex}");
     Ok(())
 }

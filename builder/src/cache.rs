@@ -55,7 +55,7 @@ impl Inputs {
                 hash.update(part.as_bytes());
             }
         }
-        hex(&hash.finalize())
+        hex::encode(hash.finalize())
     }
 
     /// The labels whose values differ from those of `before`, or that only one of the two has.
@@ -389,7 +389,7 @@ fn read_dir(dir: &Path) -> Result<Vec<PathBuf>> {
 
 /// SHA-256 as hex.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    hex(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref())
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, bytes))
 }
 
 /// SHA-256 of a file as hex, with its length.
@@ -402,21 +402,11 @@ pub fn sha256_file(path: &Path) -> std::io::Result<(String, u64)> {
     loop {
         let n = std::io::Read::read(&mut file, &mut buffer)?;
         if n == 0 {
-            return Ok((hex(hash.finish().as_ref()), total));
+            return Ok((hex::encode(hash.finish()), total));
         }
         hash.update(&buffer[..n]);
         total += n as u64;
     }
-}
-
-/// Lower-case hex.
-pub fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::new(), |mut text, b| {
-        // Writing to a String does not fail.
-        let _ = write!(text, "{b:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

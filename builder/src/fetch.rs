@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use hive_system::Program;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::StatusCode;
 use sha2::{Digest, Sha256};
 
-use crate::cache::{Cache, hex};
+use crate::cache::Cache;
 use crate::lock::archive::{Archive, SECURITY};
 use crate::lock::{LOCAL, LockedPackage, apt};
 use crate::progress::Progress;
@@ -281,7 +282,7 @@ fn keep(cache: &Cache, package: &LockedPackage, mut body: impl Read) -> Result<(
             anyhow!("writing {} into the cache {}: {e}; free some space, or choose another directory with --cache", package.name, cache.root().display())
         })?;
     }
-    let found = hex(&hash.finalize());
+    let found = hex::encode(hash.finalize());
     if found != package.sha256 {
         bail!(
             "{} {} does not match hive.lock ({size} bytes with SHA-256 {found}; expected {} \
@@ -311,14 +312,12 @@ fn archive_file(escaped: &Path, path: &str) -> std::path::PathBuf {
 
 /// Escapes what may not stand in an address; `+` and `~` are taken literally by some servers and escaped by others, so both are escaped.
 fn escaped(path: &str) -> String {
-    path.bytes()
-        .map(|b| match b {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'/' | b'.' | b'-' | b'_' => {
-                char::from(b).to_string()
-            }
-            other => format!("%{other:02x}"),
-        })
-        .collect()
+    const SET: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'/')
+        .remove(b'.')
+        .remove(b'-')
+        .remove(b'_');
+    utf8_percent_encode(path, SET).to_string()
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub struct SealedRoot {
 impl SealedRoot {
     /// The hash as 64 hex digits.
     pub fn hash_hex(&self) -> String {
-        hex(&self.hash)
+        hex::encode(self.hash)
     }
 }
 
@@ -76,7 +76,7 @@ pub fn check_sealed(sealed: &[u8], running: &[u8]) -> Result<(), CmdlineError> {
 /// appended by a boot menu can't name another root.
 pub fn sealed_root(sealed: &str) -> Result<SealedRoot, CmdlineError> {
     let hash = value(sealed, ARG_ROOT_HASH)
-        .and_then(unhex)
+        .and_then(|text| hex::decode(text).ok())
         .and_then(|h| <[u8; 32]>::try_from(h).ok())
         .ok_or(CmdlineError::Missing(ARG_ROOT_HASH))?;
     let blocks = value(sealed, ARG_ROOT_BLOCKS)
@@ -85,7 +85,8 @@ pub fn sealed_root(sealed: &str) -> Result<SealedRoot, CmdlineError> {
         .ok_or(CmdlineError::Missing(ARG_ROOT_BLOCKS))?;
     let salt = match value(sealed, ARG_ROOT_SALT) {
         None | Some("" | "-") => Vec::new(),
-        Some(text) => unhex(text)
+        Some(text) => hex::decode(text)
+            .ok()
             .filter(|s| s.len() <= 256)
             .ok_or(CmdlineError::Missing(ARG_ROOT_SALT))?,
     };
@@ -107,22 +108,6 @@ pub fn seconds(cmdline: &str, key: &str, default: u64) -> u64 {
     value(cmdline, key)
         .and_then(|v| v.parse().ok())
         .unwrap_or(default)
-}
-
-/// Bytes of hex digits, or `None`.
-pub fn unhex(text: &str) -> Option<Vec<u8>> {
-    if !text.len().is_multiple_of(2) || !text.is_ascii() {
-        return None;
-    }
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
-        .collect()
-}
-
-/// Lower-case hex digits.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -171,6 +156,5 @@ mod tests {
     fn the_last_word_counts() {
         assert_eq!(seconds("hive.panic=5 hive.panic=7", ARG_PANIC, 30), 7);
         assert_eq!(seconds("hive.panic=x", ARG_PANIC, 30), 30);
-        assert_eq!(unhex("é0"), None);
     }
 }

@@ -9,7 +9,6 @@ use hive_inventory::disk::{FACTORY_VAR, STATE_LABEL};
 use hive_system::atomic::{self, Durability};
 use rustix::mount::{MountFlags, mount};
 
-use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::{Explain, Failure};
 use crate::mounts::SYSROOT;
@@ -176,7 +175,7 @@ impl State {
         {
             return Ok(id.trim().to_owned());
         }
-        let id = hex(&random_guid().0);
+        let id = hex::encode(random_guid().0);
         self.keep(MACHINE_ID, 0o444, format!("{id}\n").as_bytes())?;
         Ok(id)
     }

@@ -161,12 +161,14 @@ pub(crate) fn switch_program(program: &str) -> Program {
 
 /// Where `migrate` writes to or reads from: a shell command, because only QEMU 8.2 and newer know files.
 pub(crate) fn migration(direction: Direction, path: &Path) -> serde_json::Value {
-    let quoted = path.to_string_lossy().replace('\'', "'\\''");
-    let command = match direction {
-        Direction::Out => format!("cat > '{quoted}'"),
-        Direction::In => format!("cat < '{quoted}'"),
+    let path = path.to_string_lossy();
+    // No file has a NUL in its path.
+    let quoted = shlex::try_quote(&path).unwrap_or_default();
+    let redirection = match direction {
+        Direction::Out => '>',
+        Direction::In => '<',
     };
-    json!({"uri": format!("exec:{command}")})
+    json!({"uri": format!("exec:cat {redirection} {quoted}")})
 }
 
 /// Which way a machine's state goes.
@@ -275,6 +277,6 @@ mod tests {
         assert_eq!(after(&words, "-incoming"), ["defer"]);
         assert!(words.contains(&"-S".to_owned()));
         let uri = migration(Direction::In, Path::new("/it's"));
-        assert_eq!(uri["uri"], "exec:cat < '/it'\\''s'");
+        assert_eq!(uri["uri"], r#"exec:cat < "/it's""#);
     }
 }

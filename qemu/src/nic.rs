@@ -34,22 +34,10 @@ impl FromStr for Mac {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || format!("`{text}` is not a MAC address such as 52:54:00:12:34:56");
-        let mut bytes = [0; 6];
-        let mut parts = text.split(':');
-        for byte in &mut bytes {
-            let part = parts.next().filter(|p| is_pair(p)).ok_or_else(wrong)?;
-            *byte = u8::from_str_radix(part, 16).map_err(|_| wrong())?;
-        }
-        if parts.next().is_some() {
-            return Err(wrong());
-        }
-        Ok(Self(bytes))
+        let digits = text.replace(':', "");
+        let mac = Self(hex::FromHex::from_hex(digits).map_err(|_| wrong())?);
+        (mac.to_string().eq_ignore_ascii_case(text).then_some(mac)).ok_or_else(wrong)
     }
-}
-
-/// Two hexadecimal digits; `from_str_radix` alone would take a sign, too.
-fn is_pair(part: &str) -> bool {
-    part.len() == 2 && part.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
 impl From<Mac> for String {

@@ -18,9 +18,14 @@ use hive_repository::https;
 use hive_system::Program;
 use hive_upgrade::protocol::HANDOVER;
 use hive_upgrade::swarm::{self, Availability, Swarm};
+use hyper::body::Incoming;
+use hyper::header::CONTENT_TYPE;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -47,7 +52,7 @@ const IDLE: Duration = Duration::from_secs(60);
 /// hive's load balancers remove a host after two failed checks, 5 s apart.
 const REMOVAL: Duration = Duration::from_secs(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-const MAX_REQUEST: u64 = 8 << 10;
+const MAX_REQUEST: usize = 8 << 10;
 const CONNECTIONS: usize = 64;
 /// The protocol that marks this module's routes. As their metric, it keeps them from replacing the kernel's.
 const ROUTE_MARK: &str = "66";
@@ -175,22 +180,25 @@ async fn work(paths: &Paths) -> Result<()> {
 }
 
 async fn respond(
-    mut client: TcpStream,
+    client: TcpStream,
     failure: impl Fn(bool) -> Option<&'static str>,
-) -> Result<()> {
-    // Closing a connection with unread data would reset it.
-    let mut lines = BufReader::new((&mut client).take(MAX_REQUEST)).lines();
-    let request = lines.next_line().await?.unwrap_or_default();
-    while !(lines.next_line().await?.ok_or("incomplete request")?).is_empty() {}
-    let (status, body) = match failure(request.split(' ').nth(1) != Some(NODE_PATH)) {
-        None => ("200 OK", "ok"),
-        Some(reason) => ("503 Service Unavailable", reason),
-    };
-    let response = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}\n",
-        body.len() + 1
-    );
-    Ok(client.write_all(response.as_bytes()).await?)
+) -> hyper::Result<()> {
+    let service = service_fn(|request: Request<Incoming>| {
+        let (status, body) = match failure(request.uri().path() != NODE_PATH) {
+            None => (StatusCode::OK, "ok"),
+            Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason),
+        };
+        let response = Response::builder()
+            .status(status)
+            .header(CONTENT_TYPE, "text/plain");
+        std::future::ready(response.body(format!("{body}\n")))
+    });
+    let mut server = http1::Builder::new();
+    server
+        .keep_alive(false)
+        .half_close(true)
+        .max_buf_size(MAX_REQUEST);
+    server.serve_connection(TokioIo::new(client), service).await
 }
 
 /// On Google Cloud, packets keep the load balancer's address, and Docker translates only local ones.

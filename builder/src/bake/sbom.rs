@@ -5,6 +5,7 @@ use std::fs;
 
 use anyhow::{Context, Result};
 use hive_inventory::architecture::Architecture;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::Serialize;
 
 use super::packages::shipped;
@@ -158,12 +159,10 @@ fn purl(package: &LockedPackage, release: &str, architecture: Architecture) -> S
     )
 }
 
-fn encode(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b".-_~:".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+fn encode(text: &str) -> PercentEncode<'_> {
+    const WORD: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
+    const SET: &AsciiSet = &WORD.remove(b'~').remove(b':');
+    utf8_percent_encode(text, SET)
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ impl Parameters {
 
     /// The salt as hex digits, as the kernel command line carries it.
     pub fn salt_hex(&self) -> String {
-        hex(&self.salt)
+        hex::encode(self.salt)
     }
 }
 
@@ -71,7 +71,7 @@ pub struct Sealed {
 impl Sealed {
     /// The root hash as 64 hex digits.
     pub fn root_hash_hex(&self) -> String {
-        hex(&self.root_hash)
+        hex::encode(self.root_hash)
     }
 }
 
@@ -246,10 +246,6 @@ pub fn hash_area_size(data_blocks: u64) -> u64 {
         total += level;
     }
     total * VERITY_BLOCK
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use hive_inventory::architecture::Architecture;
 use hive_system::Program;
+use percent_encoding::percent_decode_str;
 
 use super::archive::{Archive, SECURITY};
 use super::{Change, LOCAL, Lock, LockedArchive, LockedPackage, apt, signature};
@@ -444,7 +445,8 @@ pub(crate) fn source_name(package: &LockedPackage) -> Option<&str> {
     source.starts_with(prefix).then_some(source)
 }
 
-/// A part of an address in the names of apt's lists (`URItoFileName` of apt-pkg).
+/// A part of an address in the names of apt's lists (`URItoFileName` of apt-pkg). Its escapes are in lower
+/// case, unlike those of `percent_encoding`.
 fn list_name(address: &str) -> String {
     let letter = |byte: u8| match byte {
         b'/' => "_".to_owned(),
@@ -457,23 +459,7 @@ fn list_name(address: &str) -> String {
 }
 
 fn percent_decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, tail)) = rest.split_first() {
-        let escaped = (first == b'%')
-            .then(|| tail.get(..2))
-            .flatten()
-            .and_then(|hex| std::str::from_utf8(hex).ok())
-            .and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        if let Some(byte) = escaped {
-            bytes.push(byte);
-            rest = &tail[2..];
-        } else {
-            bytes.push(first);
-            rest = tail;
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

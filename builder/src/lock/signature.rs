@@ -94,9 +94,9 @@ fn issuer(signature: &[u8]) -> Option<String> {
     let fingerprint = |area| {
         subpacket(area, 33)
             .and_then(|b| b.get(1..))
-            .map(crate::cache::hex)
+            .map(hex::encode)
     };
-    let key_id = |area| subpacket(area, 16).map(crate::cache::hex);
+    let key_id = |area| subpacket(area, 16).map(hex::encode);
     fingerprint(hashed)
         .or_else(|| fingerprint(open))
         .or_else(|| key_id(hashed))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::cache::{hex, sha256_file, sha256_hex};
+use crate::cache::{sha256_file, sha256_hex};
 
 /// The largest manifest, configuration or index that is read into memory.
 const MAX_DOCUMENT: u64 = 16 << 20;
@@ -174,7 +174,7 @@ impl<W> Hashing<W> {
     pub fn finish(self) -> (W, Digest) {
         (
             self.0,
-            Digest(format!("sha256:{}", hex(self.1.finish().as_ref()))),
+            Digest(format!("sha256:{}", hex::encode(self.1.finish()))),
         )
     }
 }

@@ -38,8 +38,7 @@ pub(super) fn names() -> Vec<String> {
 impl Link {
     pub fn up(name: &str) -> io::Result<Self> {
         let text = fs::read_to_string(format!("/sys/class/net/{name}/address"))?;
-        let mac = crate::cmdline::unhex(&text.trim().replace(':', ""))
-            .and_then(|bytes| bytes.try_into().ok());
+        let mac = hex::FromHex::from_hex(text.trim().replace(':', "")).ok();
         let link = Self {
             name: name.to_owned(),
             mac: mac

@@ -7,7 +7,6 @@ use sha2::{Digest, Sha256};
 
 use super::EtcFile;
 use crate::cloud::Cloud;
-use crate::cmdline::hex;
 
 /// The NVMe host identity, and the settings for the machine's cloud.
 pub fn machine_files(cmdline: &str, machine_id: &str) -> Vec<EtcFile> {
@@ -27,7 +26,7 @@ pub fn machine_files(cmdline: &str, machine_id: &str) -> Vec<EtcFile> {
 
 /// A version 4 UUID. It is sent to storage targets, so it must not reveal the machine ID (machine-id(5)).
 fn nvme_host_id(machine_id: &str) -> String {
-    let hash = hex(&Sha256::digest(format!("nvme {machine_id}")));
+    let hash = hex::encode(Sha256::digest(format!("nvme {machine_id}")));
     format!(
         "{}-{}-4{}-8{}-{}",
         &hash[..8],

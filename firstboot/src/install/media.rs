@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use hive_gpt::blockdev::{Disk, FileDisk, Window};
 use hive_inventory::disk::{MIB, NAME_SEED, SEED_SIZE};
 use hive_inventory::install::{INITRD_MEDIA, MEDIA_MANIFEST, MEDIA_SEEDS, MEDIA_URL};
+use hive_system::text::without_bom;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use super::{drives, network};
@@ -53,14 +54,7 @@ impl Media {
 
     /// The directory at `url`, or the one that it redirects to, if it has this manifest.
     pub fn remote(url: &str, manifest: &[u8]) -> io::Result<Self> {
-        let at = |url: &str| {
-            Self::Remote(
-                url.trim_start_matches('\u{feff}')
-                    .trim()
-                    .trim_end_matches('/')
-                    .to_owned(),
-            )
-        };
+        let at = |url: &str| Self::Remote(without_bom(url).trim().trim_end_matches('/').to_owned());
         match at(url).read(MEDIA_URL) {
             Ok(other) => at(&String::from_utf8_lossy(&other)),
             Err(_) => at(url),

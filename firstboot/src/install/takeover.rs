@@ -13,7 +13,6 @@ use super::choice::Request;
 use super::dialog::{self, Dialog};
 use super::drives::Drive;
 use super::layout::{self, Layout, Volumes};
-use crate::cmdline::hex;
 use crate::failure::{Explain, Failure};
 use crate::seed_choice::{Chosen, Verdict};
 use crate::seed_source::{Class, Document, Source};
@@ -70,7 +69,7 @@ pub fn has_fingerprint(disk: &dyn Disk, expected: &DiskFingerprint) -> bool {
     let mut head = [0; 1024];
     disk.size() == expected.size
         && disk.read_at(0, &mut head).is_ok()
-        && hex(&Sha256::digest(head)) == expected.head
+        && hex::encode(Sha256::digest(head)) == expected.head
 }
 
 pub fn choose(

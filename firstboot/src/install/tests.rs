@@ -19,7 +19,6 @@ use super::layout::{self, Layout, Volumes};
 use super::media::Media;
 use super::write::Writer;
 use super::{boot_entry, network};
-use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::Failure;
 use crate::grow;
@@ -110,7 +109,7 @@ impl Fixture {
             MediaFile {
                 path: path.into(),
                 size: content.len() as u64,
-                sha256: hex(&Sha256::digest(content)),
+                sha256: hex::encode(Sha256::digest(content)),
             }
         };
         let manifest = Manifest {
@@ -519,7 +518,7 @@ fn a_takeover_erases_only_the_one_disk_with_the_fingerprint() {
     };
     let fingerprint = hive_inventory::install::DiskFingerprint {
         size: 8 * GIB,
-        head: hex(&Sha256::digest([1; 1024])),
+        head: hex::encode(Sha256::digest([1; 1024])),
     };
     for (layout, expected) in [
         ([(8, 0), (8, 1)], Some("1")),

@@ -13,7 +13,6 @@ use super::CHECK_DISK;
 use super::drives::{EDGE, marker};
 use super::layout::{Layout, Volumes};
 use super::media::Media;
-use crate::cmdline::hex;
 use crate::console::Console;
 use crate::failure::{Cause, Explain, Failure};
 
@@ -137,7 +136,7 @@ fn sha256(mut from: impl Read) -> io::Result<String> {
     let mut buffer = vec![0; MIB as usize];
     loop {
         match from.read(&mut buffer)? {
-            0 => return Ok(hex(&hash.finalize())),
+            0 => return Ok(hex::encode(hash.finalize())),
             read => hash.update(&buffer[..read]),
         }
     }

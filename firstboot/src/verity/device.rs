@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 
-use crate::cmdline::{SealedRoot, hex};
+use crate::cmdline::SealedRoot;
 
 /// Bytes of `struct dm_ioctl`.
 const HEAD: usize = 312;
@@ -39,7 +39,7 @@ fn table_parameters(root: &SealedRoot, device: (u32, u32), options: &str) -> Str
     let (major, minor) = device;
     let salt = match root.salt.as_slice() {
         [] => "-".to_owned(),
-        salt => hex(salt),
+        salt => hex::encode(salt),
     };
     format!(
         "1 {major}:{minor} {major}:{minor} 4096 4096 {} {} sha256 {} {salt} {options}",

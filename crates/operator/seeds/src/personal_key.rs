@@ -12,6 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hive_access::operators::{Operator, can_decrypt, public_key, take_string};
 use hive_system::Program;
+use hive_system::text::without_bom;
 
 use crate::error::{CommandError, Result};
 
@@ -80,7 +81,7 @@ fn derive(text: &str) -> Option<String> {
 
 fn in_file(path: &Path) -> Option<Candidate> {
     let text = read(path).filter(|text| text.contains("PRIVATE KEY"))?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = without_bom(text);
     let (public, has_passphrase) = parse_openssh(text).or_else(|| {
         let beside = read(&path.with_added_extension("pub")).and_then(|line| public_key(&line));
         Some((beside.or_else(|| derive(text))?, text.contains("ENCRYPTED")))
@@ -257,7 +258,7 @@ impl PersonalKey {
     pub(crate) fn decrypt(&self, ciphertext: &[u8]) -> Result<Vec<u8>> {
         let file = self.file.as_ref().context("the key is only in ssh-agent")?;
         let text = fs::read_to_string(file)?;
-        let text = text.trim_start_matches('\u{feff}').trim().to_owned() + "\n";
+        let text = without_bom(text).trim().to_owned() + "\n";
         let convert = |error: anyhow::Error| {
             let hint = format!("convert it with `ssh-keygen -p -f {}`", file.display());
             CommandError::from(error).hint(hint)

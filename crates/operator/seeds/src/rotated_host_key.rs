@@ -52,12 +52,11 @@ pub(crate) fn proof(
 /// Writes the script, which starts the CLI only for an unknown key. Returns the options for `ssh_config`.
 pub(crate) fn install(context: &ContextFolder) -> Result<Vec<String>> {
     let program = std::env::current_exe()?;
-    let parts = Vec::from_iter(program.as_os_str().as_bytes().split(|byte| *byte == b'\''));
     let script = [
-        b"test \"$1\" = HOSTNAME || exit 0\ngrep -qsF \"$2 $3 $4\" \"${0%/*}/known_hosts\" || '"
+        b"test \"$1\" = HOSTNAME || exit 0\ngrep -qsF \"$2 $3 $4\" \"${0%/*}/known_hosts\" || "
             .as_slice(),
-        &parts.join(b"'\\''".as_slice()),
-        format!("' {SUBCOMMAND} \"${{0%/*}}\" \"$2\" \"$3 $4\"\nexit 0\n").as_bytes(),
+        &shlex::bytes::try_quote(program.as_os_str().as_bytes()).map_err(anyhow::Error::new)?,
+        format!(" {SUBCOMMAND} \"${{0%/*}}\" \"$2\" \"$3 $4\"\nexit 0\n").as_bytes(),
     ]
     .concat();
     let path = context.path(SCRIPT);

@@ -3,6 +3,7 @@
 use std::num::NonZeroU32;
 
 use ctr::cipher::{KeyIvInit, StreamCipher};
+use hive_system::text::without_bom;
 use ring::{hmac, pbkdf2};
 
 use crate::{Error, ErrorKind, Surroundings};
@@ -16,9 +17,7 @@ const SET_PASSWORD: &str = "run `hive set vault_password_file FILE` or set ANSIB
 
 /// Whether `text` is encrypted.
 pub fn is_encrypted(text: &str) -> bool {
-    text.trim_start_matches('\u{feff}')
-        .trim_start()
-        .starts_with(HEADER)
+    without_bom(text).trim_start().starts_with(HEADER)
 }
 
 /// Decrypts `text` with the first password that matches. `what` names it in errors.

@@ -1,5 +1,5 @@
 //! HTTP/1.0 requests to Docker Engine. Their responses are not chunked and end with the connection, so they need no
-//! HTTP library.
+//! asynchronous client.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -34,7 +34,11 @@ pub fn get(socket: &Path, path: &str, timeout: Duration, limit: u64) -> io::Resu
 
 /// The status code, head and body of a response; `None` if it is not HTTP.
 pub fn parse(response: &str) -> Option<(u16, &str, &str)> {
-    let (head, body) = response.split_once("\r\n\r\n")?;
-    let status = head.strip_prefix("HTTP/1.")?.split_whitespace().nth(1)?;
-    Some((status.parse().ok()?, head, body))
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut parsed = httparse::Response::new(&mut headers);
+    let httparse::Status::Complete(length) = parsed.parse(response.as_bytes()).ok()? else {
+        return None;
+    };
+    let (head, body) = response.split_at(length);
+    Some((parsed.code?, head.trim_end(), body))
 }

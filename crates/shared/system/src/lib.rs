@@ -12,6 +12,7 @@ pub mod heartbeat;
 mod lock_file;
 pub mod lvm;
 mod program;
+pub mod text;
 
 pub use lock_file::LockFile;
 pub use program::{Failure, Output, Program};

@@ -240,8 +240,7 @@ impl Issuer<'_> {
         let stored = json.and_then(|json| self.files.store(FAILURES, json));
         if self.published.as_ref() != Some(&archive) {
             let packed = archive.pack().map_err(Error::io("packing the archive"))?;
-            let hash = digest(&SHA256, &packed);
-            let version = String::from_iter(hash.as_ref().iter().map(|byte| format!("{byte:02x}")));
+            let version = hex::encode(digest(&SHA256, &packed));
             self.files.write(ISSUED, issued)?;
             self.files
                 .write(&format!("public/{}", archive::FILE), packed)?;

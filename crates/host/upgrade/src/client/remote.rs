@@ -4,7 +4,6 @@ use std::io::{self, BufReader};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 
 use anyhow::{Context, Result, anyhow};
-use hive_firstboot::cmdline::hex;
 use hive_inventory::architecture::Architecture;
 use hive_system::Program;
 use ring::digest::{SHA256, digest};
@@ -152,7 +151,7 @@ impl Remote {
         let (agent, version) = (self.agent, self.version);
         let hash = &*self
             .agent_hash
-            .get_or_insert_with(|| hex(digest(&SHA256, agent.unwrap_or_default()).as_ref()));
+            .get_or_insert_with(|| hex::encode(digest(&SHA256, agent.unwrap_or_default())));
         let open = |login: &Program| match (Self::start(login, version, hash), agent) {
             (Err(error), Some(agent)) if error.is::<NoAgent>() => {
                 if let Some(expected) = Architecture::of_elf(agent) {

@@ -60,11 +60,7 @@ impl Spec<'_> {
     }
 }
 
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// 20 hexadecimal digits, for names that must be short and unique.
 pub fn fingerprint(text: &str) -> String {
-    hex(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..10])
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..10])
 }

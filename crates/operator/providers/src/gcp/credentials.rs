@@ -103,8 +103,8 @@ impl Credentials {
 
     fn read(path: &Path) -> Result<Self> {
         let reading = || format!("reading {} as UTF-8 JSON", path.display());
-        let text = fs::read_to_string(path).with_context(reading)?;
-        serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        let text = hive_system::text::read(path).with_context(reading)?;
+        serde_json::from_str(&text)
             .map_err(|error| anyhow::anyhow!(hive_site::redact::json_error(&error)))
             .with_context(reading)
     }

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use hive_site::SourceFile;
 use hive_site::yaml::report::Report;
 use hive_site::yaml::tree::{self, Node};
+use hive_system::text::without_bom;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -209,7 +210,7 @@ fn read(path: &Path) -> Result<Value> {
 fn parse(text: &str) -> Result<Value> {
     let sources = [SourceFile {
         path: String::new(),
-        text: text.trim_start_matches('\u{feff}').to_owned(),
+        text: without_bom(text).to_owned(),
     }];
     let mut report = Report::new(&sources);
     let root = tree::read(&sources, 0, true, &mut report);

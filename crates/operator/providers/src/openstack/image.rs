@@ -18,7 +18,7 @@ use super::client::Service;
 use crate::cloud::api::{UPLOAD, Upload};
 use crate::cloud::resource::{Kind, Resource};
 use crate::cloud::retry::{ApiError, Class, REQUEST_TIMEOUT, poll};
-use crate::cloud::tags::{Tags, hex};
+use crate::cloud::tags::Tags;
 
 /// Set after the checksum is compared, so that an interruption cannot skip the comparison.
 const VERIFIED: &str = "hive-verified";
@@ -168,5 +168,5 @@ fn checksum(upload: &Upload<'_>, algorithm: Option<&str>) -> Result<String> {
         hash.update(reader.buffer());
         reader.consume(length);
     }
-    Ok(hex(hash.finish().as_ref()))
+    Ok(hex::encode(hash.finish()))
 }

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+use hive_system::text::without_bom;
 
 const MAX_PATTERNS: usize = 5000;
 const MAX_PATTERN_BYTES: usize = 1024;
@@ -37,7 +38,7 @@ impl Rules {
     /// `file` names the text in errors.
     pub fn parse(text: &str, file: &Path) -> Result<Self> {
         let mut rules = Vec::new();
-        for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
+        for (line, number) in without_bom(text).lines().zip(1..) {
             if line.starts_with('#') || line.trim().is_empty() {
                 continue;
             }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use hive_inventory::architecture::Architecture;
 use hive_site::service::DockerfileOptions;
+use hive_system::text::without_bom;
 
 use super::stages::{self, Stage};
 
@@ -43,7 +44,7 @@ impl Syntax {
         let (mut syntax, mut stages) = (Self::default(), Vec::<Stage>::new());
         let (mut platforms, mut defaults) = (BTreeSet::new(), BTreeSet::new());
         let mut directory = PathBuf::from("/");
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let lines = without_bom(text).lines().map(str::trim);
         syntax.needs_buildkit = has_custom_frontend(lines.clone());
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         while let Some(line) = lines.next() {

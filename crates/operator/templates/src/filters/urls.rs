@@ -1,17 +1,29 @@
 //! `urlsplit`, `urlencode`, `to_uuid`.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha1::{Digest, Sha1};
+use uuid::{Builder, Uuid};
 
 use super::Filter;
 use crate::evaluation::arguments::Arguments;
 use crate::python::{printing, value};
 use crate::{Error, ErrorKind, Value};
 
+/// What Python's `quote` escapes.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'-')
+    .remove(b'~');
+
 pub(super) const FILTERS: &[(&str, Filter)] = &[
     ("urlsplit", |_, a| urlsplit(a)),
     ("urlencode", |_, a| {
         if a.input().as_str().is_some() || value::float(a.input()).is_some() {
-            return Ok(Value::from(encoded(&a.input_text()?, "/")));
+            const IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
+            return Ok(Value::from(
+                utf8_percent_encode(&a.input_text()?, IN_PATH).to_string(),
+            ));
         }
         let pairs = match value::is_map(a.input()) {
             true => value::entries(a.input())?,
@@ -27,14 +39,18 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
         let mut out = Vec::new();
         for (key, found) in pairs {
             let (key, found) = (printing::text(&key)?, printing::text(&found)?);
-            let plus = |text: &str| encoded(text, "").replace("%20", "+");
+            let plus = |text: &str| {
+                utf8_percent_encode(text, RESERVED)
+                    .to_string()
+                    .replace("%20", "+")
+            };
             out.push(format!("{}={}", plus(&key), plus(&found)));
         }
         Ok(Value::from(out.join("&")))
     }),
     ("urldecode", |_, a| {
         let text = a.input_text()?.replace('+', " ");
-        Ok(Value::from(decoded(&text)))
+        Ok(Value::from(percent_decode_str(&text).decode_utf8_lossy()))
     }),
     ("to_uuid", |_, a| {
         let namespace = a
@@ -43,42 +59,6 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
         to_uuid(&namespace, &a.input_text()?)
     }),
 ];
-
-fn encoded(text: &str, safe: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        let c = char::from(byte);
-        if c.is_ascii_alphanumeric() || "_.-~".contains(c) || safe.contains(c) {
-            out.push(c);
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
-}
-
-fn decoded(text: &str) -> String {
-    let bytes = text.as_bytes();
-    let mut out = Vec::new();
-    let mut at = 0;
-    while at < bytes.len() {
-        let hex = text
-            .get(at + 1..at + 3)
-            .filter(|_| bytes[at] == b'%')
-            .and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        match hex {
-            Some(byte) => {
-                out.push(byte);
-                at += 3;
-            }
-            None => {
-                out.push(bytes[at]);
-                at += 1;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
-}
 
 fn urlsplit(arguments: &Arguments) -> Result<Value, Error> {
     let url = arguments.input_text()?;
@@ -159,25 +139,9 @@ fn urlsplit(arguments: &Arguments) -> Result<Value, Error> {
 
 /// A name in a namespace as a UUID of version 5.
 fn to_uuid(namespace: &str, name: &str) -> Result<Value, Error> {
-    let digits: String = namespace.chars().filter(|c| *c != '-').collect();
-    let number = u128::from_str_radix(&digits, 16)
-        .ok()
-        .filter(|_| digits.len() == 32)
-        .ok_or_else(|| Error::new(ErrorKind::Operation, format!("`{namespace}` is not a UUID")))?;
-    let mut hash = Sha1::new();
-    hash.update(number.to_be_bytes());
-    hash.update(name.as_bytes());
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&hash.finalize()[..16]);
-    bytes[6] = bytes[6] & 0x0f | 0x50;
-    bytes[8] = bytes[8] & 0x3f | 0x80;
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok(Value::from(format!(
-        "{}-{}-{}-{}-{}",
-        &hex[..8],
-        &hex[8..12],
-        &hex[12..16],
-        &hex[16..20],
-        &hex[20..]
-    )))
+    let id = Uuid::try_parse(&namespace.replace('-', ""))
+        .map_err(|_| Error::new(ErrorKind::Operation, format!("`{namespace}` is not a UUID")))?;
+    let hash = Sha1::new().chain_update(id).chain_update(name).finalize();
+    let uuid = Builder::from_sha1_bytes(std::array::from_fn(|at| hash[at]));
+    Ok(Value::from(uuid.as_uuid().to_string()))
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use granit_parser::{ErrorKind, Parser, ScanError};
+use hive_system::text::without_bom;
 
 /// Each repair parses the text again. Repairs stop after this many bytes in total.
 const MAX_REPARSED: usize = 32 << 20;
@@ -12,7 +13,7 @@ const MAX_REPARSED: usize = 32 << 20;
 ///
 /// Values and line numbers do not change. Other syntax errors are left for the caller's parser.
 pub fn normalize_yaml(source: &str) -> Cow<'_, str> {
-    let mut text = Cow::Borrowed(source.trim_start_matches('\u{feff}'));
+    let mut text = Cow::Borrowed(without_bom(source));
     let margin = |line: &str| line.len() - line.trim_start_matches([' ', '-', '?', ':']).len();
     let indent = text.lines().map(margin).max().unwrap_or(0) + 2;
     let mut reparsed = 0;

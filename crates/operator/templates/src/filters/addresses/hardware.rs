@@ -11,7 +11,7 @@ pub(super) fn hwaddr(arguments: &Arguments) -> Result<Value, Error> {
         return Ok(Value::from(""));
     };
     let joined = |separator: &str, group: usize, upper: bool| {
-        let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let digits = hex::encode(bytes);
         let digits = if upper { digits.to_uppercase() } else { digits };
         let groups: Vec<String> = digits
             .as_bytes()
@@ -48,7 +48,6 @@ pub(super) fn hwaddr(arguments: &Arguments) -> Result<Value, Error> {
 
 /// Six bytes: with `:`, `-` or `.` between groups, or without.
 fn parsed(written: &str) -> Option<[u8; 6]> {
-    let mut bytes = [0; 6];
     let groups: Vec<&str> = written.split([':', '-', '.']).collect();
     let digits: String = match groups.len() {
         6 => groups.iter().map(|group| format!("{group:0>2}")).collect(),
@@ -57,11 +56,5 @@ fn parsed(written: &str) -> Option<[u8; 6]> {
         1 => written.to_owned(),
         _ => return None,
     };
-    if digits.len() != 12 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return None;
-    }
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(digits.get(at * 2..at * 2 + 2)?, 16).ok()?;
-    }
-    Some(bytes)
+    hex::FromHex::from_hex(digits).ok()
 }

@@ -31,7 +31,7 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
         let delimiter = a.text(1, "delimiter")?.unwrap_or_default();
         let network = Network::needed(a.input())?;
         let bytes = (network.address as u32).to_be_bytes();
-        let hex: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = bytes.map(|byte| hex::encode([byte]));
         Ok(Value::from(hex.join(&delimiter)))
     }),
     ("hwaddr", |_, a| hardware::hwaddr(a)),
