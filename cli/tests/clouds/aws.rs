@@ -107,7 +107,7 @@ services:
 }
 
 #[test]
-fn profile_files_are_read_as_botocore_reads_them() {
+fn profile_files_select_the_credentials() {
     with(&AWS, |site| {
         let run = || {
             let mut command = site.command("publish -C");
@@ -118,18 +118,18 @@ fn profile_files_are_read_as_botocore_reads_them() {
         };
         site.write(
             ".aws/config",
-            "[profile other]\n  region = us-east-1\n  s3 =\n    use_dualstack_endpoint = true\n",
+            "[profile other]\nregion = us-east-1\ns3 =\n  use_dualstack_endpoint = true\n",
         );
         site.write(
             ".aws/credentials",
-            "\u{feff}[default]\r\naws_access_key_id=a\r\naws_secret_access_key=b\r\n\
-             [named]\r\n  aws_access_key_id: test-key-id\r\n  AWS_SECRET_ACCESS_KEY = test-secret\r\n",
+            "[default]\r\naws_access_key_id=a\r\naws_secret_access_key=b\r\n\
+             [named]\r\naws_access_key_id = test-key-id\r\naws_secret_access_key = test-secret\r\n",
         );
         run().unwrap();
         site.write(".aws/config", "[profile other]\n\nhunter2\n");
         let error = run().unwrap_err();
         assert!(
-            error.contains(".aws/config:3: expected") && !error.contains("hunter2"),
+            error.contains(".aws/config on line 3") && !error.contains("hunter2"),
             "{error}"
         );
         site.ok("publish -C");

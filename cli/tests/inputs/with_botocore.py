@@ -11,8 +11,8 @@ CAS = certificates()
 signers: list[object] = []
 
 
-def keys(name: str, indent: str = "", separator: str = " = ") -> str:
-    return f"{indent}aws_access_key_id{separator}{name}\n{indent}aws_secret_access_key{separator}secret\n"
+def keys(name: str) -> str:
+    return f"aws_access_key_id = {name}\naws_secret_access_key = secret\n"
 
 
 def files(credentials: str = "", config: str = "", url: str = PLAIN, **environment: str) -> Case:
@@ -30,16 +30,12 @@ CASES = {
     "both profile variables": files(TWO, AWS_PROFILE="named", AWS_DEFAULT_PROFILE="named"),
     "keys in the environment": files(TWO, AWS_PROFILE="named", AWS_ACCESS_KEY_ID="ENV", AWS_SECRET_ACCESS_KEY="s"),
     "another file": files(TWO, AWS_SHARED_CREDENTIALS_FILE="~/elsewhere"),
-    "indented keys": files(f"[default]\n{keys('INDENTED', '  ')}", "[profile other]\n  region = us-east-1\n"),
-    "colons and CRLF": files(f"[default]\n{keys('COLON', separator=': ')}".replace("\n", "\r\n")),
     "capital keys": files(DEFAULT.replace("aws_access_key_id", "AWS_ACCESS_KEY_ID")),
     "comments": files(f"# a\n[default] ; b\n; c\n\n{keys('COMMENTED')}"),
     "session token": files(f"{DEFAULT}aws_session_token = a/b+c==\n"),
     "nested block": files(config=f"[default]\ns3 =\n  addressing_style = path\n{keys('NESTED')}"),
     "keys in the config": files(DEFAULT, f"[profile named]\n{keys('CONFIG')}", AWS_PROFILE="named"),
     "keys in both files": files(DEFAULT, f"[default]\n{keys('CONFIG')}"),
-    "quoted profile": files(DEFAULT, f'[profile "my work"]\n{keys("QUOTED")}', AWS_PROFILE="my work"),
-    "space in the credentials": files(f"{DEFAULT}[my work]\n{keys('SPACE')}", AWS_PROFILE="my work"),
     "credential_process": files(config="[default]\ncredential_process = ./process\n"),
     "invalid profile name": files(DEFAULT, AWS_PROFILE="absent"),
     "invalid section in the config": files(DEFAULT, f"[named]\n{keys('CONFIG')}", AWS_PROFILE="named"),

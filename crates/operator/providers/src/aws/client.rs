@@ -15,7 +15,7 @@ use aws_smithy_http_client::tls::{self, rustls_provider::CryptoMode};
 use aws_smithy_http_client::{Builder, Connector};
 
 use super::Aws;
-use super::profiles::Profiles;
+use super::profiles;
 use crate::cloud::http;
 use crate::cloud::retry::{ApiError, CONNECT_TIMEOUT, Class, REQUEST_TIMEOUT, retry};
 use crate::cloud::spec::Spec;
@@ -65,8 +65,8 @@ impl<'a> Aws<'a> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build()?;
-        let profiles = Profiles::read();
-        let ca_bundle = profiles.ca_bundle()?;
+        let profile = profiles::selected();
+        let ca_bundle = runtime.block_on(profiles::ca_bundle(profile.clone()))?;
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
             .region(Region::new(spec.region.to_owned()))
             .http_client(http_client(ca_bundle.as_ref())?)
@@ -80,7 +80,9 @@ impl<'a> Aws<'a> {
                     .operation_attempt_timeout(REQUEST_TIMEOUT)
                     .build(),
             );
-        loader = profiles.configure(loader);
+        if let Some(name) = profile {
+            loader = loader.profile_name(name);
+        }
         match (
             variable("aws_access_key_id"),
             variable("aws_secret_access_key"),
@@ -107,9 +109,6 @@ impl<'a> Aws<'a> {
             .credentials_provider()
             .context("cannot load AWS credentials")?;
         let credentials = runtime.block_on(provider.provide_credentials()).map_err(|error| {
-            if let Some(invalid) = profiles.error {
-                return CommandError::from(invalid).about("cannot load AWS credentials");
-            }
             CommandError::from(error).about("cannot load AWS credentials").hint(
                 "set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the variables `aws_access_key_id` and `aws_secret_access_key`",
             )
