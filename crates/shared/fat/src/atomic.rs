@@ -131,6 +131,7 @@ impl<T: Read + Write + Seek> Volume<T> {
             content = rest;
             self.write_at(self.geometry.cluster_offset(first), &buffer)?;
         }
+        // Allocating them has changed the table, so this also flushes them.
         self.write_tables()
     }
 
@@ -186,9 +187,11 @@ impl<T: Read + Write + Seek> Volume<T> {
     }
 
     fn write_tables(&mut self) -> Result<(), FatError> {
-        let bytes = self.table.bytes().to_vec();
+        let Some((offset, bytes)) = self.table.take_changes() else {
+            return Ok(());
+        };
         for copy in 0..self.geometry.fats {
-            self.write_at(self.geometry.fat_offset(copy), &bytes)?;
+            self.write_at(self.geometry.fat_offset(copy) + offset, &bytes)?;
         }
         if !matches!(self.geometry.info_sector, 0 | 0xFFFF) {
             let info = info_sector(self.table.free(), self.table.hint());

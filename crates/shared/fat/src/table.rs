@@ -1,5 +1,7 @@
 //! The file allocation table, kept in memory while the volume is open.
 
+use std::ops::Range;
+
 use crate::FatError;
 use crate::geometry::{FatKind, Geometry};
 
@@ -14,6 +16,8 @@ pub(crate) struct Table {
     clusters: u32,
     /// Where the search for a free cluster goes on.
     next: u32,
+    /// The bytes to write. At first that is all, since a power failure may have left the copies different.
+    changed: Option<Range<usize>>,
 }
 
 impl Table {
@@ -21,15 +25,17 @@ impl Table {
     pub fn new(geometry: &Geometry, bytes: Vec<u8>) -> Self {
         Self {
             kind: geometry.kind,
+            changed: Some(0..bytes.len()),
             bytes,
             clusters: geometry.clusters,
             next: 2,
         }
     }
 
-    /// The bytes as they belong on disk.
-    pub fn bytes(&self) -> &[u8] {
-        &self.bytes
+    /// The offset and the bytes of what has changed since the last call.
+    pub fn take_changes(&mut self) -> Option<(u64, Vec<u8>)> {
+        let range = self.changed.take()?;
+        Some((range.start as u64, self.bytes[range].to_vec()))
     }
 
     /// Number of clusters that nothing uses.
@@ -121,7 +127,7 @@ impl Table {
 
     pub fn set(&mut self, cluster: u32, value: u32) {
         let c = cluster as usize;
-        match self.kind {
+        let at = match self.kind {
             FatKind::Fat12 => {
                 let at = c + c / 2;
                 let old = u16::from_le_bytes([self.bytes[at], self.bytes[at + 1]]);
@@ -132,16 +138,21 @@ impl Table {
                     old & 0x000F | value << 4
                 };
                 self.bytes[at..at + 2].copy_from_slice(&pair.to_le_bytes());
+                at
             }
             FatKind::Fat16 => {
                 self.bytes[2 * c..2 * c + 2].copy_from_slice(&(value as u16).to_le_bytes());
+                2 * c
             }
             FatKind::Fat32 => {
                 // The upper four bits are not ours.
                 let kept = self.bytes[4 * c + 3] & 0xF0;
                 self.bytes[4 * c..4 * c + 4].copy_from_slice(&value.to_le_bytes());
                 self.bytes[4 * c + 3] = self.bytes[4 * c + 3] & 0x0F | kept;
+                4 * c
             }
-        }
+        };
+        let old = self.changed.take().unwrap_or(at..at);
+        self.changed = Some(old.start.min(at)..old.end.max(at + 4).min(self.bytes.len()));
     }
 }
