@@ -20,12 +20,7 @@ pub fn provide(binaries: Table) {
 pub const IN_ROOT: [&str; 2] = ["hived", "follow-swarm-service"];
 
 /// A program by name: `hive-init`, or one of [`IN_ROOT`].
-pub fn get(name: &str) -> Result<&'static [u8]> {
-    get_for(Architecture::NATIVE, name)
-}
-
-/// A node binary for hosts of `architecture`.
-pub fn get_for(architecture: Architecture, name: &str) -> Result<&'static [u8]> {
+pub fn get(architecture: Architecture, name: &str) -> Result<&'static [u8]> {
     let all = [PROVIDED.get().copied().unwrap_or_default(), EMBEDDED].concat();
     let found = all
         .iter()

@@ -70,15 +70,8 @@ pub fn packages(image: &ImageSettings) -> Vec<String> {
     found
 }
 
-/// The kernel's packages for amd64.
-pub fn kernel_packages(kernel: KernelFlavour) -> Vec<String> {
-    kernel_packages_for(kernel, Architecture::Amd64)
-}
-
-pub(crate) fn kernel_packages_for(
-    kernel: KernelFlavour,
-    architecture: Architecture,
-) -> Vec<String> {
+/// The kernel's packages.
+pub fn kernel_packages(kernel: KernelFlavour, architecture: Architecture) -> Vec<String> {
     names(
         &text(&format!("kernel/{}.packages", flavour(kernel))).replace("ARCH", architecture.name()),
     )
@@ -223,7 +216,7 @@ mod tests {
     #[test]
     fn every_part_of_the_recipe_is_there() {
         assert_eq!(
-            kernel_packages(KernelFlavour::Cloud),
+            kernel_packages(KernelFlavour::Cloud, Default::default()),
             ["linux-image-cloud-amd64"]
         );
         assert_eq!(boot_packages(), ["systemd-boot-efi"]);

@@ -281,7 +281,7 @@ mod tests {
             root: &root,
             root_hash: HASH,
         };
-        let layout = disk::assemble(&out, &parts).unwrap();
+        let layout = disk::assemble(&out, &parts, Default::default()).unwrap();
         (path, layout)
     }
 

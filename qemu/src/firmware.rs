@@ -73,17 +73,14 @@ impl FirmwareSearch {
     /// Finds firmware: the explicit pair; `HIVE_OVMF_CODE` and `HIVE_OVMF_VARS`; the
     /// distribution's; a download (crate feature `ovmf-prebuilt`).
     ///
+    /// The environment variables apply to amd64 only.
+    ///
     /// The download blocks, for about 15 s before it fails where there is no network: keep this
     /// off threads that must not block.
     ///
     /// # Errors
     /// A pair that was named is not there, or none was found at all.
-    pub fn find(&self) -> Result<Firmware> {
-        self.find_for(Architecture::Amd64)
-    }
-
-    /// [`Self::find`] for guests of any architecture. The environment variables apply to amd64 only.
-    pub fn find_for(&self, architecture: Architecture) -> Result<Firmware> {
+    pub fn find(&self, architecture: Architecture) -> Result<Firmware> {
         let mut tried = Vec::new();
         let named = |name: &str| {
             std::env::var_os(name)

@@ -108,7 +108,7 @@ fn lay_out_firmware(config: &VmConfig, saved: Option<&Saved>) -> Result<Option<P
     let Boot::Firmware(search) = &config.boot else {
         return Ok(None);
     };
-    let Firmware { code, vars } = search.find_for(config.architecture())?;
+    let Firmware { code, vars } = search.find(config.architecture())?;
     let mine = config.dir.join(VARS);
     let origin = config.dir.join(VARS_ORIGIN);
     let code_name = code.to_string_lossy();

@@ -71,11 +71,7 @@ pub struct Parts<'a> {
 ///
 /// # Errors
 /// A module that is needed is not in the kernel's package.
-pub fn initrd(root: &Path, flavour: KernelFlavour, out: &Path) -> Result<()> {
-    initrd_for(root, flavour, Architecture::Amd64, out)
-}
-
-pub(super) fn initrd_for(
+pub fn initrd(
     root: &Path,
     flavour: KernelFlavour,
     architecture: Architecture,
@@ -89,7 +85,7 @@ pub(super) fn initrd_for(
     archive.add_file(
         "/init",
         0o755,
-        node_programs::get_for(architecture, "hive-init")?.to_vec(),
+        node_programs::get(architecture, "hive-init")?.to_vec(),
     )?;
     archive.add_file(
         INITRD_MODULES,
@@ -128,22 +124,11 @@ fn microcode(folder: &Path) -> Result<Vec<u8>> {
     Ok(archive.plain()?)
 }
 
-/// Writes the images and the record.
+/// Writes the images and the record. With a `signer`, they are signed for Secure Boot.
 ///
 /// # Errors
 /// The disk is full, or a tool fails; what is unfinished has no final name.
 pub fn write(
-    request: &BakeRequest,
-    steps: &Steps,
-    program: &Path,
-    parts: &Parts<'_>,
-    progress: &dyn Progress,
-) -> Result<Record> {
-    write_signed(request, steps, program, parts, None, progress)
-}
-
-/// [`write`], signed for Secure Boot if there is a signer.
-pub(super) fn write_signed(
     request: &BakeRequest,
     steps: &Steps,
     program: &Path,
@@ -211,7 +196,7 @@ pub(super) fn write_signed(
         uki: &uki,
         image_version: &image.image_version,
     };
-    esp::write_with(&esp_file, &content, &additions, architecture)?;
+    esp::write(&esp_file, &content, &additions, architecture)?;
     let seed_file = scratch_file(work.path(), "seed")?;
     seed_volume::write(&seed_file, None)?;
     let root_path = parts.root.join("root.erofs");
@@ -224,7 +209,7 @@ pub(super) fn write_signed(
         root: &root_file,
         root_hash: &seal.root_hash,
     };
-    let layout = disk::assemble_for(&raw, &disk_parts, architecture)
+    let layout = disk::assemble(&raw, &disk_parts, architecture)
         .context("putting the disk image together")?;
     progress.advance(STEP, 1, 2);
 

@@ -34,26 +34,17 @@ use crate::tree::ground::Place;
 use crate::tree::unpack::PackageFile;
 use crate::{fetch, modules, tools, tree};
 use module_version::{is_asked_for, judge, loaded_version};
-pub use plan::{StepPlan, plan, plan_with};
+pub use plan::{StepPlan, plan};
 use record::Record;
 pub use request::{BakeReport, BakeRequest, Format, ImageFile};
 use steps::Steps;
 
-/// Bakes the image. `program` is the `hive` command, which also does the work inside namespaces.
+/// Bakes the image, with `files` added to its site layer. `program` is the `hive` command, which also does the work
+/// inside namespaces.
 ///
 /// # Errors
 /// Whatever step fails, with what it was doing; nothing half-made stands under a final name.
 pub fn bake(
-    request: &BakeRequest,
-    cache: &Cache,
-    program: &Path,
-    progress: &dyn Progress,
-) -> Result<BakeReport> {
-    bake_with(request, &[], cache, program, progress)
-}
-
-/// [`bake`] with additional files in the site layer.
-pub fn bake_with(
     request: &BakeRequest,
     files: &[crate::site_layer::LayerFile],
     cache: &Cache,
@@ -64,7 +55,7 @@ pub fn bake_with(
     if is_signed {
         secure_boot::check_drbd(request.drbd.module == DrbdModule::Kernel)?;
     }
-    if let Err(missing) = crate::node_programs::get_for(request.image.architecture(), "hive-init") {
+    if let Err(missing) = crate::node_programs::get(request.image.architecture(), "hive-init") {
         // A lock that must not change is only read, so its errors can be reported first.
         if request.locked {
             relock::lock_for(request, cache, progress)?;
@@ -85,7 +76,7 @@ pub fn bake_with(
     // Also those that no step reads today: a later change may need them, and the archive may not have them any more.
     let packages = packages::of(&lock, request);
     cache.uses(packages.iter().map(|package| package.sha256.as_str()));
-    let steps = Steps::with_files(request, files, &lock)?;
+    let steps = Steps::of(request, files, &lock)?;
     if let Some(mut record) =
         Record::load(&request.out).filter(|r| r.holds(&steps.image, &request.formats))
     {
@@ -265,7 +256,7 @@ impl Bake<'_> {
     fn initrd(&mut self, root: &Path) -> Result<PathBuf> {
         let inputs = self.steps.initrd.clone();
         self.step(image::INITRD, &inputs, |bake, out| {
-            image::initrd_for(
+            image::initrd(
                 root,
                 bake.request.image.kernel,
                 bake.request.image.architecture(),
@@ -284,7 +275,7 @@ impl Bake<'_> {
             tools,
             drbd,
         };
-        let record = image::write_signed(
+        let record = image::write(
             self.request,
             &self.steps,
             self.program,

@@ -23,12 +23,7 @@ pub struct StepPlan {
 }
 
 /// Tells what [`bake`] would do. Changes nothing, and uses no network.
-pub fn plan(request: &BakeRequest, cache: &Cache) -> Result<Vec<StepPlan>> {
-    plan_with(request, &[], cache)
-}
-
-/// [`plan`] with additional files in the site layer.
-pub fn plan_with(
+pub fn plan(
     request: &BakeRequest,
     files: &[crate::site_layer::LayerFile],
     cache: &Cache,
@@ -56,7 +51,7 @@ pub fn plan_with(
             .into_iter()
             .collect(),
     });
-    let steps = Steps::with_files(request, files, &lock)?;
+    let steps = Steps::of(request, files, &lock)?;
     let mut rebuilt_before = !stale.is_empty();
     for (name, inputs) in steps.cached() {
         let cached = !rebuilt_before && cache.lookup(name, inputs).is_some();

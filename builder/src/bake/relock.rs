@@ -189,8 +189,9 @@ fn resolve(
     Ok((lock, changes))
 }
 
-/// Locks the package sets of container images and leaves all other sets alone.
-pub(crate) fn container_images(
+/// Locks the package sets of container images and leaves all other sets alone. `update` is as for [`relock`]. The
+/// images named in `database_upgrades` may replace the major version of a database.
+pub fn container_images(
     request: &BakeRequest,
     specs: &[crate::oci::ImageSpec],
     cache: &Cache,
@@ -341,7 +342,7 @@ impl<'a> Relock<'a> {
             backports = &[];
         }
         let resolver = self.resolver_with(&wanted.image, &wanted.debs, !backports.is_empty())?;
-        let packages = resolver.resolve_with_backports(&wanted.request, &keep, backports)?;
+        let packages = resolver.resolve(&wanted.request, &keep, backports)?;
         let releases = resolver.releases()?;
         if self.keeps_caddy(&wanted, &packages)? {
             return Ok(());
@@ -423,7 +424,7 @@ impl<'a> Relock<'a> {
                 if self.resolvers.is_empty() && archives.iter().all(|a| a.name != SECURITY) {
                     self.progress.warn(NO_UPDATES);
                 }
-                let resolver = Resolver::update_for(
+                let resolver = Resolver::update(
                     image.architecture(),
                     self.cache,
                     &archives,

@@ -45,16 +45,7 @@ impl Steps {
     ///
     /// # Errors
     /// A file that the site names can't be read, or its settings make no valid site layer.
-    pub fn of(request: &BakeRequest, lock: &Lock) -> Result<Self> {
-        Self::with_files(request, &[], lock)
-    }
-
-    /// [`Self::of`] with additional files in the site layer.
-    pub(super) fn with_files(
-        request: &BakeRequest,
-        files: &[site_layer::LayerFile],
-        lock: &Lock,
-    ) -> Result<Self> {
+    pub fn of(request: &BakeRequest, files: &[site_layer::LayerFile], lock: &Lock) -> Result<Self> {
         let tools = tool_inputs(lock, &request.shared(TOOLS));
         let modules = wanted::builds_modules(request, &LocalDebs::of(request)?).then(|| {
             package_inputs(
@@ -75,7 +66,7 @@ impl Steps {
             );
         for name in node_programs::IN_ROOT {
             let program =
-                node_programs::get_for(request.image.architecture(), name).unwrap_or_default();
+                node_programs::get(request.image.architecture(), name).unwrap_or_default();
             root = root.bytes(&format!("program {name}"), program);
         }
         if let Some(modules) = &modules {
@@ -92,8 +83,7 @@ impl Steps {
             .text("root", root.key())
             .bytes(
                 "program hive-init",
-                node_programs::get_for(request.image.architecture(), "hive-init")
-                    .unwrap_or_default(),
+                node_programs::get(request.image.architecture(), "hive-init").unwrap_or_default(),
             )
             .bytes(
                 "modules",

@@ -106,7 +106,7 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
     let mut kernel = of_stage(
         request,
         "kernel",
-        recipe::kernel_packages_for(image.kernel, image.architecture()),
+        recipe::kernel_packages(image.kernel, image.architecture()),
         &local.modules,
     )?;
     // The image itself and modules built for it; what they depend on would make an initramfs.

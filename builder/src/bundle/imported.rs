@@ -53,7 +53,7 @@ impl Imported {
     pub fn image(&self, reference: &str) -> Result<Image> {
         let opening = || format!("opening image {reference}; import the bundle again");
         let manifest = self.index.images.get(reference).with_context(opening)?;
-        Image::from_layout_for(self.index.architecture(), &self.dir, manifest).with_context(opening)
+        Image::from_layout(self.index.architecture(), &self.dir, manifest).with_context(opening)
     }
 
     /// Deletes the imported images. Returns whether a bundle had been imported.

@@ -141,11 +141,7 @@ impl Span {
 }
 
 /// Writes the image into `out`, which loses what it held.
-pub fn assemble(out: &File, parts: &Parts<'_>) -> Result<Layout, DiskError> {
-    assemble_for(out, parts, Architecture::Amd64)
-}
-
-pub(crate) fn assemble_for(
+pub fn assemble(
     out: &File,
     parts: &Parts<'_>,
     architecture: Architecture,

@@ -20,8 +20,6 @@ const LEAST: u64 = 64 * MIB;
 const LABEL: &str = "ESP";
 /// How often an image is tried before systemd-boot takes the one before it.
 pub const TRIES: u32 = 3;
-/// Path of systemd-boot on amd64, where firmware looks on a disk that it does not know.
-pub const BOOT_LOADER: &str = Architecture::Amd64.boot_loader();
 /// Folder of the unified kernel images.
 pub const IMAGES: &str = "EFI/Linux";
 /// What systemd-boot is told. Without an editor nobody at the screen changes a command line.
@@ -68,11 +66,6 @@ pub fn file_name(image_version: &str) -> String {
     format!("{}+{TRIES}.efi", uki_name(image_version))
 }
 
-/// Writes the volume into `out`, which loses what it held, and returns its size in bytes.
-pub fn write(out: &File, content: &Content<'_>) -> Result<u64, EspError> {
-    write_with(out, content, &Additions::default(), Architecture::Amd64)
-}
-
 /// What Secure Boot adds to the volume.
 #[derive(Debug, Default)]
 pub(crate) struct Additions {
@@ -82,8 +75,8 @@ pub(crate) struct Additions {
     pub loader_conf: &'static str,
 }
 
-/// [`write`] with additions.
-pub(crate) fn write_with(
+/// Writes the volume into `out`, which loses what it held, and returns its size in bytes.
+pub(crate) fn write(
     out: &File,
     content: &Content<'_>,
     additions: &Additions,
@@ -131,7 +124,16 @@ mod tests {
             uki: &[7; 5 << 20],
             image_version: "trixie-0123",
         };
-        assert_eq!(write(out.as_file(), &content).unwrap(), 64 * MIB);
+        assert_eq!(
+            write(
+                out.as_file(),
+                &content,
+                &Additions::default(),
+                Architecture::Amd64
+            )
+            .unwrap(),
+            64 * MIB
+        );
         out
     }
 

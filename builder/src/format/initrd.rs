@@ -77,17 +77,6 @@ impl Archive {
         Ok(archive)
     }
 
-    /// Adds a folder; those above it are made with mode 0755. A folder may be added again to set its mode.
-    pub fn add_folder(&mut self, path: &str, mode: u32) -> Result<(), InitrdError> {
-        let name = self.place(path)?;
-        match self.nodes.insert(name, Node::Folder { mode }) {
-            None | Some(Node::Folder { .. }) => Ok(()),
-            Some(_) => Err(InitrdError::Twice {
-                path: path.to_owned(),
-            }),
-        }
-    }
-
     /// Adds a file with permission bits `mode`.
     pub fn add_file(&mut self, path: &str, mode: u32, content: Vec<u8>) -> Result<(), InitrdError> {
         if u32::try_from(content.len()).is_err() {

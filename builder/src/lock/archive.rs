@@ -41,13 +41,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// The archive's lines for apt's `sources.list` (sources.list(5)).
-    pub fn sources(&self) -> String {
-        self.sources_with(Architecture::Amd64, "")
-    }
-
-    /// Like [`Self::sources`], with more options, each preceded by a space.
-    pub(super) fn sources_with(&self, architecture: Architecture, options: &str) -> String {
+    /// The archive's lines for apt's `sources.list` (sources.list(5)). Each of the `options` is preceded by a space.
+    pub fn sources(&self, architecture: Architecture, options: &str) -> String {
         let trust = match &self.keyring {
             Some(keyring) => format!("signed-by={}", escape(keyring)),
             None => "trusted=yes".to_owned(),

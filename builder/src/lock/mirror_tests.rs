@@ -54,7 +54,8 @@ fn resolver(site: &Path, check_valid_until: bool, updates: bool) -> anyhow::Resu
         ..ImageSettings::default()
     };
     let cache = Cache::open(Some(&site.join("cache")))?;
-    Resolver::update_with_snapshots(
+    Resolver::update(
+        image.architecture(),
         &cache,
         &archive::archives(site, &image)?,
         &archive::snapshots(&image),
@@ -113,14 +114,16 @@ fn a_snapshot_resolves_and_an_update_moves_the_whole_source_package() {
     lock.replace_set(
         set,
         resolver
-            .resolve(&request("server=1 client=1 other=1"), &[])
+            .resolve(&request("server=1 client=1 other=1"), &[], &[])
             .unwrap(),
     );
     let keep: Vec<_> = kept(&lock, "s", Some(&["server".into()]))
         .into_iter()
         .cloned()
         .collect();
-    let packages = resolver.resolve(&request("server other"), &keep).unwrap();
+    let packages = resolver
+        .resolve(&request("server other"), &keep, &[])
+        .unwrap();
     let mut versions: Vec<_> = packages
         .iter()
         .map(|p| format!("{}={}", p.name, p.version))

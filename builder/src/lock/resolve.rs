@@ -75,31 +75,12 @@ fn with_readable_key(archive: &Archive, root: &Path) -> Result<Archive> {
 }
 
 impl Resolver {
-    /// Makes the root for these archives, with local packages beside them, and updates it.
+    /// Makes the root for these archives, with local packages beside them, and updates it. The archives named in
+    /// `snapshots` may have expired Release files.
     ///
     /// # Errors
     /// apt is missing, an archive can't be reached, or its signature does not hold.
     pub fn update(
-        cache: &Cache,
-        archives: &[Archive],
-        site: &Path,
-        debs: &[String],
-    ) -> Result<Self> {
-        Self::update_with_snapshots(cache, archives, &[], site, debs)
-    }
-
-    /// Like [`Self::update`], but accepts expired Release files from the archives named in `snapshots`.
-    pub fn update_with_snapshots(
-        cache: &Cache,
-        archives: &[Archive],
-        snapshots: &[&str],
-        site: &Path,
-        debs: &[String],
-    ) -> Result<Self> {
-        Self::update_for(Architecture::Amd64, cache, archives, snapshots, site, debs)
-    }
-
-    pub(crate) fn update_for(
         architecture: Architecture,
         cache: &Cache,
         archives: &[Archive],
@@ -108,8 +89,8 @@ impl Resolver {
         debs: &[String],
     ) -> Result<Self> {
         let lines = |archive: &Archive| match snapshots.contains(&archive.name.as_str()) {
-            true => archive.sources_with(architecture, " check-valid-until=no"),
-            false => archive.sources_with(architecture, ""),
+            true => archive.sources(architecture, " check-valid-until=no"),
+            false => archive.sources(architecture, ""),
         };
         let sources: String = archives.iter().map(lines).collect();
         let mut inputs = Inputs::default().text("sources", &sources);
@@ -202,16 +183,12 @@ impl Resolver {
         ))
     }
 
-    /// Resolves a request. Packages of `keep` stay at their version as long as an archive still has it.
+    /// Resolves a request. Packages of `keep` stay at their version as long as an archive still has it. Of
+    /// the others, those named in `backports` come from there.
     ///
     /// # Errors
     /// A package does not exist, or the set can't be installed together.
-    pub fn resolve(&self, request: &Request, keep: &[LockedPackage]) -> Result<Vec<LockedPackage>> {
-        self.resolve_with_backports(request, keep, &[])
-    }
-
-    /// Like [`Self::resolve`], but prefers the backports of the named packages, unless they are kept.
-    pub(crate) fn resolve_with_backports(
+    pub fn resolve(
         &self,
         request: &Request,
         keep: &[LockedPackage],
@@ -561,14 +538,21 @@ mod tests {
             keyring: None,
         };
         let resolve = |debs: &[String]| {
-            let resolver =
-                Resolver::update(&cache, std::slice::from_ref(&mirror), dir.path(), debs).unwrap();
+            let resolver = Resolver::update(
+                Architecture::Amd64,
+                &cache,
+                std::slice::from_ref(&mirror),
+                &[],
+                dir.path(),
+                debs,
+            )
+            .unwrap();
             let request = Request {
                 names: vec!["greeting".into()],
                 essential: false,
                 only: Vec::new(),
             };
-            resolver.resolve(&request, &[])
+            resolver.resolve(&request, &[], &[])
         };
         let version = |debs: &[String]| {
             let [package] = resolve(debs).unwrap().try_into().unwrap();

@@ -84,7 +84,7 @@ fn runs_directly(architecture: Architecture) -> Result<()> {
     let mut file = tempfile::Builder::new()
         .permissions(Permissions::from_mode(0o700))
         .tempfile()?;
-    file.write_all(crate::node_programs::get_for(architecture, "hived")?)?;
+    file.write_all(crate::node_programs::get(architecture, "hived")?)?;
     let path = file.into_temp_path();
     Program::new(path.to_string_lossy().as_ref())
         .arg("--help")

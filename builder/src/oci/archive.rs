@@ -81,9 +81,3 @@ pub(crate) fn append(out: &mut dyn Write, name: &str, blob: &Blob) -> Result<()>
     blob.copy_to(out)?;
     Ok(out.write_all(padding(blob.size))?)
 }
-
-/// The linux/amd64 images of [`Contents::read`], each with the names recorded for it.
-pub fn read(source: &Path, scratch: &Path) -> Result<Vec<(Vec<String>, Image)>> {
-    let entries = Contents::read(source, scratch)?.images.into_iter();
-    Ok(entries.map(|entry| (entry.names, entry.image)).collect())
-}

@@ -30,13 +30,9 @@ pub struct RunConfig {
 }
 
 impl RunConfig {
-    /// Renders the document for layers with these uncompressed digests.
-    pub(super) fn render(&self, diff_ids: &[Digest], architecture: Architecture) -> Blob {
-        self.render_dated(diff_ids, architecture, None)
-    }
-
-    /// The same, with the day of the packages' last full update as a label.
-    pub(super) fn render_dated(
+    /// Renders the document for layers with these uncompressed digests. `last_update`, the day of the packages' last full
+    /// update, becomes a label.
+    pub(super) fn render(
         &self,
         diff_ids: &[Digest],
         architecture: Architecture,

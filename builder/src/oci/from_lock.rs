@@ -69,32 +69,6 @@ pub fn set_name(stage: &str, image: &str) -> String {
     packages::set(stage, &format!("image.{image}"))
 }
 
-/// Locks the packages of images. `update` is as for [`relock::relock`].
-///
-/// # Errors
-/// Resolving fails, or the request forbids a necessary change.
-pub fn lock(
-    request: &BakeRequest,
-    specs: &[ImageSpec],
-    cache: &Cache,
-    update: Option<&[String]>,
-    progress: &dyn Progress,
-) -> Result<Lock> {
-    lock_with_upgrades(request, specs, cache, update, &[], progress)
-}
-
-/// Like [`lock`], and lets the images named in `upgrades` replace the major version of a database.
-pub fn lock_with_upgrades(
-    request: &BakeRequest,
-    specs: &[ImageSpec],
-    cache: &Cache,
-    update: Option<&[String]>,
-    upgrades: &[String],
-    progress: &dyn Progress,
-) -> Result<Lock> {
-    relock::container_images(request, specs, cache, update, upgrades, progress)
-}
-
 /// Builds an image or takes it from the cache. `program` is the `hive` executable.
 pub fn build(
     request: &BakeRequest,
@@ -123,7 +97,7 @@ pub fn build(
     let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
     Image::assemble(
         spec.config
-            .render_dated(&diff_ids, request.image.architecture(), last_update),
+            .render(&diff_ids, request.image.architecture(), last_update),
         layers,
     )
 }
@@ -207,7 +181,14 @@ pub fn package_layer(
     program: &Path,
     progress: &dyn Progress,
 ) -> Result<PackageLayer> {
-    let lock = lock(request, std::slice::from_ref(spec), cache, None, progress)?;
+    let lock = relock::container_images(
+        request,
+        std::slice::from_ref(spec),
+        cache,
+        None,
+        &[],
+        progress,
+    )?;
     let set = set_name(&request.stage, &spec.name);
     let locked = lock.set(&set);
     cache.uses(locked.iter().map(|package| package.sha256.as_str()));

@@ -157,7 +157,7 @@ impl Image {
     pub fn from_files(files: &[TreeFile], config: &RunConfig) -> Result<Self> {
         let (layer, diff_id) = layer::from_files(files)?;
         Self::assemble(
-            config.render(&[diff_id], Architecture::Amd64),
+            config.render(&[diff_id], Architecture::Amd64, None),
             vec![(Format::Gzip, layer)],
         )
     }
@@ -228,11 +228,7 @@ impl Image {
     }
 
     /// Opens an image whose blobs are in `dir/blobs/sha256`.
-    pub fn from_layout(dir: &Path, manifest: &Descriptor) -> Result<Self> {
-        Self::from_layout_for(Architecture::Amd64, dir, manifest)
-    }
-
-    pub(crate) fn from_layout_for(
+    pub fn from_layout(
         architecture: Architecture,
         dir: &Path,
         manifest: &Descriptor,

@@ -18,7 +18,5 @@ mod tests;
 
 pub use blob::{Blob, Digest};
 pub use config::RunConfig;
-pub use from_lock::{
-    ImageSpec, PackageLayer, build, lock, lock_with_upgrades, package_layer, set_name,
-};
+pub use from_lock::{ImageSpec, PackageLayer, build, package_layer, set_name};
 pub use image::{Descriptor, Image, MANIFEST_TYPES, Manifest};

@@ -42,13 +42,8 @@ impl Contents {
     /// which must outlive them.
     ///
     /// # Errors
-    /// The source has neither format, is damaged, exceeds a limit, or has no linux/amd64 image.
-    pub fn read(source: &Path, scratch: &Path) -> Result<Self> {
-        Self::read_for(Architecture::Amd64, source, scratch)
-    }
-
-    /// [`Self::read`] for hosts of any architecture.
-    pub fn read_for(architecture: Architecture, source: &Path, scratch: &Path) -> Result<Self> {
+    /// The source has neither format, is damaged, exceeds a limit, or has no image for the architecture.
+    pub fn read(architecture: Architecture, source: &Path, scratch: &Path) -> Result<Self> {
         let read =
             || {
                 let scratch = tempfile::tempdir_in(scratch)?.keep();

@@ -78,7 +78,7 @@ fn read(bytes: &[u8]) -> String {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("archive");
     fs::write(&file, bytes).unwrap();
-    let contents = match Contents::read(&file, dir.path()) {
+    let contents = match Contents::read(Default::default(), &file, dir.path()) {
         Ok(contents) => contents,
         Err(error) => return error.root_cause().to_string(),
     };
@@ -151,7 +151,7 @@ fn arm64_hosts_get_their_platform_or_an_error() {
     let read = |tar| {
         let path = directory.path().join("image.tar");
         fs::write(&path, tar).unwrap();
-        Contents::read_for(
+        Contents::read(
             hive_inventory::architecture::Architecture::Arm64,
             &path,
             directory.path(),

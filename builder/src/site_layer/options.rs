@@ -29,13 +29,8 @@ const SOFTWARE_WATCHDOG: [(&str, &str); 3] = [
     ),
 ];
 
-/// Renders the files, for [`crate::bake::bake_with`].
-pub fn render(options: &HostOptions) -> Vec<LayerFile> {
-    render_for(options, Architecture::Amd64)
-}
-
-/// [`render`] for hosts of any architecture.
-pub fn render_for(options: &HostOptions, architecture: Architecture) -> Vec<LayerFile> {
+/// Renders the files, for [`crate::bake::bake`].
+pub fn render(options: &HostOptions, architecture: Architecture) -> Vec<LayerFile> {
     let mut files = vec![LayerFile::text(
         ETC_NETWORK,
         serde_json::json!(options.network).to_string(),
@@ -135,6 +130,9 @@ mod tests {
     fn the_resync_rate_needs_no_new_image() {
         let mut options = HostOptions::default();
         options.resync_min_rate = Some(75);
-        assert_eq!(render(&options), render(&HostOptions::default()));
+        assert_eq!(
+            render(&options, Architecture::Amd64),
+            render(&HostOptions::default(), Architecture::Amd64)
+        );
     }
 }

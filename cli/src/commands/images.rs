@@ -102,7 +102,7 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
             .iter()
             .any(|end| source.ends_with(end));
     let contents = match is_path {
-        true => Contents::read_for(
+        true => Contents::read(
             context.stage.image.architecture(),
             Path::new(source),
             scratch.path(),

@@ -62,7 +62,7 @@ fn lists_updates_marks_security_fixes_and_leaves_the_lock_alone() {
     ));
     let recipe = [
         recipe::packages(&Default::default()),
-        recipe::kernel_packages(KernelFlavour::Cloud),
+        recipe::kernel_packages(KernelFlavour::Cloud, Default::default()),
         recipe::boot_packages(),
         recipe::tool_packages(),
     ];

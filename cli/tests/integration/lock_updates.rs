@@ -30,7 +30,7 @@ impl Archive {
         ));
         let archive = Self(site);
         let mut recipe = [
-            recipe::kernel_packages(KernelFlavour::Cloud),
+            recipe::kernel_packages(KernelFlavour::Cloud, Default::default()),
             recipe::boot_packages(),
             recipe::tool_packages(),
         ]

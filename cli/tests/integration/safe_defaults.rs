@@ -63,7 +63,10 @@ fn layer(stage: &str) -> Vec<LayerFile> {
     let site = hive_site::parse(&[SourceFile { path, text }]).unwrap().site;
     let stage = &site.stages[&StageName::Private];
     let mut files = site_layer::render("example", "private", &stage.settings, None).unwrap();
-    files.extend(site_layer::options::render(&stage.options));
+    files.extend(site_layer::options::render(
+        &stage.options,
+        Default::default(),
+    ));
     files
 }
 

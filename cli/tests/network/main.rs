@@ -41,7 +41,11 @@ fn load_rules(host: &Namespace, text: String, of_seed: &str) {
         text,
     };
     let site = hive_site::parse(&[file]).unwrap().site;
-    let files = options::render(&site.stages[&StageName::Private].options).into_iter();
+    let files = options::render(
+        &site.stages[&StageName::Private].options,
+        Default::default(),
+    )
+    .into_iter();
     let rules: String = files
         .filter(|file| file.path.ends_with(".nft"))
         .map(|file| String::from_utf8(file.content).unwrap())

@@ -16,7 +16,8 @@ use tempfile::TempDir;
 
 /// A folder and patience for a test, unless machines can't run here.
 fn bench() -> Option<(TempDir, Patience)> {
-    let ready = Version::query("qemu-system-x86_64").and_then(|_| FirmwareSearch::default().find());
+    let ready = Version::query("qemu-system-x86_64")
+        .and_then(|_| FirmwareSearch::default().find(Default::default()));
     match ready {
         Ok(_) => Some((
             tempfile::tempdir().unwrap(),
@@ -36,7 +37,13 @@ fn small(name: &str, dir: &TempDir) -> VmConfig {
 /// Waits until the firmware has written its first variables: it found its memory, its flash and
 /// its devices by then.
 fn wait_for_firmware(vm: &Vm, patience: Patience) {
-    let fresh = fs::read(FirmwareSearch::default().find().unwrap().vars).unwrap();
+    let fresh = fs::read(
+        FirmwareSearch::default()
+            .find(Default::default())
+            .unwrap()
+            .vars,
+    )
+    .unwrap();
     let vars = vm.dir().join("vars.fd");
     vm.wait_until(
         "the firmware to write its variables",

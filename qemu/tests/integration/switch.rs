@@ -15,7 +15,8 @@ const SOON: Duration = Duration::from_secs(10);
 const NEVER: Duration = Duration::from_millis(300);
 
 fn can_run() -> bool {
-    let ready = Version::query("qemu-system-x86_64").and_then(|_| FirmwareSearch::default().find());
+    let ready = Version::query("qemu-system-x86_64")
+        .and_then(|_| FirmwareSearch::default().find(Default::default()));
     if let Err(error) = &ready {
         hive_testkit::skip(error);
     }

@@ -24,7 +24,7 @@ fn image() -> (tempfile::NamedTempFile, Layout) {
         root: &root,
         root_hash: HASH,
     };
-    let layout = assemble(out.as_file(), &parts).unwrap();
+    let layout = assemble(out.as_file(), &parts, Default::default()).unwrap();
     (out, layout)
 }
 
@@ -107,7 +107,7 @@ fn two_images_are_the_same() {
         root: &root,
         root_hash: HASH,
     };
-    assemble(two.as_file(), &parts).unwrap();
+    assemble(two.as_file(), &parts, Default::default()).unwrap();
     assert!(bytes(&one) == bytes(&two));
 }
 

@@ -8,7 +8,6 @@ fn sample() -> Archive {
     archive
         .add_file("/hive/etc/hosts", 0o644, b"127.0.0.1 localhost\n".to_vec())
         .unwrap();
-    archive.add_folder("/hive", 0o700).unwrap();
     archive.add_link("/bin", "usr/bin").unwrap();
     archive
 }
@@ -55,7 +54,7 @@ fn an_archive_reads_back() {
             ("dev", 0o40_755, (0, 0)),
             ("dev/console", 0o20_600, (5, 1)),
             ("dev/null", 0o20_666, (1, 3)),
-            ("hive", 0o40_700, (0, 0)),
+            ("hive", 0o40_755, (0, 0)),
             ("hive/etc", 0o40_755, (0, 0)),
             ("hive/etc/hosts", 0o100_644, (0, 0)),
             ("init", 0o100_755, (0, 0)),
@@ -97,6 +96,6 @@ fn one_name_stands_for_one_thing() {
     archive.add_link("/bin", "usr/bin").unwrap();
     let error = archive.add_file("/bin/sh", 0o755, Vec::new()).unwrap_err();
     assert!(matches!(error, InitrdError::Twice { .. }), "{error}");
-    let error = archive.add_folder("/init", 0o755).unwrap_err();
+    let error = archive.add_link("/init", "sbin/init").unwrap_err();
     assert!(matches!(error, InitrdError::Twice { .. }), "{error}");
 }

@@ -272,7 +272,7 @@ impl Test {
                     async |report: &mut Report| recovery.run(&run, &folder, update, report).await;
                 run.execute_after(deploy, &cuts, report).await?;
             }
-            None => run.execute_with(&cuts, report).await?,
+            None => run.execute(&cuts, report).await?,
         }
         match chaos {
             Some(chaos) => {

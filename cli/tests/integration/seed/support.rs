@@ -39,7 +39,7 @@ pub fn golden(path: &Path) {
         .create_new(true)
         .open(path)
         .unwrap();
-    disk::assemble(&image, &parts).unwrap();
+    disk::assemble(&image, &parts, Default::default()).unwrap();
 }
 
 /// Runs a tool; `None` if it is not installed.

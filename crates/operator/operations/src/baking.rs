@@ -40,7 +40,7 @@ pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Resu
 
 /// The site layer files that do not come from [`BakeRequest::settings`].
 pub fn layer(stage: &Stage) -> Result<Vec<site_layer::LayerFile>> {
-    Ok(site_layer::options::render_for(
+    Ok(site_layer::options::render(
         &stage.options,
         stage.image.architecture(),
     ))
@@ -59,7 +59,7 @@ pub fn plan(
         request.settings.admin_keys = vec![key];
     }
     request.keys = site_keys::find_public(&context)?;
-    Ok(bake::plan_with(request, &layer(stage)?, cache)?)
+    Ok(bake::plan(request, &layer(stage)?, cache)?)
 }
 
 /// Bakes the host image. Adds the stage's public keys to `request`, and creates them if necessary.
@@ -87,7 +87,7 @@ pub fn run(
     }
     let program = std::env::current_exe().context("finding the path of this program")?;
     make_folder(&request.out).with_context(|| format!("making {}", request.out.display()))?;
-    Ok(bake::bake_with(
+    Ok(bake::bake(
         request,
         &layer(stage)?,
         cache,

@@ -80,7 +80,8 @@ fn a_saved_image_reaches_a_new_engine_through_the_registry_and_install_media() {
     engine.load("app:1", "first");
     let saved = dir.join("saved.tar");
     engine.docker(&["save", "-o", saved.to_str().unwrap(), "app:1"]);
-    let (names, image) = archive::read(&saved, dir).unwrap().remove(0);
+    let mut contents = archive::Contents::read(Default::default(), &saved, dir).unwrap();
+    let archive::Entry { names, image, .. } = contents.images.remove(0);
     assert_eq!(names, ["app:1"]);
     assert_eq!(
         engine.docker(&["inspect", "-f", "{{.Id}}", "app:1"]),

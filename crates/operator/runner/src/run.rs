@@ -52,13 +52,9 @@ pub struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Runs all steps. `report` is valid even if the future is dropped.
-    pub async fn execute(&self, report: &mut Report) -> Result<()> {
-        self.execute_with(&[], report).await
-    }
-
-    /// Like [`Self::execute`], with these power cuts. If there are none, each host is cut once.
-    pub async fn execute_with(&self, cuts: &[Cut], report: &mut Report) -> Result<()> {
+    /// Runs all steps, with these power cuts. If there are none, each host is cut once. `report` is valid even if the
+    /// future is dropped.
+    pub async fn execute(&self, cuts: &[Cut], report: &mut Report) -> Result<()> {
         let phases = [&["bake"], self.phases].concat();
         let deploy =
             async |report: &mut Report| self.deploy(&mut report.cases, &phases, true).await;
@@ -82,7 +78,7 @@ impl Run<'_> {
         Ok(can_run)
     }
 
-    /// Like [`Self::execute_with`], with `deploy` in place of the phases. That returns whether it has passed.
+    /// Like [`Self::execute`], with `deploy` in place of the phases. That returns whether it has passed.
     pub async fn execute_after(
         &self,
         deploy: impl AsyncFnOnce(&mut Report) -> Result<bool>,

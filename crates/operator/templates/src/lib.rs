@@ -65,8 +65,3 @@ impl Templates {
 pub fn is_template(text: &str) -> bool {
     ["{{", "{%", "{#"].iter().any(|start| text.contains(start))
 }
-
-/// Whether a value is `omit`: what is given it is to be left out.
-pub fn is_omit(value: &Value) -> bool {
-    value.as_str() == Some(evaluation::OMIT)
-}

@@ -1,7 +1,5 @@
 //! Making, checking and growing the file systems of volumes: packages `xfsprogs` and `e2fsprogs`.
 
-use std::fs::File;
-use std::io::{self, Read as _};
 use std::path::Path;
 
 use crate::{Failure, Program};
@@ -100,54 +98,6 @@ pub fn bytes(kind: Kind, geometry: &str) -> Option<u64> {
     number(count)?.checked_mul(number(size)?)
 }
 
-/// Why it is not known what is on a device.
-#[derive(Debug, thiserror::Error)]
-pub enum ProbeError {
-    /// It can't be read.
-    #[error("reading {device} to see what is on it")]
-    Read {
-        /// The device.
-        device: String,
-        /// What the system said.
-        #[source]
-        source: io::Error,
-    },
-    /// The program did not tell.
-    #[error(transparent)]
-    Program(#[from] Failure),
-}
-
-/// The name of the file system on a device, by its own first blocks and no cache; `None`: there is none.
-///
-/// # Errors
-/// The program is missing, or the device can't be read: that is not the same as an empty one.
-pub fn found_on(device: &Path) -> Result<Option<String>, ProbeError> {
-    // blkid says the same of an empty device and of one that it can't open.
-    let mut first = [0; 4096];
-    File::open(device)
-        .and_then(|mut file| file.read_exact(&mut first))
-        .map_err(|source| ProbeError::Read {
-            device: device.display().to_string(),
-            source,
-        })?;
-    let found = Program::new("blkid")
-        .package("util-linux")
-        .args(["--probe", "--usages", "filesystem"])
-        .args(["--match-tag", "TYPE", "--output", "value"])
-        .arg(device)
-        .text();
-    match found {
-        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
-        // blkid(8): 2 is "nothing found".
-        Err(Failure::Failed { status, stderr, .. })
-            if status.code() == Some(2) && stderr.is_empty() =>
-        {
-            Ok(None)
-        }
-        Err(failure) => Err(failure.into()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File};
@@ -184,14 +134,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_is_made_found_and_checked() {
+    fn a_file_system_is_made_and_checked() {
         for (kind, name, mib) in [(Kind::Xfs, "xfs", 300), (Kind::Ext4, "ext4", 16)] {
             let image = Image::new(name, mib);
-            assert_eq!(found_on(&image.0).unwrap(), None);
             if here(make(kind, &image.0).output()).is_none() {
                 continue;
             }
-            assert_eq!(found_on(&image.0).unwrap().as_deref(), Some(name));
             check(kind, &image.0).unwrap();
             // Again, over what is there: a killed one is made anew.
             make(kind, &image.0).output().unwrap();
@@ -232,13 +180,6 @@ mod tests {
         }
         fs::write(&image.0, vec![0x55; 16 << 20]).unwrap();
         assert!(check(Kind::Ext4, &image.0).is_err());
-        assert_eq!(found_on(&image.0).unwrap(), None);
-    }
-
-    #[test]
-    fn a_device_that_is_not_there_is_no_empty_one() {
-        let found = found_on(Path::new("/no/such/device"));
-        assert!(found.is_err(), "{found:?}");
     }
 
     #[test]

@@ -106,7 +106,7 @@ fn bake_all(
     )?);
     make_folder(&image.out).with_context(|| format!("creating {}", image.out.display()))?;
     let cache = Cache::open(global.cache.as_deref())?;
-    let mut report = hive_builder::bake::bake_with(
+    let mut report = hive_builder::bake::bake(
         &image,
         &crate::baking::layer(stage)?,
         &cache,

@@ -124,25 +124,11 @@ pub struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    /// Builds and pushes the images whose inputs changed, bases before the images that use them.
-    pub async fn run(&self, jobs: &[Job]) -> Result<()> {
-        self.run_with(jobs, &|_| Ok(())).await
-    }
-
     /// The jobs that [`Self::run`] would build, including those whose base it would build. Changes nothing.
     ///
     /// # Errors
     /// The engine does not respond, or an input cannot be read.
-    pub async fn outdated<'j>(&self, jobs: &'j [Job]) -> Result<Vec<&'j Job>> {
-        self.outdated_pinned(jobs, &BasePins::new()).await
-    }
-
-    /// [`Self::outdated`] with pinned base images.
-    pub async fn outdated_pinned<'j>(
-        &self,
-        jobs: &'j [Job],
-        pins: &BasePins,
-    ) -> Result<Vec<&'j Job>> {
+    pub async fn outdated<'j>(&self, jobs: &'j [Job], pins: &BasePins) -> Result<Vec<&'j Job>> {
         let mut outdated: Vec<&Job> = Vec::new();
         for job in order::levels(jobs)?.into_iter().flatten() {
             if outdated.iter().any(|base| order::needs(job, base))
@@ -154,17 +140,9 @@ impl Builder<'_> {
         Ok(outdated)
     }
 
-    /// Like [`Self::run`], and calls `before_push` for each image that is about to be pushed.
-    pub async fn run_with(
-        &self,
-        jobs: &[Job],
-        before_push: &dyn Fn(&Job) -> Result<()>,
-    ) -> Result<()> {
-        self.run_pinned(jobs, &BasePins::new(), before_push).await
-    }
-
-    /// [`Self::run_with`] with pinned base images.
-    pub async fn run_pinned(
+    /// Builds and pushes the images whose inputs changed, bases before the images that use them. Calls `before_push`
+    /// for each image that is about to be pushed.
+    pub async fn run(
         &self,
         jobs: &[Job],
         pins: &BasePins,

@@ -27,7 +27,7 @@ fn image() -> File {
         root: &root,
         root_hash: &"0123456789abcdef".repeat(4),
     };
-    disk::assemble(&image, &parts).unwrap();
+    disk::assemble(&image, &parts, Default::default()).unwrap();
     image
 }
 

@@ -408,7 +408,7 @@ impl Checker {
         // Planning reads all files of the image. Empty directories keep it from reading baked images.
         let scratch = tempfile::tempdir()?;
         request.out = scratch.path().to_owned();
-        bake::plan_with(
+        bake::plan(
             &request,
             &baking::layer(context.stage)?,
             &Cache::open(Some(scratch.path()))?,

@@ -129,7 +129,7 @@ pub fn from_lock(context: &Context<'_>, spec: &ImageSpec) -> Result<Image> {
 
 /// The program of the HTTPS proxy for the stage's architecture.
 pub(crate) fn proxy_program(stage: &Stage) -> Result<&'static [u8]> {
-    Ok(node_programs::get_for(
+    Ok(node_programs::get(
         stage.image.architecture(),
         "hive-proxy",
     )?)
@@ -173,7 +173,14 @@ pub fn lock_with_upgrades(
     upgrades: &[String],
 ) -> Result<Lock> {
     let request = baking::request(context.folder, context.stage, Vec::new())?;
-    oci::lock_with_upgrades(&request, specs, cache, update, upgrades, &Reporter::new())?;
+    hive_builder::bake::relock::container_images(
+        &request,
+        specs,
+        cache,
+        update,
+        upgrades,
+        &Reporter::new(),
+    )?;
     let _guard = Lock::turn(&request.site)?;
     let mut lock = Lock::load(&request.site)?.unwrap_or_default();
     let (prefix, count) = (oci::set_name(&request.stage, ""), lock.sets.len());

@@ -125,7 +125,7 @@ pub(crate) fn compare(context: &Context<'_>) -> Result<(BTreeMap<String, bool>, 
         async |builder, jobs| {
             let names = builds.iter().map(|(service, _)| service.name.as_str());
             let (pins, unrecorded) = Bases::new(context, builder, names, jobs).pins().await?;
-            let outdated = builder.outdated_pinned(jobs, &pins).await?;
+            let outdated = builder.outdated(jobs, &pins).await?;
             let state = |(Service { name, .. }, _): &(&Service, _)| {
                 (
                     name.clone(),
@@ -188,7 +188,7 @@ fn build(
             let names = builds.iter().map(|(service, _)| service.name.as_str());
             let bases = Bases::new(context, builder, names, jobs);
             let (pins, _) = bases.pins().await?;
-            let built = builder.run_pinned(jobs, &pins, &before_push).await;
+            let built = builder.run(jobs, &pins, &before_push).await;
             if context.options.check {
                 return Ok(built?);
             }
