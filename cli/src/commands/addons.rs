@@ -52,11 +52,7 @@ impl Addons {
                 host: &host.name,
             }
             .layers()?;
-            if let Some(layer) = layers
-                .iter()
-                .flatten()
-                .find(|layer| layer.name == Name::Addon)
-            {
+            if let Some(layer) = layers.iter().find(|layer| layer.name == Name::Addon) {
                 paths.insert(
                     &host.name,
                     layer

@@ -81,13 +81,7 @@ pub fn apply(context: &Context<'_>, statuses: &[HostStatus]) -> Result<()> {
             config: &config,
             host: &host.name,
         };
-        let Some(layers) = remote.layers()? else {
-            output::warn(&format!(
-                "{} runs an image without support for addon roles, proxies, private CAs and hive_docker_api; run `hive bake` and `hive upgrade`",
-                host.name
-            ));
-            continue;
-        };
+        let layers = remote.layers()?;
         targets.push(remote);
         let applied = layers
             .into_iter()

@@ -32,13 +32,9 @@ impl Remote<'_> {
         output.with_context(|| format!("{action} on {}", self.host))
     }
 
-    /// The host's layers; `None` if its image predates them.
-    pub fn layers(&self) -> Result<Option<Vec<Summary>>> {
-        // hived exits with status 2 for unknown arguments.
-        let text = self.run(
-            "listing /etc layers",
-            "hived layer list || { [ $? = 2 ] && echo null; }",
-        )?;
+    /// The host's layers.
+    pub fn layers(&self) -> Result<Vec<Summary>> {
+        let text = self.run("listing /etc layers", "hived layer list")?;
         serde_json::from_str(&text)
             .with_context(|| format!("reading the /etc layers of {}", self.host))
     }
