@@ -50,7 +50,7 @@ impl Task {
     /// The architecture of the programs that it runs.
     fn architecture(&self) -> Architecture {
         let found = match self {
-            Self::Root(task) => Some(task.image.architecture()),
+            Self::Root(task) => Some(task.image.architecture),
             Self::Modules(task) => task.packages.iter().find_map(|package| {
                 Architecture::of_kernel(package.name.strip_prefix("linux-headers-")?)
             }),

@@ -63,7 +63,7 @@ pub fn packages(image: &ImageSettings) -> Vec<String> {
         })
         .flat_map(|path| names(&text(&path)).collect::<Vec<_>>())
         .collect();
-    found.extend(image.package_names().cloned());
+    found.extend(image.packages.iter().cloned());
     found.extend(image.firmware.iter().cloned());
     found.sort();
     found.dedup();

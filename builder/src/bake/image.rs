@@ -154,7 +154,7 @@ pub fn write(
         root_hash: seal.root_hash.clone(),
         drbd: parts.drbd.to_owned(),
     };
-    let architecture = request.image.architecture();
+    let architecture = request.image.architecture;
     // All consoles get kernel messages, and the last one is `/dev/console`.
     let cmdline = format!(
         "{ARG_ROOT_HASH}={} {ARG_ROOT_BLOCKS}={} {ARG_ROOT_SALT}={} console=tty0 {} {CMDLINE}",

@@ -55,7 +55,7 @@ pub fn bake(
     if is_signed {
         secure_boot::check_drbd(request.drbd.module == DrbdModule::Kernel)?;
     }
-    if let Err(missing) = crate::node_programs::get(request.image.architecture(), "hive-init") {
+    if let Err(missing) = crate::node_programs::get(request.image.architecture, "hive-init") {
         // A lock that must not change is only read, so its errors can be reported first.
         if request.locked {
             relock::lock_for(request, cache, progress)?;
@@ -63,7 +63,7 @@ pub fn bake(
         return Err(missing);
     }
     // A missing emulator is reported before anything is downloaded.
-    namespace::emulation::rule(request.image.architecture())?;
+    namespace::emulation::rule(request.image.architecture)?;
     let start = Instant::now();
     fs::create_dir_all(&request.out)
         .with_context(|| format!("making {}", request.out.display()))?;
@@ -259,7 +259,7 @@ impl Bake<'_> {
             image::initrd(
                 root,
                 bake.request.image.kernel,
-                bake.request.image.architecture(),
+                bake.request.image.architecture,
                 out,
             )
         })

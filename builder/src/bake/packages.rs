@@ -6,7 +6,7 @@ use hive_inventory::architecture::Architecture;
 use super::BakeRequest;
 use crate::cache::Cache;
 use crate::lock::archive::Archive;
-use crate::lock::{Lock, LockedPackage, archive};
+use crate::lock::{ARM64, Lock, LockedPackage, archive};
 use crate::tree::unpack::PackageFile;
 
 /// The set of the tool root, shared by all stages.
@@ -36,16 +36,16 @@ pub fn is_shared(set: &str, architecture: Architecture) -> bool {
 impl BakeRequest {
     /// [`shared`] for this stage.
     pub(crate) fn shared(&self, set: &str) -> String {
-        shared(set, self.image.architecture())
+        shared(set, self.image.architecture)
     }
 }
 
 /// The architecture for which a stage was locked.
 pub(crate) fn architecture(lock: &Lock, stage: &str) -> Architecture {
-    Architecture::of_packages(
-        lock.request(&set(stage, "host"))
-            .map_or(&[], |set| &set.request),
-    )
+    match lock.request(&set(stage, "host")) {
+        Some(set) if set.has(ARM64) => Architecture::Arm64,
+        _ => Architecture::Amd64,
+    }
 }
 
 /// Name of a stage's package set: `host`, `kernel`, `boot` or `modules`.

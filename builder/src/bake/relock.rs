@@ -8,7 +8,7 @@ use super::wanted::{self, Wanted};
 use crate::cache::Cache;
 use crate::lock::archive::{SECURITY, archives};
 use crate::lock::resolve::{Resolver, kept};
-use crate::lock::{Change, LOCK_VERSION, Lock, LockedPackage, databases};
+use crate::lock::{BACKPORTS_KERNEL, Change, LOCK_VERSION, Lock, LockedPackage, databases};
 use crate::progress::Progress;
 
 /// The name of this step.
@@ -310,16 +310,11 @@ impl<'a> Relock<'a> {
         if self.update.is_none() && wanted.stands_in(&self.before, &self.request.site) {
             return Ok(());
         }
-        let has_backports_kernel = |set: &crate::lock::LockedSet| {
-            set.request
-                .iter()
-                .any(|name| name == hive_inventory::image::BACKPORTS_KERNEL)
-        };
-        let needs_backports = has_backports_kernel(&wanted.set);
+        let needs_backports = wanted.set.has(BACKPORTS_KERNEL);
         let had_backports = self
             .before
             .request(&wanted.set.name)
-            .is_some_and(has_backports_kernel);
+            .is_some_and(|set| set.has(BACKPORTS_KERNEL));
         let keep: Vec<LockedPackage> = kept(&self.before, &wanted.set.name, self.update)
             .into_iter()
             .filter(|_| needs_backports == had_backports)
@@ -414,10 +409,7 @@ impl<'a> Relock<'a> {
             debian.suites.push(backports_suite(image));
         }
         let snapshots = crate::lock::archive::snapshots(image);
-        let key = format!(
-            "{archives:?} {snapshots:?} {debs:?} {}",
-            image.architecture()
-        );
+        let key = format!("{archives:?} {snapshots:?} {debs:?} {}", image.architecture);
         let at = match self.resolvers.iter().position(|(k, _)| *k == key) {
             Some(at) => at,
             None => {
@@ -425,7 +417,7 @@ impl<'a> Relock<'a> {
                     self.progress.warn(NO_UPDATES);
                 }
                 let resolver = Resolver::update(
-                    image.architecture(),
+                    image.architecture,
                     self.cache,
                     &archives,
                     &snapshots,

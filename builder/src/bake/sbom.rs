@@ -97,7 +97,7 @@ pub(super) fn write(request: &BakeRequest, lock: &Lock, record: &Record) -> Resu
         shipped(lock, &request.stage)
             .into_iter()
             .map(|package| Component {
-                purl: Some(purl(package, release, request.image.architecture())),
+                purl: Some(purl(package, release, request.image.architecture)),
                 ..Component::new(
                     Kind::Library,
                     &package.name,

@@ -65,8 +65,7 @@ impl Steps {
                 sha256_hex(recipe::initrd_modules(request.image.kernel).as_bytes()),
             );
         for name in node_programs::IN_ROOT {
-            let program =
-                node_programs::get(request.image.architecture(), name).unwrap_or_default();
+            let program = node_programs::get(request.image.architecture, name).unwrap_or_default();
             root = root.bytes(&format!("program {name}"), program);
         }
         if let Some(modules) = &modules {
@@ -83,7 +82,7 @@ impl Steps {
             .text("root", root.key())
             .bytes(
                 "program hive-init",
-                node_programs::get(request.image.architecture(), "hive-init").unwrap_or_default(),
+                node_programs::get(request.image.architecture, "hive-init").unwrap_or_default(),
             )
             .bytes(
                 "modules",

@@ -3,14 +3,15 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use hive_inventory::image::{BACKPORTS_KERNEL, DrbdModule, ImageSettings};
+use hive_inventory::architecture::Architecture;
+use hive_inventory::image::{DrbdModule, ImageSettings};
 
 use super::BakeRequest;
 use super::local_debs::{self, LocalDebs};
 use super::packages::{TOOLS, set};
 use crate::cache::sha256_file;
 use crate::lock::resolve::Request;
-use crate::lock::{LOCAL, Lock, LockedSet};
+use crate::lock::{ARM64, BACKPORTS_KERNEL, LOCAL, Lock, LockedSet};
 use crate::{recipe, tools};
 
 /// What builds kernel modules, beside their source and the kernel's headers.
@@ -39,12 +40,7 @@ pub(super) struct Wanted {
 impl Wanted {
     /// Takes the kernel's packages from the backports if the stage asks for that.
     fn follow_kernel_suite(&mut self) {
-        if self
-            .image
-            .packages
-            .iter()
-            .any(|name| name == BACKPORTS_KERNEL)
-        {
+        if self.image.backports_kernel {
             self.set.request.push(BACKPORTS_KERNEL.into());
             self.backports = &["linux-*"];
         }
@@ -106,7 +102,7 @@ pub(super) fn sets(request: &BakeRequest) -> Result<Vec<Wanted>> {
     let mut kernel = of_stage(
         request,
         "kernel",
-        recipe::kernel_packages(image.kernel, image.architecture()),
+        recipe::kernel_packages(image.kernel, image.architecture),
         &local.modules,
     )?;
     // The image itself and modules built for it; what they depend on would make an initramfs.
@@ -150,7 +146,7 @@ pub(super) fn signing(request: &BakeRequest) -> Wanted {
 fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
     Wanted {
         set: LockedSet {
-            name: super::packages::shared(name, image.architecture()),
+            name: super::packages::shared(name, image.architecture),
             suite: tools::SUITE.into(),
             request: names.clone(),
         },
@@ -164,7 +160,7 @@ fn tool_set(image: &ImageSettings, name: &str, names: Vec<String>) -> Wanted {
             mirror: image.mirror.clone(),
             security_mirror: image.security_mirror.clone(),
             keyring: image.keyring.clone(),
-            packages: Vec::from_iter(image.architecture().marker()),
+            architecture: image.architecture,
             ..ImageSettings::default()
         },
         debs: Vec::new(),
@@ -203,10 +199,9 @@ pub(super) fn modules(request: &BakeRequest, lock: &Lock) -> Result<Option<Wante
 
 /// The set of a container image.
 pub(super) fn container(request: &BakeRequest, spec: &crate::oci::ImageSpec) -> Result<Wanted> {
-    let (suite, mut names) = spec.suite_and_packages();
+    let (suite, mut names) = (spec.suite.as_deref(), spec.packages.clone());
     // A request that was read from the lock has it.
-    let marker = request.image.architecture().marker();
-    names.retain(|name| Some(name) != marker.as_ref());
+    names.retain(|name| name != ARM64);
     // Package scripts run before alternatives exist, with `awk` linked to mawk.
     names.push("mawk".into());
     names.sort();
@@ -246,13 +241,13 @@ fn of_stage(
     debs: &[String],
 ) -> Result<Wanted> {
     let mut recorded = names.clone();
-    recorded.extend(request.image.architecture().marker());
+    recorded.extend((request.image.architecture == Architecture::Arm64).then(|| ARM64.into()));
     let mut asked = names;
     for deb in debs {
         // A local package counts by its content: another file under the same name is another request.
         recorded.push(format!("{deb} sha256:{}", deb_hash(&request.site, deb)?));
         let control = local_debs::open(&request.site, deb)?.control;
-        let expected = request.image.architecture().name();
+        let expected = request.image.architecture.name();
         if let Some(found) = control
             .field("Architecture")
             .filter(|found| !["all", expected].contains(found))

@@ -55,7 +55,7 @@ fn resolver(site: &Path, check_valid_until: bool, updates: bool) -> anyhow::Resu
     };
     let cache = Cache::open(Some(&site.join("cache")))?;
     Resolver::update(
-        image.architecture(),
+        image.architecture,
         &cache,
         &archive::archives(site, &image)?,
         &archive::snapshots(&image),

@@ -35,6 +35,11 @@ pub const LOCK_FILE: &str = "hive.lock";
 /// The name under which packages from local files stand; their path is relative to the site folder.
 pub const LOCAL: &str = "local";
 
+/// How a set's request records that it is for arm64. Earlier releases refuse a lock with another key.
+pub const ARM64: &str = "architecture/arm64";
+/// The same for a kernel from Debian's backports.
+pub const BACKPORTS_KERNEL: &str = "linux-image/backports";
+
 /// The packages of the lock file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -165,8 +170,15 @@ pub struct LockedSet {
     pub name: String,
     /// Suite that it was resolved in.
     pub suite: String,
-    /// What was asked for.
+    /// What was asked for: packages, local files with their digests, [`ARM64`] and [`BACKPORTS_KERNEL`].
     pub request: Vec<String>,
+}
+
+impl LockedSet {
+    /// Whether the request has this entry.
+    pub(crate) fn has(&self, entry: &str) -> bool {
+        self.request.iter().any(|name| name == entry)
+    }
 }
 
 /// One package file.

@@ -132,7 +132,7 @@ pub fn bake(
 ) -> Result<Media> {
     let start = std::time::Instant::now();
     let (bake, format) = (request.bake, request.format);
-    let architecture = bake.image.architecture();
+    let architecture = bake.image.architecture;
     format.check(architecture)?;
     let payload = payload::list(&request.payload)?;
     let lock = relock::lock_for_media(bake, cache, progress)?;

@@ -20,8 +20,6 @@ use crate::{fetch, namespace};
 /// The step's name in the cache.
 const STEP: &str = "container";
 const SPLIT_STEP: &str = "layers";
-/// Precedes the suite in [`ImageSpec::packages`]. No package name has a colon.
-const SUITE: &str = "suite:";
 
 /// What an image is built from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,6 +28,8 @@ pub struct ImageSpec {
     pub name: String,
     /// Packages to install in addition to Debian's essential ones.
     pub packages: Vec<String>,
+    /// The Debian suite of the packages, instead of the hosts'.
+    pub suite: Option<String>,
     /// Scripts (name and content) that run in the tree after the packages are configured.
     pub scripts: Vec<(String, Vec<u8>)>,
     /// Files for a further layer.
@@ -48,19 +48,11 @@ impl ImageSpec {
         }
     }
 
-    /// Takes the packages from this Debian suite, if one is given, instead of the hosts'.
+    /// Sets [`Self::suite`].
     #[must_use]
     pub fn with_suite(mut self, suite: Option<&str>) -> Self {
-        self.packages
-            .extend(suite.map(|suite| format!("{SUITE}{suite}")));
+        self.suite = suite.map(str::to_owned);
         self
-    }
-
-    /// The suite of [`Self::with_suite`], and the names of the packages.
-    pub(crate) fn suite_and_packages(&self) -> (Option<&str>, Vec<String>) {
-        let suite = self.packages.iter().find_map(|it| it.strip_prefix(SUITE));
-        let names = self.packages.iter().filter(|it| !it.starts_with(SUITE));
-        (suite, names.cloned().collect())
     }
 }
 
@@ -97,7 +89,7 @@ pub fn build(
     let (layers, diff_ids): (Vec<_>, Vec<_>) = layers.into_iter().unzip();
     Image::assemble(
         spec.config
-            .render(&diff_ids, request.image.architecture(), last_update),
+            .render(&diff_ids, request.image.architecture, last_update),
         layers,
     )
 }
@@ -221,7 +213,7 @@ pub fn package_layer(
             place: Place::choose()?,
             out: out.to_owned(),
         };
-        namespace::run_job(program, &task, request.image.architecture(), progress)?;
+        namespace::run_job(program, &task, request.image.architecture, progress)?;
         progress.end(&step);
         Ok(())
     });

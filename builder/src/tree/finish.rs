@@ -73,7 +73,7 @@ pub fn overlay(root: &Path, image: &ImageSettings) -> Result<()> {
         put(&root.join(&file.path), file.mode, &file.content)?;
     }
     for name in node_programs::IN_ROOT {
-        let program = node_programs::get(image.architecture(), name)?;
+        let program = node_programs::get(image.architecture, name)?;
         put(&root.join("usr/bin").join(name), 0o755, program)?;
     }
     put(

@@ -54,10 +54,10 @@ impl VmFormat {
     /// Debian's cloud kernel has `ahci` from trixie on.
     pub fn check(self, image: &ImageSettings) -> Result<()> {
         ensure!(
-            self == Self::Vhd || image.architecture() == Architecture::Amd64,
+            self == Self::Vhd || image.architecture == Architecture::Amd64,
             "the format {} is not supported on {}; use `--format qcow2`",
             self.name(),
-            image.architecture()
+            image.architecture
         );
         ensure!(
             self != Self::Ova || image.kernel != KernelFlavour::Cloud || image.suite != "bookworm",

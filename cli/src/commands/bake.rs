@@ -104,7 +104,7 @@ impl Bake {
             match *output {
                 Output::Disk(format) => disks.push(format),
                 Output::Media(format) => {
-                    format.check(stage.image.architecture())?;
+                    format.check(stage.image.architecture)?;
                     installers.push(format);
                 }
                 Output::Export(format) => exported.push(format),

@@ -179,7 +179,7 @@ fn import(global: &Global, input: &Input, update_lock: bool) -> Result<()> {
             CommandError::from(error).hint(format!("import it in that site with `-s {stage}`"))
         );
     }
-    let architecture = folder.stage(global)?.image.architecture();
+    let architecture = folder.stage(global)?.image.architecture;
     reader
         .index
         .check_architecture(architecture)

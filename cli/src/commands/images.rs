@@ -103,7 +103,7 @@ fn push(context: &Context<'_>, source: &str, name: Option<&str>) -> Result<()> {
             .any(|end| source.ends_with(end));
     let contents = match is_path {
         true => Contents::read(
-            context.stage.image.architecture(),
+            context.stage.image.architecture,
             Path::new(source),
             scratch.path(),
         )?,

@@ -298,7 +298,7 @@ fn forget_old_stages(folder: &SiteFolder) -> Result<()> {
             .site
             .stages
             .values()
-            .any(|stage| packages::is_shared(set, stage.image.architecture()))
+            .any(|stage| packages::is_shared(set, stage.image.architecture))
             || folder.site.stages.keys().any(|known| known.name() == stage)
     });
     if lock != before {

@@ -42,7 +42,7 @@ pub fn request(folder: &SiteFolder, stage: &Stage, formats: Vec<Format>) -> Resu
 pub fn layer(stage: &Stage) -> Result<Vec<site_layer::LayerFile>> {
     Ok(site_layer::options::render(
         &stage.options,
-        stage.image.architecture(),
+        stage.image.architecture,
     ))
 }
 

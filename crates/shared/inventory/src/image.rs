@@ -4,31 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::architecture::Architecture;
 
-/// Stands for `image.backports_kernel` in [`ImageSettings::packages`]. Other programs construct that struct, so it cannot
-/// get another field.
-pub const BACKPORTS_KERNEL: &str = "linux-image/backports";
-/// Stands for `image.architecture: arm64` in the same way, and in the request of a locked set.
-const ARM64: &str = "architecture/arm64";
-
-impl Architecture {
-    /// The entry that selects it in a package list. amd64 has none.
-    pub fn marker(self) -> Option<String> {
-        (self == Self::Arm64).then(|| ARM64.into())
-    }
-
-    /// The architecture that a package list selects.
-    pub fn of_packages(names: &[String]) -> Self {
-        match names.iter().any(|name| name == ARM64) {
-            true => Self::Arm64,
-            false => Self::Amd64,
-        }
-    }
-}
-
 /// The `image:` section of a stage, with defaults filled in. What it holds decides the sealed root.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ImageSettings {
+    /// The hosts' CPU architecture.
+    #[serde(with = "ArchitectureName")]
+    pub architecture: Architecture,
     /// Debian suite, `trixie` or `bookworm`.
     pub suite: String,
     /// Base address of the Debian archive; `None` takes the one of the builder's own apt configuration.
@@ -40,6 +22,8 @@ pub struct ImageSettings {
     pub keyring: Option<String>,
     /// Which kernel: small for virtual machines, or with drivers for bare metal.
     pub kernel: KernelFlavour,
+    /// Whether the kernel comes from Debian's backports.
+    pub backports_kernel: bool,
     /// Firmware packages for bare metal (`firmware-bnx2x`, …); they come from `non-free-firmware`.
     pub firmware: Vec<String>,
     /// Where Docker Engine comes from.
@@ -56,14 +40,24 @@ pub struct ImageSettings {
     pub addon: Option<String>,
 }
 
+/// Build scripts include the source of [`Architecture`], so that cannot use serde.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Architecture", rename_all = "lowercase")]
+enum ArchitectureName {
+    Amd64,
+    Arm64,
+}
+
 impl Default for ImageSettings {
     fn default() -> Self {
         Self {
+            architecture: Architecture::default(),
             suite: "trixie".into(),
             mirror: None,
             security_mirror: None,
             keyring: None,
             kernel: KernelFlavour::Cloud,
+            backports_kernel: false,
             firmware: Vec::new(),
             docker: DockerEngine::DockerIo,
             packages: Vec::new(),
@@ -76,18 +70,6 @@ impl Default for ImageSettings {
 }
 
 impl ImageSettings {
-    /// The hosts' CPU architecture.
-    pub fn architecture(&self) -> Architecture {
-        Architecture::of_packages(&self.packages)
-    }
-
-    /// [`Self::packages`] without the entries that stand for other settings.
-    pub fn package_names(&self) -> impl Iterator<Item = &String> {
-        self.packages
-            .iter()
-            .filter(|name| ![BACKPORTS_KERNEL, ARM64].contains(&name.as_str()))
-    }
-
     /// CPU microcode and the firmware of common server network cards. Virtual machines need neither.
     pub fn default_firmware(&self) -> Vec<String> {
         if self.kernel != KernelFlavour::Generic {
@@ -106,9 +88,8 @@ impl ImageSettings {
         ];
         // Intel E800 cards. In bookworm their firmware is in firmware-misc-nonfree.
         let intel = (self.suite != "bookworm").then_some("firmware-intel-misc");
-        let exists = |name: &&str| {
-            self.architecture() == Architecture::Amd64 || !name.ends_with("-microcode")
-        };
+        let exists =
+            |name: &&str| self.architecture == Architecture::Amd64 || !name.ends_with("-microcode");
         common
             .into_iter()
             .chain(intel)

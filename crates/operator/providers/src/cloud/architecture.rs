@@ -33,7 +33,7 @@ impl fmt::Display for WrongArchitecture {
 
 impl Spec<'_> {
     pub(crate) fn architecture(&self) -> Architecture {
-        self.stage.image.architecture()
+        self.stage.image.architecture
     }
 
     /// Refuses the instance type `subject` unless it `matches`. The message suggests one of the examples.

@@ -47,7 +47,7 @@ impl Qemu<'_> {
                 default_speed(
                     self.how
                         .accelerator
-                        .for_guest(self.stage.image.architecture()),
+                        .for_guest(self.stage.image.architecture),
                     nodes.count(),
                     cpus,
                 )

@@ -103,7 +103,7 @@ impl Machine<'_> {
     /// # Errors
     /// It is gone, or larger than the disk is to be.
     pub fn image(&self, record: &Record) -> Result<PathBuf> {
-        record.check_architecture(self.stage.image.architecture())?;
+        record.check_architecture(self.stage.image.architecture)?;
         disk::raw_image(record, self.gigabytes())
     }
 
@@ -138,7 +138,7 @@ impl Machine<'_> {
             },
         };
         let installed = Architecture::parse(&made.architecture).unwrap_or_default();
-        if installed != self.stage.image.architecture() {
+        if installed != self.stage.image.architecture {
             return Err(anyhow::anyhow!("its disk holds an {installed} system; restore `image.architecture`, or erase the disks with `hive run --fresh`").into());
         }
         if let Some(image) = image {
@@ -222,7 +222,7 @@ impl Machine<'_> {
                 *isolated = self.context.isolation_marker().exists();
             }
         }
-        let architecture = self.stage.image.architecture();
+        let architecture = self.stage.image.architecture;
         config.program = architecture.qemu().into();
         config.accelerator = accelerator.for_guest(architecture);
         config.smbios = Smbios {

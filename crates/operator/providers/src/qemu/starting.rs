@@ -30,7 +30,7 @@ impl<'a> Qemu<'a> {
                 "`hive_ssh_source_ips` must include 10.0.2.2, the address of this computer as the VMs see it",
             );
         }
-        let architecture = stage.image.architecture();
+        let architecture = stage.image.architecture;
         if self.how.accelerator.for_guest(architecture) != self.how.accelerator {
             output::say(&format!(
                 "KVM cannot run {architecture} hosts on this machine, so they are emulated."

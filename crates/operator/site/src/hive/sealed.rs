@@ -3,8 +3,7 @@
 //! The top level of a hive definition holds them for all stages; a stage overrides them key by key.
 
 use hive_inventory::image::{
-    BACKPORTS_KERNEL, DockerEngine, DrbdModule, DrbdSettings, ImageSettings, KernelFlavour,
-    NoQuorum,
+    DockerEngine, DrbdModule, DrbdSettings, ImageSettings, KernelFlavour, NoQuorum,
 };
 
 use super::architecture::Selected;
@@ -53,7 +52,6 @@ pub(crate) struct Sealed {
     module: Option<Place>,
     /// False after `firmware: []`.
     has_default_firmware: bool,
-    backports_kernel: bool,
 }
 
 impl Sealed {
@@ -70,7 +68,6 @@ impl Sealed {
             docker: None,
             module: None,
             has_default_firmware: true,
-            backports_kernel: false,
         }
     }
 
@@ -115,7 +112,7 @@ impl Sealed {
             image.firmware = firmware;
         }
         over(
-            &mut self.backports_kernel,
+            &mut image.backports_kernel,
             fields.flag("backports_kernel", report),
         );
         let engines = &[
@@ -166,15 +163,9 @@ impl Sealed {
             docker,
             module,
             has_default_firmware,
-            backports_kernel,
             architecture,
         } = self;
-        image
-            .packages
-            .extend(architecture.and_then(|it| it.architecture.marker()));
-        image
-            .packages
-            .extend(backports_kernel.then(|| BACKPORTS_KERNEL.into()));
+        image.architecture = architecture.map(|it| it.architecture).unwrap_or_default();
         if has_default_firmware {
             let mut defaults = image.default_firmware();
             defaults.retain(|name| !image.firmware.contains(name));

@@ -49,7 +49,7 @@ pub fn run_with(
     allow_docker_upgrade: bool,
 ) -> Result<()> {
     let folder = SiteFolder::open(global)?;
-    let architecture = folder.stage(global)?.image.architecture();
+    let architecture = folder.stage(global)?.image.architecture;
     let baked = (!is_rollback)
         .then(|| baked(&folder.context().images(), architecture))
         .transpose()?;

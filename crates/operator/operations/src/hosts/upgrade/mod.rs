@@ -52,7 +52,7 @@ fn connect(context: &Context<'_>, host: &Host, ssh: Program) -> Remote {
     };
     let agent = Remote::new(
         login(ssh, &[]),
-        node_programs::get(stage.image.architecture(), "hived").ok(),
+        node_programs::get(stage.image.architecture, "hived").ok(),
     );
     if ssh_files::is_custom(private) {
         return agent;

@@ -89,7 +89,7 @@ pub fn dockerfile(context: &Context<'_>, service: &Service) -> Result<Vec<Findin
         return Ok(Vec::new());
     };
     let at_service = |finding: Finding| finding.at(&service.defined.0, service.defined.1);
-    let architecture = context.stage.image.architecture();
+    let architecture = context.stage.image.architecture;
     let Some(dockerfile) = Dockerfile::read(architecture, &root.join(&directory), options)? else {
         let file = options.file.as_deref().unwrap_or("Dockerfile");
         let finding = Finding::error(format!(

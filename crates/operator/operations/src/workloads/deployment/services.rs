@@ -224,7 +224,7 @@ impl Source for Site<'_> {
             let fetch =
                 (self.selection).fetch(context, connected, logins, (&picked, &rebuilt), self.tags);
             pulled = fetch.await?;
-            let architecture = context.stage.image.architecture();
+            let architecture = context.stage.image.architecture;
             super::platforms::check(&connected.engines, &pulled, architecture).await?;
             self.times.pulled_ms = start.elapsed().as_millis();
             run.account.is(State::Looking);

@@ -45,7 +45,7 @@ fn deployed(context: &Context<'_>, spec: &ImageSpec) -> Result<Option<Accounts>>
         return Ok(None);
     }
     let scratch = Cache::open(context.global.cache.as_deref())?.scratch("images")?;
-    let architecture = context.stage.image.architecture();
+    let architecture = context.stage.image.architecture;
     let pulled = registry.pull_for(architecture, &registry.name(&name)?, scratch.path())?;
     Ok(Some(pulled.image.accounts()?))
 }

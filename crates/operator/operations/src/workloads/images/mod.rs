@@ -77,7 +77,7 @@ pub fn redirect(context: &Context<'_>, hive: &mut HiveWide) -> Result<()> {
 
 pub(crate) fn imported(context: &Context<'_>) -> Result<Imported> {
     let imported = Imported::load(&context.private.path(""))?;
-    imported.check_architecture(context.stage.image.architecture())?;
+    imported.check_architecture(context.stage.image.architecture)?;
     Ok(imported)
 }
 
@@ -129,10 +129,7 @@ pub fn from_lock(context: &Context<'_>, spec: &ImageSpec) -> Result<Image> {
 
 /// The program of the HTTPS proxy for the stage's architecture.
 pub(crate) fn proxy_program(stage: &Stage) -> Result<&'static [u8]> {
-    Ok(node_programs::get(
-        stage.image.architecture(),
-        "hive-proxy",
-    )?)
+    Ok(node_programs::get(stage.image.architecture, "hive-proxy")?)
 }
 
 /// [`spec`], if no roles are applied on top.

@@ -192,7 +192,7 @@ impl Sources {
         };
         let (reporter, step) = (Reporter::new(), format!("pull {reference}"));
         reporter.begin(&step, "");
-        let pulled = registry.pull_for(context.stage.image.architecture(), &name, scratch)?;
+        let pulled = registry.pull_for(context.stage.image.architecture, &name, scratch)?;
         reporter.end(&step);
         Ok(pulled)
     }
@@ -231,7 +231,7 @@ pub(crate) fn connect(context: &Context<'_>, reference: &str) -> Result<(Registr
 
 /// The only image in a file, or the one named `reference`.
 fn from_file(context: &Context<'_>, reference: &str, path: &Path, scratch: &Path) -> Result<Image> {
-    let contents = Contents::read(context.stage.image.architecture(), path, scratch)?;
+    let contents = Contents::read(context.stage.image.architecture, path, scratch)?;
     let image = archives::select(&contents, reference);
     Ok(image
         .with_context(|| format!("selecting an image from {}", path.display()))?

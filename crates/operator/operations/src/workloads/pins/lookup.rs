@@ -37,7 +37,7 @@ fn inspect(context: &Context<'_>, tag: &str) -> Result<Pin> {
         return Err(anyhow!("the site registry is reachable only through the hosts").into());
     }
     let (registry, name) = sources::connect(context, tag)?;
-    let (digest, bytes) = registry.inspect(context.stage.image.architecture(), &name)?;
+    let (digest, bytes) = registry.inspect(context.stage.image.architecture, &name)?;
     pin_of(digest.as_str(), &bytes)
 }
 

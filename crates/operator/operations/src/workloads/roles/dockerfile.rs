@@ -35,7 +35,7 @@ pub(super) fn pack(
     options: &DockerfileOptions,
 ) -> Result<BuildContext> {
     let (site, directory) = (&context.folder.site, context.folder.root.join(directory));
-    let dockerfile = Dockerfile::read(context.stage.image.architecture(), &directory, options)?;
+    let dockerfile = Dockerfile::read(context.stage.image.architecture, &directory, options)?;
     let dockerfile = dockerfile.with_context(|| {
         format!(
             "{} has no {}",

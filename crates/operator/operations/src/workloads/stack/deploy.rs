@@ -222,7 +222,7 @@ impl Source for Files<'_> {
             run.account.is(State::Pulling);
             let (engines, services) = (connected.service_engines(), Vec::from_iter(&resolved));
             pulled = pulls::pull(&engines, &services, &wanted.credentials).await?;
-            let architecture = run.context.stage.image.architecture();
+            let architecture = run.context.stage.image.architecture;
             platforms::check(&connected.engines, &pulled, architecture).await?;
             run.account.is(State::Looking);
         }
