@@ -33,5 +33,5 @@ pub fn get(architecture: Architecture, name: &str) -> Result<&'static [u8]> {
 
 /// Checks that this build contains the node binaries.
 pub fn check() -> Result<()> {
-    get("hive-init").map(drop)
+    get(Architecture::NATIVE, "hive-init").map(drop)
 }

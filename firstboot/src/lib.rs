@@ -32,6 +32,7 @@ pub mod install;
 pub mod kernel_partitions;
 pub mod keyboard;
 pub mod last_words;
+pub mod machine;
 pub mod modalias;
 mod module_options;
 pub mod modules;

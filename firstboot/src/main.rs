@@ -157,7 +157,7 @@ fn boot(console: &Console, cmdline: &str) -> Result<std::convert::Infallible, Fa
     let first_boot = first_boot || state.is_unused();
     let machine_id = state.machine_id()?;
     drop(programs);
-    files.extend(etc_layer::machine_files(cmdline, &machine_id));
+    files.extend(hive_firstboot::machine::machine_files(cmdline, &machine_id));
     handover::hold_back(&mut files, state.is_in_swarm(), &mut identity);
     etc_layer::apply(&handover::with_identity(
         files,

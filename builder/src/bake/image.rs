@@ -16,13 +16,14 @@ use serde::{Deserialize, Serialize};
 use super::record::{Record, modified};
 use super::steps::Steps;
 use super::{BakeRequest, Format, ImageFile};
+use crate::bake::secure_boot::{self, Signer};
 use crate::cache::{Scratch, sha256_file};
 use crate::chroot::ToolTask;
 use crate::deb::Deb;
+use crate::format::drivers::MODULES_FOLDER;
 use crate::format::{disk, esp, initrd as cpio, modules, seed_volume, uki};
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
-use crate::secure_boot::{self, Signer};
 use crate::tree::unpack::PackageFile;
 use crate::tree::{MICROCODE, TIME_ZONES};
 use crate::{node_programs, recipe};
@@ -36,8 +37,6 @@ pub const STEP: &str = "image";
 /// A panic restarts the machine, so that the boot loader's count can fall back to the other slot.
 /// Consoles are slow, so informational messages go to the journal only.
 const CMDLINE: &str = "panic=30 systemd.gpt_auto=no loglevel=6 systemd.show_status=error";
-/// Where modules lie in the initrd.
-pub(crate) const MODULES_FOLDER: &str = "/lib/modules";
 /// The file name of images, without its ending.
 const NAME: &str = "hive";
 
@@ -239,7 +238,7 @@ pub fn write(
     drop(fs::remove_file(
         request.out.join(super::record::RECORD_FILE),
     ));
-    crate::media::remove_all(&request.out)?;
+    crate::format::media::remove_all(&request.out)?;
     if !formats.contains(&Format::Qcow2) {
         let old = format!("{NAME}.{}", Format::Qcow2.ending());
         drop(fs::remove_file(request.out.join(old)));
@@ -260,7 +259,7 @@ pub fn write(
             sha256,
         });
     }
-    for name in ["packages.txt", crate::media::drivers::FILE] {
+    for name in ["packages.txt", crate::format::drivers::FILE] {
         let copy = request.out.join(name);
         fs::copy(parts.root.join(name), &copy)
             .with_context(|| format!("writing {}", copy.display()))?;

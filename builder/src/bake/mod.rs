@@ -1,6 +1,7 @@
 //! From a stage's settings to its golden image. [`bake`] reads as the list of steps; what is asked
 //! is in [`request`], what decides each step in [`steps`], what the last bake was made of in [`record`].
 
+pub mod container;
 pub mod image;
 pub mod local_debs;
 mod module_version;
@@ -13,6 +14,7 @@ pub mod record;
 pub mod relock;
 pub mod request;
 pub mod sbom;
+pub mod secure_boot;
 pub mod steps;
 mod wanted;
 
@@ -29,7 +31,6 @@ use crate::format::verity;
 use crate::lock::Lock;
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
-use crate::secure_boot::{self, Signer};
 use crate::tree::ground::Place;
 use crate::tree::unpack::PackageFile;
 use crate::{fetch, modules, tools, tree};
@@ -37,6 +38,7 @@ use module_version::{is_asked_for, judge, loaded_version};
 pub use plan::{StepPlan, plan};
 use record::Record;
 pub use request::{BakeReport, BakeRequest, Format, ImageFile};
+use secure_boot::Signer;
 use steps::Steps;
 
 /// Bakes the image, with `files` added to its site layer. `program` is the `hive` command, which also does the work

@@ -13,10 +13,10 @@ use super::BakeRequest;
 use super::image::{INITRD, STEP as IMAGE};
 use super::local_debs::LocalDebs;
 use super::packages::{SIGNING, TOOLS, set};
-use super::wanted;
+use super::{secure_boot, wanted};
 use crate::cache::{Inputs, sha256_hex};
 use crate::lock::Lock;
-use crate::{modules, node_programs, recipe, secure_boot, site_layer, tools, tree};
+use crate::{modules, node_programs, recipe, site_layer, tools, tree};
 
 /// The builder's own sources: another builder may make something else from the same inputs.
 const CODE: &str = env!("HIVE_BUILDER_SOURCES");

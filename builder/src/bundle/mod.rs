@@ -21,8 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hive_inventory::architecture::Architecture;
 use serde::{Deserialize, Serialize};
 
+use crate::bake::container::PackageLayer;
 use crate::lock::Lock;
-use crate::oci::{Descriptor, Digest, PackageLayer};
+use crate::oci::{Descriptor, Digest};
 pub use imported::Imported;
 pub use reader::Reader;
 pub use writer::Writer;

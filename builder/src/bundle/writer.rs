@@ -8,10 +8,11 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use super::{CHECKSUM, INDEX, Index, STEP, VERSION};
+use crate::bake::container::PackageLayer;
 use crate::bake::packages;
 use crate::cache::{Cache, Scratch};
 use crate::lock::Lock;
-use crate::oci::{Blob, Digest, Image, PackageLayer, archive};
+use crate::oci::{Blob, Digest, Image, archive};
 use crate::progress::Progress;
 
 /// Collects the contents of a bundle. No blob is read before [`Self::write`].

@@ -179,7 +179,7 @@ mod tests {
             uki: b"",
             image_version: "../x",
         };
-        let error = write(&out, &content).unwrap_err();
+        let error = write(&out, &content, &Additions::default(), Architecture::Amd64).unwrap_err();
         assert!(matches!(error, EspError::Version(_)), "{error}");
     }
 

@@ -6,11 +6,12 @@
 //! root file system, [`seed_volume`] is the place of the seed, and [`disk`] puts all into one image.
 
 pub mod disk;
+pub(crate) mod drivers;
 pub mod esp;
-pub mod gce;
 pub mod guid;
 pub mod initrd;
 pub mod iso;
+pub mod media;
 pub mod modules;
 pub mod seed_volume;
 pub mod uki;

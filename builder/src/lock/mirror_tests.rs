@@ -9,7 +9,7 @@ use hive_system::Program;
 
 use super::resolve::{Request, Resolver, kept};
 use super::{Lock, LockedSet, apt, archive};
-use crate::bake::BakeRequest;
+use crate::bake::{BakeRequest, relock};
 use crate::cache::Cache;
 use crate::oci;
 use crate::progress::Silent;
@@ -189,7 +189,8 @@ fn only_the_proxy_gets_a_backport_and_only_when_its_caddy_is_updated() {
     let cache = Cache::open(Some(&site.path().join("cache"))).unwrap();
     let specs = ["hive-proxy", "web"].map(|name| oci::ImageSpec::new(name, vec!["caddy".into()]));
     let versions = |update: Option<&[String]>| {
-        let lock = oci::lock(&request, &specs, &cache, update, &Silent).unwrap();
+        let lock =
+            relock::container_images(&request, &specs, &cache, update, &[], &Silent).unwrap();
         let sets = specs
             .iter()
             .map(|spec| lock.set(&oci::set_name("private", &spec.name)));

@@ -4,7 +4,6 @@
 //! decides which drives may be overwritten.
 
 mod content;
-pub(crate) mod drivers;
 pub mod drives;
 pub mod flash;
 mod payload;
@@ -19,65 +18,19 @@ use hive_fat::Volume;
 use hive_inventory::architecture::Architecture;
 use hive_inventory::disk::{MIB, NAME_SEED};
 use hive_inventory::install::{HostInstall, MEDIA_ESP, MEDIA_SEEDS, MediaFile};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
+use crate::bake::secure_boot::{CERTIFICATE_FILE, Signer};
 use crate::bake::{BakeReport, BakeRequest, Format, packages, relock, steps};
 use crate::cache::{Cache, Inputs, Scratch, sha256_file};
 use crate::chroot::ToolTask;
-use crate::format::{guid, iso, seed_volume};
+use crate::format::media::BOOT_FILE;
+pub use crate::format::media::MediaFormat;
+use crate::format::{drivers, guid, iso, seed_volume};
 use crate::namespace::{self, Task};
 use crate::progress::Progress;
-use crate::secure_boot::{CERTIFICATE_FILE, Signer};
 use crate::{fetch, tools};
 use payload::PayloadFile;
-
-/// The file that firmware loads in a network boot.
-const BOOT_FILE: &str = "installer.efi";
-
-/// A kind of install media.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum MediaFormat {
-    /// A hybrid ISO for CDs, virtual media and USB drives.
-    Iso,
-    /// A directory for a TFTP or HTTP server.
-    Pxe,
-}
-
-impl MediaFormat {
-    /// Its name, which is also the name of its bake step.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Iso => "iso",
-            Self::Pxe => "pxe",
-        }
-    }
-
-    /// Checks that hosts of this architecture can be installed from it.
-    pub fn check(self, architecture: Architecture) -> Result<()> {
-        ensure!(
-            self != Self::Pxe || architecture == Architecture::Amd64,
-            "network boot is not supported on {architecture}; use `--format iso`"
-        );
-        Ok(())
-    }
-
-    /// The file or directory in the images directory.
-    fn output(self) -> &'static str {
-        match self {
-            Self::Iso => "hive.iso",
-            Self::Pxe => "pxe",
-        }
-    }
-
-    fn main_file(self, out: &Path) -> PathBuf {
-        match self {
-            Self::Iso => out.join(self.output()),
-            Self::Pxe => out.join(self.output()).join(BOOT_FILE),
-        }
-    }
-}
 
 /// What goes on the media besides the image.
 #[derive(Debug, Clone)]
@@ -208,13 +161,6 @@ pub fn bake(
     report.rebuilt.push(format.name().to_owned());
     report.seconds += start.elapsed().as_secs_f64();
     Ok(media)
-}
-
-/// Removes media from the images directory, so that none outlive the image they install.
-pub(crate) fn remove_all(out: &Path) -> Result<()> {
-    [MediaFormat::Iso, MediaFormat::Pxe]
-        .into_iter()
-        .try_for_each(|format| record::remove(out, format))
 }
 
 fn key(

@@ -1,8 +1,8 @@
 //! Whether media in the images directory are up to date.
 
 use std::fs;
-use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::io::{self};
+use std::path::Path;
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Media, MediaFormat};
 use crate::bake::record::{boot, modified};
 use crate::cache::sha256_file;
+use crate::format::media::{record_path, remove};
 
 #[derive(Serialize, Deserialize)]
 struct Record {
@@ -22,13 +23,9 @@ struct Record {
     boot: String,
 }
 
-fn path(out: &Path, format: MediaFormat) -> PathBuf {
-    out.join(format!("{}.json", format.name()))
-}
-
 /// The media for `key`, if they exist and are unmodified.
 pub fn current(out: &Path, format: MediaFormat, key: &str) -> Option<Media> {
-    let record: Record = serde_json::from_slice(&fs::read(path(out, format)).ok()?).ok()?;
+    let record: Record = serde_json::from_slice(&fs::read(record_path(out, format)).ok()?).ok()?;
     let intact =
         record.boot == boot() && record.stamps == stamps(&out.join(format.output())).ok()?;
     (intact && record.key == key).then(|| Media {
@@ -53,27 +50,13 @@ pub fn publish(work: &Path, out: &Path, format: MediaFormat, key: String) -> Res
         stamps: stamps(&target)?,
         boot: boot(),
     };
-    fs::write(path(out, format), serde_json::to_vec(&record)?).with_context(writing)?;
+    fs::write(record_path(out, format), serde_json::to_vec(&record)?).with_context(writing)?;
     Ok(Media {
         format,
         path: format.main_file(out),
         size,
         sha256,
     })
-}
-
-pub fn remove(out: &Path, format: MediaFormat) -> Result<()> {
-    for path in [path(out, format), out.join(format.output())] {
-        match if path.is_dir() {
-            fs::remove_dir_all(&path)
-        } else {
-            fs::remove_file(&path)
-        } {
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            other => other.with_context(|| format!("removing {}", path.display()))?,
-        }
-    }
-    Ok(())
 }
 
 fn stamps(path: &Path) -> io::Result<Vec<(u64, u128)>> {

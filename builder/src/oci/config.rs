@@ -32,7 +32,7 @@ pub struct RunConfig {
 impl RunConfig {
     /// Renders the document for layers with these uncompressed digests. `last_update`, the day of the packages' last full
     /// update, becomes a label.
-    pub(super) fn render(
+    pub(crate) fn render(
         &self,
         diff_ids: &[Digest],
         architecture: Architecture,

@@ -163,7 +163,7 @@ impl Image {
     }
 
     /// Creates the manifest for a configuration and layers.
-    pub(super) fn assemble(config: Blob, layers: Vec<(Format, Blob)>) -> Result<Self> {
+    pub(crate) fn assemble(config: Blob, layers: Vec<(Format, Blob)>) -> Result<Self> {
         let manifest = Manifest {
             schema_version: 2,
             media_type: Some(MANIFEST.into()),

@@ -25,7 +25,7 @@ const LARGE: u64 = 16 << 10;
 const MAX_LARGE: usize = 16;
 
 /// Writes the layers of `whole` to `out`, named by their digests.
-pub(super) fn split(whole: &Blob, format: Format, out: &Path) -> Result<Vec<Summary>> {
+pub(crate) fn split(whole: &Blob, format: Format, out: &Path) -> Result<Vec<Summary>> {
     let open = || anyhow::Ok(Archive::new(GzDecoder::new(whole.open()?)));
     let (owners, last) = owners(open()?)?;
     let mut layers = Vec::new();

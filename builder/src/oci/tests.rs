@@ -30,8 +30,9 @@ fn unpacked() -> tempfile::TempDir {
 
 fn read(path: &Path) -> Result<(Vec<String>, String), String> {
     let scratch = tempfile::tempdir().unwrap();
-    let mut images = archive::read(path, scratch.path()).map_err(|e| format!("{e:#}"))?;
-    let (names, image) = images.remove(0);
+    let contents = archive::Contents::read(Default::default(), path, scratch.path());
+    let archive::Entry { names, image, .. } =
+        contents.map_err(|e| format!("{e:#}"))?.images.remove(0);
     Ok((names, image.id().to_owned()))
 }
 

@@ -2,6 +2,7 @@
 
 use hive_inventory::architecture::Architecture;
 use hive_inventory::encryption::{DiskEncryption, ETC_DISK_ENCRYPTION, NO_CREDENTIALS};
+use hive_inventory::options::SecureBoot;
 use hive_inventory::options::{
     ETC_CONSOLE_PASSWORD, ETC_FAILOVER, ETC_KERNEL_ARGUMENTS, ETC_NETWORK, ETC_PEERS_ONLY,
     ETC_PHYSICAL, HostOptions,
@@ -28,6 +29,9 @@ const SOFTWARE_WATCHDOG: [(&str, &str); 3] = [
         "[Manager]\nWatchdogDevice=/dev/softdog\n",
     ),
 ];
+
+/// Has the Secure Boot mode, unless that is `off`.
+pub(crate) const ETC_SECURE_BOOT_MODE: &str = "hive/secure-boot.json";
 
 /// Renders the files, for [`crate::bake::bake`].
 pub fn render(options: &HostOptions, architecture: Architecture) -> Vec<LayerFile> {
@@ -82,7 +86,12 @@ pub fn render(options: &HostOptions, architecture: Architecture) -> Vec<LayerFil
         firewall::rules(&options.firewall)
             .map(|rules| LayerFile::text("hive/firewall.d/30-site.nft", rules)),
     );
-    files.extend(crate::secure_boot::mode_file(options.secure_boot));
+    files.extend((options.secure_boot != SecureBoot::Off).then(|| {
+        LayerFile::text(
+            ETC_SECURE_BOOT_MODE,
+            serde_json::json!(options.secure_boot).to_string(),
+        )
+    }));
     if let Some(mode) = options.disk_encryption {
         let text = serde_json::json!(mode).to_string();
         files.push(LayerFile::text(ETC_DISK_ENCRYPTION, text));
@@ -113,15 +122,18 @@ mod tests {
     fn a_console_replaces_the_default_and_arguments_come_last() {
         let base = "console=tty0 console=ttyS0,115200 panic=30";
         let mut options = HostOptions::default();
-        assert_eq!(command_line(base, &render(&options)), base);
+        assert_eq!(
+            command_line(base, &render(&options, Architecture::Amd64)),
+            base
+        );
         options.kernel_arguments = vec!["iommu=pt".into()];
         assert_eq!(
-            command_line(base, &render(&options)),
+            command_line(base, &render(&options, Architecture::Amd64)),
             format!("{base} iommu=pt")
         );
         options.console = Some("ttyS1,57600".into());
         assert_eq!(
-            command_line(base, &render(&options)),
+            command_line(base, &render(&options, Architecture::Amd64)),
             "console=tty0 panic=30 console=ttyS1,57600 iommu=pt"
         );
     }

@@ -94,8 +94,8 @@ pub fn build(task: &RootTask, progress: &dyn Progress) -> Result<()> {
 
     finish::take_kernel(root, &release, &task.out)?;
     let initrd_list = crate::recipe::initrd_modules(task.image.kernel);
-    let drivers = crate::media::drivers::archive(root, &release, &initrd_list)?;
-    fs::write(task.out.join(crate::media::drivers::FILE), drivers)
+    let drivers = crate::format::drivers::archive(root, &release, &initrd_list)?;
+    fs::write(task.out.join(crate::format::drivers::FILE), drivers)
         .context("writing the installer's drivers")?;
     fs::write(task.out.join("drbd-version"), drbd.text().trim())
         .context("writing the version of the DRBD module")?;

@@ -155,7 +155,7 @@ impl Bake {
             output::say(&baking::summary(&report, stage));
             let certificate = request
                 .out
-                .join(hive_builder::secure_boot::CERTIFICATE_FILE);
+                .join(hive_builder::bake::secure_boot::CERTIFICATE_FILE);
             if certificate.exists() {
                 output::say(&format!(
                     "  Secure Boot certificate {}",

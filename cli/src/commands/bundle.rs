@@ -141,7 +141,7 @@ fn create(global: &Global, file: &Path, sources: &Sources) -> Result<()> {
     let archives = || packages::archives(&request);
     fetch::fetch(&cache, &request.site, archives, &locked, false, &reporter)?;
     for spec in &specs {
-        let layer = oci::package_layer(
+        let layer = hive_builder::bake::container::package_layer(
             &request,
             spec,
             &cache,

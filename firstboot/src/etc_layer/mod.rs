@@ -1,7 +1,6 @@
 //! `/etc`: the image's, the site's files over it, the seed's over those. In memory, made anew at
 //! every boot, so that nothing drifts.
 
-mod machine;
 mod network;
 mod peers;
 mod render;
@@ -17,7 +16,6 @@ use std::path::Path;
 use hive_inventory::disk::INITRD_SITE_ETC;
 use rustix::mount::{MountFlags, mount};
 
-pub use machine::machine_files;
 pub use network::check_interfaces;
 pub use render::{EtcFile, RenderError, SiteLayer, UNSEEDED, host_key, render};
 

@@ -124,7 +124,7 @@ pub fn summary(report: &BakeReport, stage: &Stage) -> String {
 pub fn from_lock(context: &Context<'_>, spec: &ImageSpec) -> Result<Image> {
     let request = request(context.folder, context.stage, Vec::new())?;
     let cache = Cache::open(context.global.cache.as_deref())?;
-    Ok(oci::build(
+    Ok(hive_builder::bake::container::build(
         &request,
         spec,
         &cache,

@@ -5,6 +5,7 @@
 mod aws;
 mod azure;
 pub mod cloud;
+mod connect;
 mod gcp;
 mod openstack;
 pub mod prepared;

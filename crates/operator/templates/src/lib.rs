@@ -7,17 +7,14 @@
 //! |---|---|
 //! | `evaluation` | statements, expressions, calls, and what a template's output becomes |
 //! | `python` | values: operators, methods, printing, what is undefined |
-//! | `filters`, `predicates`, `lookups` | a table in each file: names and what they do |
+//! | its `filters`, `predicates`, `lookups` | a table in each file: names and what they do |
 //! | `yaml` | `to_yaml` and `from_yaml` |
 //! | [`Variables`], [`Surroundings`] | what the caller gives: names, and the world of lookups |
 
 mod error;
 mod evaluation;
-mod filters;
 pub mod gitignore;
 mod limits;
-mod lookups;
-mod predicates;
 mod python;
 pub mod redact;
 mod spelling;

@@ -7,7 +7,7 @@ use anyhow::Context;
 use hive_builder::bake::record::Record;
 use hive_builder::bake::{BakeRequest, Format, ImageFile, StepPlan};
 use hive_builder::cache::Cache;
-use hive_builder::format::gce;
+use hive_builder::gce;
 use hive_builder::vm_image::{self, Machine, VmFormat, VmImage};
 use hive_providers::cloud::{DEFAULT_JOBS, Published};
 use hive_site::{Host, Provider, Stage};

@@ -67,36 +67,15 @@ pub struct Environment<'a> {
 
 /// A stage in a cloud.
 pub struct Cloud<'a> {
-    spec: &'a Spec<'a>,
-    local: Environment<'a>,
-    api: Box<dyn Api + 'a>,
+    pub(crate) spec: &'a Spec<'a>,
+    pub(crate) local: Environment<'a>,
+    pub(crate) api: Box<dyn Api + 'a>,
 }
 
-impl<'a> Cloud<'a> {
+impl Cloud<'_> {
     /// Whether stages of this provider are managed here.
     pub fn supports(vendor: Vendor) -> bool {
         vendor.is_cloud()
-    }
-
-    /// Loads the credentials for the stage's cloud.
-    ///
-    /// # Errors
-    /// There are none, or this build does not support the cloud.
-    pub fn connect(spec: &'a Spec<'a>, local: Environment<'a>) -> Result<Self> {
-        let api: Box<dyn Api> = match spec.stage.provider {
-            #[cfg(feature = "aws")]
-            Vendor::Aws => Box::new(crate::aws::Aws::connect(spec, local.variable)?),
-            Vendor::Gcp => Box::new(crate::gcp::Gcp::connect(spec, local.site)?),
-            Vendor::Azure => Box::new(crate::azure::Azure::connect(spec, local.variable)?),
-            Vendor::Openstack => Box::new(crate::openstack::Openstack::connect(spec, local.site)?),
-            other => {
-                let error = anyhow!("this build of hive does not support {other}");
-                return Err(
-                    CommandError::from(error).hint("install hive with its default features")
-                );
-            }
-        };
-        Ok(Self { spec, local, api })
     }
 
     fn wanted(&self, observed: &Observed) -> Vec<Resource> {

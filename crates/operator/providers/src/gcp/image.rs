@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use hive_builder::format::gce;
+use hive_builder::gce;
 use md5::{Digest, Md5};
 use reqwest::Method;
 use reqwest::blocking::Body;

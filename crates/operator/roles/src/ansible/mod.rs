@@ -15,7 +15,7 @@ use anyhow::{Result, ensure};
 pub use files::SETTINGS;
 pub use operator_config::configured_vault_password_file;
 pub use play::{Container, Play};
-pub use run::{PlayFailed, TaskFailure};
+pub use run::{PlayFailed, RPM_GUARD, TaskFailure};
 
 /// Ansible's view of a stage.
 #[derive(Debug, Clone, Default)]

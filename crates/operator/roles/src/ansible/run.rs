@@ -12,7 +12,10 @@ use serde::Deserialize;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
 use super::{Ansible, Play};
-use crate::hosts::unsupported::RPM_GUARD;
+
+/// How a role keeps a task for hive-builder's hosts.
+pub const RPM_GUARD: &str =
+    "To run a task only on RPM hosts, add `when: ansible_os_family == \"RedHat\"`";
 
 /// A task that ended the play for a host.
 #[derive(Debug, Clone, Default, Deserialize)]

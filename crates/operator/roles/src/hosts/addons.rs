@@ -5,8 +5,7 @@ use hive_layers::Name;
 use hive_ssh::cluster::session;
 
 use super::Remote;
-use super::unsupported::RPM_GUARD;
-use crate::ansible::{Ansible, Play, PlayFailed, TaskFailure};
+use crate::ansible::{Ansible, Play, PlayFailed, RPM_GUARD, TaskFailure};
 
 /// The roles, in the order in which they run.
 pub const ROLES: [&str; 2] = ["addon", "addon2"];

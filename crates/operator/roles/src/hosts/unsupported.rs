@@ -11,10 +11,6 @@ use hive_site::yaml::tree::{self, Node, Value};
 use super::addons;
 use crate::ansible::Ansible;
 
-/// How a role keeps a task for hive-builder's hosts.
-pub const RPM_GUARD: &str =
-    "To run a task only on RPM hosts, add `when: ansible_os_family == \"RedHat\"`";
-
 /// Why a task cannot work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {

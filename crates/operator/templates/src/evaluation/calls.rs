@@ -5,10 +5,10 @@ use std::sync::Arc;
 use minijinja::machinery::ast::{self, Expr};
 use minijinja::value::{Object, ObjectRepr};
 
-use super::arguments::Arguments;
 use super::loops::Loop;
 use super::{Evaluator, expressions, functions};
 use crate::limits;
+use crate::python::arguments::Arguments;
 use crate::python::undefined::Undefined;
 use crate::python::{methods, undefined, value};
 use crate::{Error, ErrorKind, Value};
@@ -123,7 +123,7 @@ impl<'a> Evaluator<'a> {
                     crate::spelling::nearest(name, functions::NAMES.iter().copied().chain(macros))
                 {
                     error = error.with_next_step(format!("did you mean `{near}`?"));
-                } else if crate::filters::exists(name) {
+                } else if crate::evaluation::filters::exists(name) {
                     error = error
                         .with_next_step(format!("`{name}` is a filter: write `value | {name}`"));
                 }

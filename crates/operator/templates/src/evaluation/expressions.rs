@@ -5,11 +5,12 @@ use std::ops::Range;
 use minijinja::machinery::ast::{BinOpKind, CompareOpKind, Expr, Filter, UnaryOpKind};
 
 use super::Evaluator;
-use super::arguments::Arguments;
+use crate::evaluation::filters;
 use crate::limits;
+use crate::python::arguments::Arguments;
 use crate::python::undefined::Undefined;
 use crate::python::{comparison, operators, printing, undefined, value};
-use crate::{Error, ErrorKind, Value, filters, predicates};
+use crate::{Error, ErrorKind, Value};
 
 /// The bytes of an expression, from its first operand on.
 pub(super) fn range(expr: &Expr<'_>) -> Range<usize> {
@@ -117,7 +118,7 @@ impl<'a> Evaluator<'a> {
                 let input = self.input_of(test.name, &test.expr)?;
                 let mut arguments = self.arguments(&test.args)?;
                 arguments.positional.insert(0, input);
-                predicates::apply(self, test.name, &arguments).map(Value::from)
+                self.test(test.name, &arguments).map(Value::from)
             }
             Expr::GetAttr(inner) => {
                 let parent = self.expression(&inner.expr)?;

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use minijinja::value::{Enumerator, Object, ObjectRepr};
 
 use super::Evaluator;
-use super::arguments::Arguments;
-use crate::filters::dates;
+use crate::evaluation::filters::dates;
+use crate::evaluation::lookups;
+use crate::python::arguments::Arguments;
 use crate::python::undefined::Undefined;
 use crate::python::{undefined, value};
-use crate::{Error, ErrorKind, Value, lookups};
+use crate::{Error, ErrorKind, Value};
 
 /// The names of all functions.
 pub(super) const NAMES: &[&str] = &[

@@ -2,11 +2,13 @@
 //! settings does (its own evaluator has neither undefined values that can be carried along nor
 //! Python's operators).
 
-pub(crate) mod arguments;
 mod calls;
 mod expressions;
+mod filters;
 mod functions;
+mod lookups;
 mod loops;
+mod predicates;
 mod preparation;
 mod result;
 mod statements;

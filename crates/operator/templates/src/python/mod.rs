@@ -1,6 +1,8 @@
 //! Values as Python has them: what the language underneath Ansible's templates does.
 
+pub(crate) mod arguments;
 pub(crate) mod comparison;
+pub(crate) mod datetime;
 pub(crate) mod literal;
 pub(crate) mod methods;
 pub(crate) mod number;

@@ -68,7 +68,7 @@ fn arithmetic(
     if let (Some(a), Some(b)) = (value::integer(left), value::integer(right)) {
         return whole(a, b).map(value::from_integer).ok_or_else(too_large);
     }
-    if let Some(result) = crate::filters::dates::subtract(name, left, right) {
+    if let Some(result) = crate::python::datetime::subtract(name, left, right) {
         return Ok(result);
     }
     match (value::float(left), value::float(right)) {

@@ -1,12 +1,12 @@
 //! Writing YAML, byte for byte as Ansible's filters do: files made from it must not change.
 
 use super::scalars;
-use crate::evaluation::arguments::Arguments;
+use crate::python::arguments::Arguments;
 use crate::python::{comparison, printing, undefined, value};
 use crate::{Error, Value};
 
 /// How it is to look.
-pub(super) struct Layout {
+pub(crate) struct Layout {
     indent: usize,
     width: usize,
     sort: bool,

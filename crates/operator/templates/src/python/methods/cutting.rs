@@ -1,7 +1,7 @@
 //! Parts of texts.
 
 use super::failed;
-use crate::evaluation::arguments::Arguments;
+use crate::python::arguments::Arguments;
 use crate::python::value;
 use crate::{Error, Value};
 

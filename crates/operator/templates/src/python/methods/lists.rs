@@ -1,7 +1,7 @@
 //! Methods of lists.
 
 use super::failed;
-use crate::evaluation::arguments::Arguments;
+use crate::python::arguments::Arguments;
 use crate::python::{comparison, value};
 use crate::{Error, Value};
 

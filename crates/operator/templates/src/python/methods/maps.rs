@@ -1,7 +1,7 @@
 //! Methods of mappings.
 
 use super::failed;
-use crate::evaluation::arguments::Arguments;
+use crate::python::arguments::Arguments;
 use crate::python::{printing, value};
 use crate::{Error, Value};
 

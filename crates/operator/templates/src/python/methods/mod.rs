@@ -7,7 +7,7 @@ mod maps;
 mod texts;
 
 use super::value;
-use crate::evaluation::arguments::Arguments;
+use crate::python::arguments::Arguments;
 use crate::{Error, ErrorKind, Value};
 
 pub(crate) use cutting::{split, stripped};
@@ -28,7 +28,7 @@ pub(crate) fn call(
     if value::is_list(object) {
         return lists::method(object, name, arguments);
     }
-    if let Some(result) = crate::filters::dates::method(object, name, arguments) {
+    if let Some(result) = crate::python::datetime::method(object, name, arguments) {
         return result.map(Some);
     }
     Ok(match (name, value::float(object)) {

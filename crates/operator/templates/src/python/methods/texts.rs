@@ -6,8 +6,8 @@ use minijinja::value::Kwargs;
 use super::cutting::{bounds, part, split, stripped};
 use super::failed;
 use super::lettering::{capitalized, is_titled, titled};
-use crate::evaluation::arguments::Arguments;
 use crate::limits;
+use crate::python::arguments::Arguments;
 use crate::python::{undefined, value};
 use crate::{Error, Value};
 
