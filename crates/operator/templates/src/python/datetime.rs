@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 use jiff::civil::{self, Date, DateTime};
+use jiff::fmt::strtime::{BrokenDownTime, Config, PosixCustom};
+use jiff::tz::Offset;
 use minijinja::value::{Object, ObjectRepr};
 
 use super::arguments::Arguments;
@@ -27,16 +29,6 @@ const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-const DAYS: [&str; 7] = [
-    "Monday",
-    "Tuesday",
-    "Wednesday",
-    "Thursday",
-    "Friday",
-    "Saturday",
-    "Sunday",
-];
-
 /// A moment.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Moment {
@@ -58,96 +50,25 @@ struct Span {
     microseconds: i128,
 }
 
-/// The parts of a moment, as a calendar has them.
-struct Calendar {
-    year: i64,
-    month: i64,
-    day: i64,
-    second: i64,
-    weekday: i64,
-    day_of_year: i64,
-}
-
 impl Moment {
-    fn calendar(self) -> Calendar {
-        let date = EPOCH.saturating_add(SignedDuration::from_secs(self.seconds));
-        Calendar {
-            year: date.year().into(),
-            month: date.month().into(),
-            day: date.day().into(),
-            second: self.seconds.rem_euclid(DAY),
-            weekday: date.weekday().to_monday_zero_offset().into(),
-            day_of_year: date.day_of_year().into(),
-        }
+    fn civil(self) -> DateTime {
+        let nanoseconds = self.microseconds as i32 * 1000;
+        EPOCH.saturating_add(SignedDuration::new(self.seconds, nanoseconds))
     }
 
+    /// An unknown directive stays as it is written.
     pub(crate) fn formatted(self, format: &str) -> String {
-        let c = self.calendar();
-        let (hour, minute, second) = (c.second / 3600, c.second / 60 % 60, c.second % 60);
-        let month = MONTHS[(c.month - 1) as usize];
-        let day = DAYS[c.weekday as usize];
-        let hour12 = if hour % 12 == 0 { 12 } else { hour % 12 };
-        let half = if hour < 12 { "AM" } else { "PM" };
-        let mut out = String::new();
-        let mut chars = format.chars();
-        while let Some(next) = chars.next() {
-            if next != '%' {
-                out.push(next);
-                continue;
-            }
-            let code = chars.next();
-            let (plain, code) = match code {
-                Some('-') => (true, chars.next()),
-                code => (false, code),
-            };
-            let mut number = |number: i64, width: usize| {
-                let width = if plain { 1 } else { width };
-                out.push_str(&format!("{number:0width$}"));
-            };
-            match code {
-                Some('Y') => number(c.year, 4),
-                Some('y') => number(c.year.rem_euclid(100), 2),
-                Some('C') => number(c.year / 100, 2),
-                Some('m') => number(c.month, 2),
-                Some('d') => number(c.day, 2),
-                Some('H') => number(hour, 2),
-                Some('I') => number(hour12, 2),
-                Some('M') => number(minute, 2),
-                Some('S') => number(second, 2),
-                Some('f') => number(i64::from(self.microseconds), 6),
-                Some('j') => number(c.day_of_year, 3),
-                Some('u') => number(c.weekday + 1, 1),
-                Some('w') => number((c.weekday + 1) % 7, 1),
-                Some('U') => number((c.day_of_year + 6 - (c.weekday + 1) % 7) / 7, 2),
-                Some('W') => number((c.day_of_year + 6 - c.weekday) / 7, 2),
-                Some('s') => number(self.seconds, 1),
-                Some('e') => out.push_str(&format!("{:2}", c.day)),
-                Some('B') => out.push_str(month),
-                Some('b' | 'h') => out.push_str(&month[..3]),
-                Some('A') => out.push_str(day),
-                Some('a') => out.push_str(&day[..3]),
-                Some('p') => out.push_str(half),
-                Some('Z') => out.push_str("UTC"),
-                Some('z') => out.push_str("+0000"),
-                Some('F') => out.push_str(&self.formatted("%Y-%m-%d")),
-                Some('T' | 'X') => out.push_str(&self.formatted("%H:%M:%S")),
-                Some('R') => out.push_str(&self.formatted("%H:%M")),
-                Some('D' | 'x') => out.push_str(&self.formatted("%m/%d/%y")),
-                Some('c') => out.push_str(&self.formatted("%a %b %e %H:%M:%S %Y")),
-                Some('n') => out.push('\n'),
-                Some('t') => out.push('\t'),
-                Some('%') => out.push('%'),
-                Some(other) => {
-                    out.push('%');
-                    out.push(other);
-                }
-                None => out.push('%'),
-            }
-        }
-        out
+        // jiff's `%f` has a variable width, and its `%Z` needs a zone database.
+        let translate = |part: &str| part.replace("%f", "%6f").replace("%Z", "UTC");
+        let format = Vec::from_iter(format.split("%%").map(translate)).join("%%");
+        let mut time = BrokenDownTime::from(self.civil());
+        time.set_offset(Some(Offset::UTC));
+        let config = Config::new().custom(PosixCustom::new()).lenient(true);
+        time.to_string_with_config(&config, &format)
+            .unwrap_or(format)
     }
 
-    /// A text read by a format.
+    /// A text read by a format. jiff's parser lacks Python's defaults and its forms of `%z` and `%Z`.
     pub(crate) fn parsed(text: &str, format: &str) -> Option<Moment> {
         let (mut year, mut month, mut day) = (1900, 1, 1);
         let (mut hour, mut minute, mut second, mut micro, mut offset) = (0, 0, 0, 0, 0);
@@ -273,14 +194,14 @@ impl Object for Moment {
     }
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let c = self.calendar();
+        let time = self.civil();
         Some(Value::from(match key.as_str()? {
-            "year" => c.year,
-            "month" => c.month,
-            "day" => c.day,
-            "hour" => c.second / 3600,
-            "minute" => c.second / 60 % 60,
-            "second" => c.second % 60,
+            "year" => time.year().into(),
+            "month" => time.month().into(),
+            "day" => time.day().into(),
+            "hour" => time.hour().into(),
+            "minute" => time.minute().into(),
+            "second" => time.second().into(),
             "microsecond" => i64::from(self.microseconds),
             _ => return None,
         }))
@@ -368,7 +289,7 @@ pub(crate) fn method(
             .then(|| Ok(Value::from(span.microseconds as f64 / 1_000_000.0)));
     }
     let moment = object.downcast_object_ref::<Moment>()?;
-    let c = moment.calendar();
+    let weekday = moment.civil().weekday();
     Some(Ok(match name {
         "strftime" => match arguments.need_text(0, "format") {
             Ok(format) => Value::from(moment.formatted(&format)),
@@ -381,8 +302,42 @@ pub(crate) fn method(
         "timestamp" => Value::from(moment.microseconds() as f64 / 1_000_000.0),
         "date" => Value::from(moment.formatted("%Y-%m-%d")),
         "time" => Value::from(moment.formatted("%H:%M:%S")),
-        "weekday" => Value::from(c.weekday),
-        "isoweekday" => Value::from(c.weekday + 1),
+        "weekday" => Value::from(weekday.to_monday_zero_offset()),
+        "isoweekday" => Value::from(weekday.to_monday_one_offset()),
         _ => return None,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directives_are_those_of_python() {
+        let moment = Moment::from_microseconds(1_441_357_287_000_120);
+        for (format, expected) in [
+            (
+                "%y %C %I %p %f %u %w %W %s",
+                "15 20 09 AM 000120 5 5 35 1441357287",
+            ),
+            (
+                "%e|%-d %-m %-H %B %h %A %Z %z",
+                " 4|4 9 9 September Sep Friday UTC +0000",
+            ),
+            (
+                "%F %T %X %R %D %x",
+                "2015-09-04 09:01:27 09:01:27 09:01 09/04/15 09/04/15",
+            ),
+            ("%c%n%t%%f %! %", "Fri Sep  4 09:01:27 2015\n\t%f %! %"),
+        ] {
+            assert_eq!(moment.formatted(format), expected);
+        }
+        for (text, expected) in [
+            ("9999-12-31", "9999-12-31 99"),
+            ("1950-01-01", "1950-01-01 50"),
+        ] {
+            let moment = Moment::parsed(text, "%F").unwrap();
+            assert_eq!(moment.formatted("%F %y"), expected);
+        }
+    }
 }
