@@ -60,32 +60,5 @@ impl From<Request> for Order {
     }
 }
 
-/// Reads the words behind `hived` of a decision; `None` when they are none.
-pub fn parse(words: &[&str]) -> Option<Request> {
-    match words {
-        ["recover"] => Some(Request::Recover),
-        ["rejoin"] => Some(Request::Rejoin),
-        ["found", rest @ ..] => {
-            let (mut hives, mut even_if_granted, mut without) = (Vec::new(), false, false);
-            for word in rest {
-                match *word {
-                    "--even-if-granted" => (even_if_granted, without) = (true, false),
-                    "--without" => without = true,
-                    word if without && !word.starts_with('-') => {
-                        let names = word.split(',').filter(|name| !name.is_empty());
-                        hives.extend(names.map(str::to_owned));
-                    }
-                    _ => return None,
-                }
-            }
-            (!hives.is_empty()).then_some(Request::FoundWithout {
-                hives,
-                even_if_granted,
-            })
-        }
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests;

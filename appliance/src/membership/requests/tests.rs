@@ -12,35 +12,6 @@ fn found(hives: &[&str], even_if_granted: bool) -> Request {
     }
 }
 
-#[test]
-fn words_become_decisions() {
-    assert_eq!(parse(&["recover"]), Some(Request::Recover));
-    assert_eq!(parse(&["rejoin"]), Some(Request::Rejoin));
-    assert_eq!(
-        parse(&["found", "--without", "h1", "h2"]),
-        Some(found(&["h1", "h2"], false))
-    );
-    assert_eq!(
-        parse(&["found", "--even-if-granted", "--without", "h1,h2.s"]),
-        Some(found(&["h1", "h2.s"], true))
-    );
-}
-
-#[test]
-fn words_that_are_no_decision_decide_nothing() {
-    for words in [
-        &["found"][..],
-        &["found", "--without"],
-        &["found", "h1"],
-        &["found", "--without", "h1", "--force"],
-        &["found", "--without", "--even-if-granted", "h1"],
-        &["recover", "now"],
-        &[],
-    ] {
-        assert_eq!(parse(words), None, "{words:?}");
-    }
-}
-
 #[tokio::test]
 async fn a_decision_is_carried_out_or_refused_in_the_daemons_words() {
     let dir = tempfile::tempdir().unwrap();
