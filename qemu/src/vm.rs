@@ -115,9 +115,6 @@ impl Vm {
     }
 
     /// QEMU's run state: `running`, `paused`, `shutdown` and so on.
-    ///
-    /// # Errors
-    /// The machine is gone, or QEMU does not answer.
     pub fn status(&self) -> Result<String> {
         let answer = self.execute("query-status", json!({}))?;
         Ok(answer["status"].as_str().unwrap_or_default().to_owned())

@@ -49,9 +49,6 @@ impl SizeWatch {
 /// Extends `/var` to the end of the system disk. Returns a message if it grew.
 ///
 /// The caller must exclude upgrades, which also write this partition table.
-///
-/// # Errors
-/// The disk cannot be read or written, or a program fails.
 pub fn system_disk(disk: &str) -> Result<Option<String>, Error> {
     let block = scan::again(disk)?;
     let Ok((partition, device)) = extend_partition(&block)? else {
@@ -73,9 +70,6 @@ pub fn system_disk(disk: &str) -> Result<Option<String>, Error> {
 
 /// Extends a volume group to the end of its disks and gives the space to its thin pool. Returns a message if the
 /// pool grew.
-///
-/// # Errors
-/// A disk cannot be read or written, or a program fails.
 pub fn pool(layout: &Layout, group: &str, pool: &str) -> Result<Option<String>, Error> {
     let fields = ["pv_name", "vg_name", "vg_tags", "pv_size"];
     let mut physical = rows(layout, "pvs", "pv", &fields)?;

@@ -61,9 +61,6 @@ pub enum Outcome {
 
 /// Makes the volume group and thin pool of `wanted` on this machine, or tells what is in the way.
 /// `boot_disk` is the disk that the machine runs from, `spares` what was told of [other disks](Outcome::Ready) last.
-///
-/// # Errors
-/// A disk can't be read or written, or a program of LVM is missing or fails.
 pub fn prepare(
     wanted: &MirroredDisk,
     boot_disk: &str,

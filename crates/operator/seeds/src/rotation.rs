@@ -181,9 +181,6 @@ impl Rotation {
     }
 
     /// Generates the new key.
-    ///
-    /// # Errors
-    /// The old key cannot be read, or the directory cannot be written.
     pub fn start(context: &ContextFolder, stage: &Stage, key: Key) -> Result<Self> {
         let revision = revision(context)? + 1;
         let mut rotation = Self {

@@ -19,9 +19,6 @@ pub(crate) use identity::is_ephemeral;
 /// Returns `wanted` with the instance's mirror disk as its device, if that disk has never been written. Both ends of
 /// the disk are zeroed then, because a new encrypted volume reads as random bytes. In every other case `wanted` is
 /// returned unchanged, and the general rules of [`crate::prepare`] apply.
-///
-/// # Errors
-/// A disk cannot be read or written, or LVM fails.
 pub fn select(
     platform: Platform,
     wanted: &MirroredDisk,

@@ -20,9 +20,6 @@ use crate::output;
 const CHUNK: usize = 1 << 20;
 
 /// Makes the disk from the raw image; it stands under its name only when it is complete.
-///
-/// # Errors
-/// The image can't be read, or this computer's disk is full.
 pub fn make(
     image: &Path,
     path: &Path,

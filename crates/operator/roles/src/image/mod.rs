@@ -125,9 +125,6 @@ pub struct Builder<'a> {
 
 impl Builder<'_> {
     /// The jobs that [`Self::run`] would build, including those whose base it would build. Changes nothing.
-    ///
-    /// # Errors
-    /// The engine does not respond, or an input cannot be read.
     pub async fn outdated<'j>(&self, jobs: &'j [Job], pins: &BasePins) -> Result<Vec<&'j Job>> {
         let mut outdated: Vec<&Job> = Vec::new();
         for job in order::levels(jobs)?.into_iter().flatten() {

@@ -15,9 +15,6 @@ use crate::{host_key, machines};
 const PUBLIC_ADDRESS: &str = "public_address";
 
 /// Writes the stage's `ssh_config`. While machines here stand in for the provider's, the file leads to those.
-///
-/// # Errors
-/// A key can't be read or made, or the folder can't be written.
 pub fn save(context: &ContextFolder, stage: &Stage, admin: &AdminKey) -> Result<()> {
     if machines::are_here(context, stage) {
         return Ok(());
