@@ -2,7 +2,7 @@
 //! every failure at the end.
 
 use crate::step::{self, Parts, Result, cargo};
-use crate::{arrows, layers, test};
+use crate::{arrows, cycles, layers, test};
 
 /// Runs the checks that compile nothing.
 pub fn without_build() -> Parts {
@@ -16,6 +16,7 @@ pub fn without_build() -> Parts {
     parts.run("advisories", advisories);
     parts.run("arrows", arrows::check);
     parts.run("layers", layers::check);
+    parts.run("cycles", cycles::check);
     parts
 }
 

@@ -8,9 +8,8 @@ use crate::step::{Result, root};
 const SOURCES: &str = "crates/operator/operations/src";
 
 pub fn check() -> Result {
-    let mut files = Vec::new();
-    read(&root().join(SOURCES), &mut files)
-        .map_err(|error| format!("reading {SOURCES}: {error}"))?;
+    let (sources, mut files) = (root().join(SOURCES), Vec::new());
+    read(&sources, &sources, &mut files).map_err(|error| format!("reading {SOURCES}: {error}"))?;
     match &violations(&files)[..] {
         [] => Ok(()),
         found => Err(format!(
@@ -20,12 +19,12 @@ pub fn check() -> Result {
     }
 }
 
-/// Collects each source file's path below [`SOURCES`], and its text.
-fn read(path: &Path, files: &mut Vec<(String, String)>) -> std::io::Result<()> {
+/// Collects each source file's path below `base`, and its text.
+pub fn read(base: &Path, path: &Path, files: &mut Vec<(String, String)>) -> std::io::Result<()> {
     if path.is_dir() {
-        return fs::read_dir(path)?.try_for_each(|entry| read(&entry?.path(), files));
+        return fs::read_dir(path)?.try_for_each(|entry| read(base, &entry?.path(), files));
     }
-    if let Ok(name) = path.strip_prefix(root().join(SOURCES))
+    if let Ok(name) = path.strip_prefix(base)
         && name.extension() == Some("rs".as_ref())
     {
         files.push((name.display().to_string(), fs::read_to_string(path)?));
@@ -44,9 +43,7 @@ fn violations(files: &[(String, String)]) -> Vec<String> {
     };
     let mut found = Vec::new();
     for (file, text) in files {
-        let lines = text.lines().filter(|line| !line.trim().starts_with("//"));
-        let code = Vec::from_iter(lines).join("\n");
-        for path in code.split("crate::").skip(1).flat_map(paths) {
+        for path in code(text).split("crate::").skip(1).flat_map(paths) {
             if level(&path) > level(file) {
                 found.push(format!("{file} may not use crate::{path}"));
             }
@@ -55,8 +52,13 @@ fn violations(files: &[(String, String)]) -> Vec<String> {
     found
 }
 
+/// A source file without its comment lines.
+pub fn code(text: &str) -> String {
+    Vec::from_iter(text.lines().filter(|line| !line.trim().starts_with("//"))).join("\n")
+}
+
 /// The path at the start of `text`, or each path of its group in braces.
-fn paths(text: &str) -> Vec<String> {
+pub fn paths(text: &str) -> Vec<String> {
     let end = text.find(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
     let (prefix, rest) = text.split_at(end.unwrap_or(text.len()));
     if !rest.starts_with('{') {

@@ -10,6 +10,7 @@ mod build;
 mod cases;
 mod changed;
 mod check;
+mod cycles;
 mod debian;
 mod demo;
 mod dist;
