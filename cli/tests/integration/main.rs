@@ -32,6 +32,7 @@ mod site;
 mod site_stacks;
 mod ssh;
 mod stack_config;
+mod stored_formats;
 mod test_copy;
 mod variables;
 mod vault;
