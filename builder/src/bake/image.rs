@@ -127,7 +127,7 @@ fn microcode(folder: &Path) -> Result<Vec<u8>> {
 ///
 /// # Errors
 /// The disk is full, or a tool fails; what is unfinished has no final name.
-pub fn write(
+pub(super) fn write(
     request: &BakeRequest,
     steps: &Steps,
     program: &Path,

@@ -153,9 +153,7 @@ impl Bake {
             )?;
         } else {
             output::say(&baking::summary(&report, stage));
-            let certificate = request
-                .out
-                .join(hive_builder::bake::secure_boot::CERTIFICATE_FILE);
+            let certificate = request.out.join(bake::secure_boot::CERTIFICATE_FILE);
             if certificate.exists() {
                 output::say(&format!(
                     "  Secure Boot certificate {}",

@@ -9,7 +9,7 @@ use hive_builder::bake::{packages, relock};
 use hive_builder::bundle::{Imported, Index, Reader, Writer};
 use hive_builder::cache::Cache;
 use hive_builder::lock::Lock;
-use hive_builder::oci::{self, Digest};
+use hive_builder::oci::Digest;
 use hive_builder::{fetch, namespace};
 use hive_operations::baking;
 use hive_operations::invocation::args::Global;

@@ -89,7 +89,7 @@ fn to_run(essential: Status) -> Vec<Check> {
         }),
         check("UEFI firmware", "local VMs", essential, || {
             Ok(FirmwareSearch::default()
-                .find_for(Architecture::NATIVE)?
+                .find(Architecture::NATIVE)?
                 .code
                 .display()
                 .to_string())

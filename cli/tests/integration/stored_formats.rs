@@ -10,6 +10,8 @@
 //! | The private part of `operators/STAGE.json` | `crates/operator/seeds/src/shared_state/tests.rs` |
 //! | The cache of volume records | `appliance/src/volumes/host.rs` |
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use hive_builder::bake::{self, BakeReport, BakeRequest, Format, StepPlan};
 use hive_builder::cache::Cache;
 use hive_builder::namespace::this_program;
-use hive_builder::oci::{self, Image, ImageSpec};
+use hive_builder::oci::{Image, ImageSpec};
 use hive_builder::site_layer;
 use hive_inventory::encryption::DiskEncryption;
 use hive_site::Stage;
@@ -124,7 +124,7 @@ pub fn summary(report: &BakeReport, stage: &Stage) -> String {
 pub fn from_lock(context: &Context<'_>, spec: &ImageSpec) -> Result<Image> {
     let request = request(context.folder, context.stage, Vec::new())?;
     let cache = Cache::open(context.global.cache.as_deref())?;
-    Ok(hive_builder::bake::container::build(
+    Ok(bake::container::build(
         &request,
         spec,
         &cache,

@@ -81,7 +81,7 @@ fn derive(text: &str) -> Option<String> {
 
 fn in_file(path: &Path) -> Option<Candidate> {
     let text = read(path).filter(|text| text.contains("PRIVATE KEY"))?;
-    let text = without_bom(text);
+    let text = without_bom(&text);
     let (public, has_passphrase) = parse_openssh(text).or_else(|| {
         let beside = read(&path.with_added_extension("pub")).and_then(|line| public_key(&line));
         Some((beside.or_else(|| derive(text))?, text.contains("ENCRYPTED")))
@@ -258,7 +258,7 @@ impl PersonalKey {
     pub(crate) fn decrypt(&self, ciphertext: &[u8]) -> Result<Vec<u8>> {
         let file = self.file.as_ref().context("the key is only in ssh-agent")?;
         let text = fs::read_to_string(file)?;
-        let text = without_bom(text).trim().to_owned() + "\n";
+        let text = without_bom(&text).trim().to_owned() + "\n";
         let convert = |error: anyhow::Error| {
             let hint = format!("convert it with `ssh-keygen -p -f {}`", file.display());
             CommandError::from(error).hint(hint)

@@ -62,5 +62,5 @@ impl Spec<'_> {
 
 /// 20 hexadecimal digits, for names that must be short and unique.
 pub fn fingerprint(text: &str) -> String {
-    hex::encode(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..10])
+    hex::encode(&ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref()[..10])
 }

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::Once;
 
+use hive_roles::ansible::RPM_GUARD;
 use hive_roles::hosts::docker_api;
-use hive_roles::hosts::unsupported::{self, RPM_GUARD};
+use hive_roles::hosts::unsupported;
 
 use crate::error::Result;
 use crate::output;
