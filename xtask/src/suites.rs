@@ -272,7 +272,7 @@ pub const SUITES: &[Suite] = &[
     suite("application", "three VMs with no route out: from a Compose file to HTTPS in five commands", &[all("tests tutorial").only("application::").cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/operator/operations/src/workflow/new_site", "tests/tests/tutorial"]),
     suite("upgrade", "one or two VMs: good and failing images, rollback, seed changes, Secure Boot", &[all("tests upgrade")])
-        .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/secure_boot",
+        .covers(&["crates/host/upgrade", "crates/operator/operations/src/hosts/upgrade", "builder/src/bake/secure_boot",
             "tests/tests/upgrade"]),
     suite("encryption", "one VM with swtpm: encrypted disks through power cuts, upgrades, a changed TPM and reinstalls", &[
         all("tests encryption").only("disks::"),
