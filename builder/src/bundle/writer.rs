@@ -81,6 +81,8 @@ impl Writer {
             ensure!(path.is_file() || !path.exists(), "it is not a regular file");
             let path = std::path::absolute(path)?;
             let scratch = Scratch::after_sweep(path.parent().unwrap_or(&path), ".hive-bundle-")?;
+            // A killed command leaves the directory, perhaps in a repository.
+            fs::write(scratch.path().join(".gitignore"), "*\n")?;
             let partial = scratch.path().join("partial");
             let mut file = File::create(&partial)?;
             progress.begin(STEP, "writing");

@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hive_system::docker_http;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -44,13 +45,10 @@ impl Error {
 
 /// The query that filters a list.
 pub(crate) fn filter(key: &str, value: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b".-_".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
+    let filters = json!({key: [value]}).to_string();
     format!(
         "filters={}",
-        String::from_iter(json!({key: [value]}).to_string().bytes().map(encode))
+        utf8_percent_encode(&filters, NON_ALPHANUMERIC)
     )
 }
 

@@ -37,7 +37,7 @@ pub fn read(
     environment: &dyn Fn(&str) -> Option<String>,
     variables: &mut BTreeMap<String, String>,
 ) -> Result<(), Error> {
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let text = hive_system::text::without_bom(text).replace("\r\n", "\n");
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let lookup = |name: &str| environment(name).or_else(|| variables.get(name).cloned());

@@ -13,7 +13,7 @@ pub(crate) type Variables = Vec<(String, Option<String>)>;
 /// The number of a line and what is wrong with it.
 pub(crate) fn read(text: &str) -> Result<Variables, (usize, String)> {
     let mut variables = Vec::new();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = hive_system::text::without_bom(text);
     for (number, line) in text.lines().enumerate() {
         let line = line.trim_start();
         if line.is_empty() || line.starts_with('#') {
@@ -42,7 +42,7 @@ pub(crate) fn differences(text: &str) -> Vec<(&str, usize)> {
     let mut resolved = BTreeMap::new();
     // Any value reveals a substitution, and the lines before an invalid one suffice for a warning.
     dotenv::read(text, &|_| Some("set".into()), &mut resolved).ok();
-    let lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
+    let lines = hive_system::text::without_bom(text).lines().zip(1..);
     let literal = BTreeMap::from_iter(lines.filter_map(|(line, number)| {
         let (name, value) = line.trim_start().split_once('=')?;
         Some((name, (value, number)))

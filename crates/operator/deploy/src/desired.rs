@@ -231,10 +231,7 @@ impl DesiredMaterial {
 pub fn hashed_name(source: &str, bytes: &[u8], key: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
     let tag = hmac::sign(&key, bytes);
-    let digits: String = tag.as_ref()[..4]
-        .iter()
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    let digits = hex::encode(&tag.as_ref()[..4]);
     // Docker takes 64 characters.
     let room: String = source.chars().take(64 - 9).collect();
     format!("{room}-{digits}")

@@ -6,7 +6,6 @@ use bollard::auth::DockerCredentials;
 use ring::hmac;
 
 use crate::desired::DesiredService;
-use crate::images::registry_of;
 
 /// A service label. The swarm does not reveal a stored login, so plans compare this digest of it.
 pub const LABEL: &str = "hive.registry-login";
@@ -16,12 +15,17 @@ pub type Logins = BTreeMap<String, DockerCredentials>;
 
 /// The login with the longest path that contains the image.
 pub fn for_image<'a>(logins: &'a Logins, reference: &str) -> Option<&'a DockerCredentials> {
-    let registry = registry_of(reference);
-    let path = reference.strip_prefix(&format!("{registry}/"));
-    let repository = path.unwrap_or(reference).split([':', '@']).next()?;
+    let (registry, path) = hive_inventory::image_name::split_registry(reference);
+    let repository = path.split([':', '@']).next()?;
     let name = format!("{registry}/{repository}");
     let parents = std::iter::successors(Some(name.as_str()), |name| Some(name.rsplit_once('/')?.0));
     parents.into_iter().find_map(|name| logins.get(name))
+}
+
+/// The logins as Docker's builders take them: one for each registry.
+pub fn for_builds(logins: &Logins) -> impl Iterator<Item = (String, &DockerCredentials)> {
+    let whole = logins.iter().filter(|(key, _)| !key.contains('/'));
+    whole.map(|(registry, login)| (hive_inventory::image_name::login_key(registry), login))
 }
 
 /// The login that the swarm has to keep current. A job has none, because an update would run it again.
@@ -44,14 +48,16 @@ pub fn label(services: &mut [DesiredService], logins: &Logins, key: &[u8]) {
         let [user, password] = [&login.username, &login.password].map(|part| part.as_deref());
         let [user, password] = [user, password].map(Option::unwrap_or_default);
         let digest = hmac::sign(&key, format!("{LABEL}\0{user}\0{password}").as_bytes());
-        let digest = digest.as_ref()[..8].iter().map(|b| format!("{b:02x}"));
+        let digest = hex::encode(&digest.as_ref()[..8]);
         let labels = service.spec.labels.get_or_insert_default();
-        labels.insert(LABEL.into(), digest.collect());
+        labels.insert(LABEL.into(), digest);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use hive_inventory::image_name::DEFAULT_REGISTRY;
+
     use super::*;
 
     #[test]
@@ -82,5 +88,19 @@ mod tests {
             let found = for_image(&logins, image).and_then(|login| login.username.as_deref());
             assert_eq!(found, expected, "{image}");
         }
+    }
+
+    #[test]
+    fn a_build_finds_the_login_of_the_default_registry() {
+        let keys = [DEFAULT_REGISTRY, "r.test", "r.test/a"];
+        let logins = Logins::from(keys.map(|key| (key.into(), DockerCredentials::default())));
+        let keys = Vec::from_iter(for_builds(&logins).map(|(key, _)| key));
+        assert_eq!(
+            keys,
+            [
+                format!("https://index.{DEFAULT_REGISTRY}/v1/"),
+                "r.test".into()
+            ]
+        );
     }
 }

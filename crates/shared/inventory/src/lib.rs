@@ -14,6 +14,7 @@ pub mod encryption;
 pub mod firewall;
 pub mod follow;
 pub mod image;
+pub mod image_name;
 pub mod install;
 pub mod jobs;
 pub mod kills;

@@ -28,9 +28,7 @@ pub fn has_image(image: &str, local: &[String]) -> bool {
     if let Some((_, digest)) = image.split_once('@') {
         return local.iter().any(|reference| reference.ends_with(digest));
     }
-    // Docker lists the images of its default registry without these prefixes.
-    let name = image.strip_prefix("docker.io/").unwrap_or(image);
-    let name = name.strip_prefix("library/").unwrap_or(name);
+    let name = hive_inventory::image_name::familiar(image);
     let is_id = |reference: &str| {
         (reference.strip_prefix("sha256:"))
             .is_some_and(|id| name.len() >= 12 && id.starts_with(name))

@@ -29,10 +29,9 @@ const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
 /// The registry of a reference: `docker.io` when it names none.
 pub fn registry_of(reference: &str) -> String {
-    match reference.split_once('/') {
-        Some((first, _)) if first.contains(['.', ':']) || first == "localhost" => first.into(),
-        _ => "docker.io".into(),
-    }
+    hive_inventory::image_name::split_registry(reference)
+        .0
+        .into()
 }
 
 /// Whether credentials reach docker whole. The header that carries them is written in an alphabet

@@ -6,10 +6,7 @@ pub fn split(reference: &str) -> (String, Option<String>) {
         Some((name, digest)) => (name, Some(digest.to_owned())),
         None => (reference, None),
     };
-    let name = name
-        .strip_prefix("docker.io/library/")
-        .or_else(|| name.strip_prefix("docker.io/"))
-        .unwrap_or(name);
+    let name = hive_inventory::image_name::familiar(name);
     let last = name.rsplit('/').next().unwrap_or_default();
     let tagged = match last.contains(':') {
         true => name.to_owned(),

@@ -31,7 +31,7 @@ pub fn listed(root: &Path) -> Result<BTreeSet<String>> {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
         text => text.with_context(|| format!("reading {LIST}"))?,
     };
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = hive_system::text::without_bom(&text).lines().map(str::trim);
     let paths = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     paths
         .map(|path| check_path(path).map_err(|error| error.about(&format!("reading {LIST}"))))

@@ -79,7 +79,7 @@ fn may_define_services(
         return Ok(true);
     };
     let text = String::from_utf8_lossy(&bytes);
-    let lines = text.lines().map(|line| line.trim_start_matches('\u{feff}'));
+    let lines = text.lines().map(hive_system::text::without_bom);
     let lines = Vec::from_iter(lines.filter(|line| !line.trim_start().starts_with('#')));
     let has = |key: &str| lines.iter().any(|line| line.starts_with(key));
     let mentions = |word: &str| lines.iter().any(|line| line.contains(word));

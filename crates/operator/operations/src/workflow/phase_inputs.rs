@@ -250,11 +250,7 @@ fn load(private: &ContextFolder) -> BTreeMap<String, BTreeMap<String, String>> {
 }
 
 fn hash(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes)
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(digest(&SHA256, bytes))
 }
 
 /// The files of roles, and the variables that their templates may use.

@@ -134,14 +134,11 @@ fn docker(socket: &Path, directory: &Path) -> Command {
 
 /// The CLI's configuration: one login per registry, and the operator's plugins.
 fn config(logins: &Logins) -> String {
-    let auths = logins
-        .iter()
-        .filter(|(key, _)| !key.contains('/'))
-        .map(|(registry, login)| {
-            let pair =
-                [&login.username, &login.password].map(|part| part.as_deref().unwrap_or_default());
-            (registry, json!({"auth": STANDARD.encode(pair.join(":"))}))
-        });
+    let auths = hive_deploy::logins::for_builds(logins).map(|(registry, login)| {
+        let pair =
+            [&login.username, &login.password].map(|part| part.as_deref().unwrap_or_default());
+        (registry, json!({"auth": STANDARD.encode(pair.join(":"))}))
+    });
     let own = std::env::var_os("DOCKER_CONFIG")
         .map(PathBuf::from)
         .or_else(|| Some(std::env::home_dir()?.join(".docker")));

@@ -228,9 +228,8 @@ impl BuildContext {
             ),
             ..Default::default()
         };
-        // Docker's builder takes one login per registry.
-        let logins = builder.engine.credentials.clone().into_iter();
-        let logins = logins.filter(|(key, _)| !key.contains('/')).collect();
+        let logins = hive_deploy::logins::for_builds(&builder.engine.credentials);
+        let logins = logins.map(|(key, login)| (key, login.clone())).collect();
         let body = bollard::body_try_stream(upload(self.archive.try_clone()?)?);
         let mut progress = builder
             .engine

@@ -29,7 +29,7 @@ fn is_key_type(word: &str) -> bool {
 pub(super) fn read(node: &Node, follows_key: bool) -> Result<Vec<String>, Mistake> {
     let fail = |cause, help| Err(Mistake { cause, help });
     let text = match (&node.value, node.as_text()) {
-        (_, Some(text)) => text.trim_start_matches('\u{feff}'),
+        (_, Some(text)) => hive_system::text::without_bom(text),
         (Value::Map(entries), _) if entries.iter().any(|entry| is_key_type(&entry.key)) => {
             return fail("has a comment that YAML split at `: `", QUOTE);
         }

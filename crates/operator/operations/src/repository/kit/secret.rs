@@ -24,7 +24,7 @@ pub struct Secret(String);
 impl Secret {
     /// Parses a secret as the operator typed it.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = hive_system::text::without_bom(text).trim();
         match text.strip_prefix(PREFIX) {
             Some(letters) if letters.len() == LETTERS => Ok(Self(text.to_owned())),
             _ => bail!("a recovery secret is `{PREFIX}` followed by {LETTERS} letters and digits"),
@@ -63,7 +63,7 @@ impl Secret {
 
     fn hex(&self, purpose: &str, data: &[u8]) -> String {
         let tag = self.derive(purpose, data);
-        tag.as_ref().iter().map(|b| format!("{b:02x}")).collect()
+        hex::encode(tag)
     }
 
     /// The password of the off-site repository, derived from the secret.
