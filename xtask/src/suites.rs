@@ -341,6 +341,7 @@ pub const SUITES: &[Suite] = &[
     suite("dumps", "engines in namespaces: `dump` and password changes with PostgreSQL, MariaDB and MySQL (needs micromamba)", &[
         all("repository repository").only("dumps::"),
         all("operations hive_operations").only("deployment::passwords::"),
+        all("appliance cli_workflows").only("database::"),
     ]).needs(debian::FOR_DUMPS)
         .covers(&["crates/host/repository/src/backup/dump", "crates/host/repository/src/backup/restoring",
             "crates/operator/operations/src/workloads/deployment/passwords.rs"]),

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod buildkit;
+mod database;
 mod domains;
 mod firewall;
 mod forward;
