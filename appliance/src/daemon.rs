@@ -97,7 +97,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         std::thread::spawn(move || scheduler::run(&engine, |error| info!("{error}")));
         let voter = voter::Service::new(&paths);
         questions.insert(voter::PATH, voter.serve(&paths, hive.config.me)?);
-        let answers = virtual_ips::peer_api::answers(&paths, views.clone(), voter);
+        let answers = virtual_ips::peer_api::answers(&paths, views.clone());
         questions.insert(FOLLOW_PATH, answers);
     }
     // Docker waits for what follows, and the first look asks docker.

@@ -24,7 +24,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hive_inventory::follow::EVICTED;
 use hive_membership::Action;
-use hive_volumes::eviction::{PROBE, Silences, Witness};
+use hive_volumes::eviction::{PROBE, Silences, agrees};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -34,7 +34,7 @@ use crate::membership::site::Hive;
 use crate::peers::{Answers, IdentityError, Questioner, Questions};
 use crate::swarm::{GOSSIP_PORT, MANAGER_PORT, NodeEntry};
 use crate::virtual_ips::view::{Service, Stage, SwarmView, Task};
-use crate::virtual_ips::{engine::Engine, voter, wish};
+use crate::virtual_ips::{engine::Engine, wish};
 use crate::volumes::{Host, is_evicted, locked, short};
 use plan::AddressService;
 use timers::Timers;
@@ -58,8 +58,6 @@ const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
 enum Deferred {
     #[error("this host is not the leader")]
     NotLeader,
-    #[error("it may hold a virtual IP, and an older release relies on Swarm's timing for those")]
-    OlderRelease,
     #[error("none of its services with a mirrored volume or virtual IP can run elsewhere")]
     NothingToMove,
     #[error("no majority of the managers has lost it")]
@@ -268,11 +266,6 @@ impl Evictor {
             .read_swarm()
             .await
             .map_err(|error| Deferred::Docker(error.to_string()))?;
-        if with_virtual_ip(&view, &node.id).next().is_some()
-            && voter::sees_older_release(host.paths())
-        {
-            return Err(Deferred::OlderRelease);
-        }
         let (cluster, addresses) =
             tokio::join!(host.cluster(), self.address_services(&view, &node.id));
         let cluster = cluster.map_err(Deferred::Docker)?;
@@ -359,21 +352,15 @@ impl Evictor {
             let Some(witness) = witnesses.next().await else {
                 return false;
             };
-            let agrees = |witness: Witness| {
-                witness.agrees(self.silence(peer), threshold, Timers::SLOW.eviction)
-            };
-            agreeing += usize::from(witness.is_some_and(agrees));
+            agreeing += usize::from(witness.is_some_and(|silence| agrees(silence, threshold)));
         }
         true
     }
 
-    async fn ask(&self, manager: &str, peer: &str) -> Option<Witness> {
+    async fn ask(&self, manager: &str, peer: &str) -> Option<Duration> {
         let body = serde_json::to_vec(peer).ok()?;
-        let response = self.peers.ask_if_supported(manager, PATH, body.into());
-        match timeout(WITNESS_TIMEOUT, response).await.ok()?.ok()? {
-            Some(body) => serde_json::from_slice(&body).ok().map(Witness::Silence),
-            None => Some(Witness::OlderRelease),
-        }
+        let response = self.peers.ask(manager, PATH, body.into());
+        serde_json::from_slice(&timeout(WITNESS_TIMEOUT, response).await.ok()?.ok()?).ok()
     }
 }
 

@@ -48,7 +48,7 @@ impl Evictor {
             }
             let name = self.peers.hives().find(|name| short(name) == standby);
             if let (Some(name), Ok(body)) = (name, serde_json::to_vec(&notice)) {
-                let request = self.peers.ask_if_supported(name, PATH, body.into());
+                let request = self.peers.ask(name, PATH, body.into());
                 let _ = timeout(WITNESS_TIMEOUT, request).await;
             }
         };

@@ -11,7 +11,7 @@ use crate::docker::Client;
 use crate::paths::Paths;
 use crate::status::observe;
 
-/// Docker's default, which [`crate::virtual_ips::quorum`] assumes.
+/// Docker's default, which [`crate::virtual_ips::quorum::DECLARED_DEAD`] assumes.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_CHECK: Duration = Duration::from_secs(30);
 

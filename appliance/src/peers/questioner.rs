@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use hive_inventory::disk::HIVED_PORT;
 use hive_inventory::seed::{Identity, Peer};
-use hyper::StatusCode;
 use hyper::body::Bytes;
 use tokio::sync::Mutex;
 
@@ -84,18 +83,5 @@ impl Questioner {
     ) -> Result<Bytes, CallError> {
         let line = self.0.get(peer).ok_or(CallError::UnknownPeer)?;
         line.lock().await.ask(path, body).await
-    }
-
-    /// Like [`Self::ask`], but returns `None` if the peer's release does not have this path.
-    pub async fn ask_if_supported(
-        &self,
-        hive: &str,
-        path: &'static str,
-        question: Bytes,
-    ) -> Result<Option<Bytes>, String> {
-        match self.request(hive, path, question).await {
-            Err(CallError::Refused(StatusCode::NOT_FOUND)) => Ok(None),
-            response => response.map(Some).map_err(|e| e.to_string()),
-        }
     }
 }

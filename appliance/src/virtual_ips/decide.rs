@@ -23,8 +23,7 @@ use super::selection;
 use super::view::SwarmView;
 use super::wish::{Wishes, wishes};
 
-/// A longer gap between two views of the swarm may hide a change of owner. While all responses are this slow, a new
-/// owner keeps waiting, because managers that cannot read the swarm keep confirming the former owner's view.
+/// A longer gap between two views of the swarm may hide a change of owner.
 const GAP: Duration = Duration::from_secs(3);
 
 /// The ports of a virtual IP that are forwarded to a container on this host.
@@ -63,19 +62,15 @@ pub struct Decision {
 struct Proof {
     /// The one that it needs to hold addresses.
     until: Duration,
-    /// The one that older releases rely on.
+    /// The one that it needs to change node labels.
     full_until: Duration,
-    /// Whether they are the same, because such a release is running.
-    needs_docker: bool,
 }
 
 /// The state that is kept between decisions.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Follower {
     vips: BTreeMap<IpAddr, Vip>,
     owners: BTreeMap<IpAddr, OwnerHistory>,
-    /// Since when no view of the swarm was missed.
-    watching_since: Option<Duration>,
     last_came: Duration,
     /// When the proof of an earlier daemon expires.
     kept_until: Duration,
@@ -84,14 +79,18 @@ pub struct Follower {
     /// The nodes whose labels are being changed, with the time at which that ended. Earlier views do not show the change.
     relabelling: BTreeMap<String, Option<Duration>>,
     wanted: BTreeMap<IpAddr, Wanted>,
-    /// Without them, it decides as older releases do.
-    leases: Option<Leases>,
+    leases: Leases,
 }
 
 impl Follower {
-    /// Resumes from the last report of an earlier daemon of this boot.
-    pub fn resumed(report: &FollowReport, wall_of: impl Fn(&str) -> Option<u64>) -> Self {
-        let held = report.addresses.iter().filter_map(|address| {
+    /// Resumes from the last `report` of an earlier daemon of this boot, if there was one.
+    pub fn new(
+        leases: Leases,
+        report: Option<&FollowReport>,
+        wall_of: impl Fn(&str) -> Option<u64>,
+    ) -> Self {
+        let addresses = report.iter().flat_map(|report| &report.addresses);
+        let held = addresses.filter_map(|address| {
             let answered = address.router.as_ref().and_then(|router| {
                 let moment = wall_of(router.answered.as_deref()?)?;
                 Some((router.address, moment))
@@ -99,30 +98,27 @@ impl Follower {
             let since = wall_of(address.since.as_deref()?)?;
             Some((address.address, Before { since, answered }))
         });
+        let kept_until = report.and_then(|report| report.proved_until);
         Self {
-            kept_until: Duration::from_millis(report.proved_until.unwrap_or_default()),
+            vips: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            last_came: Duration::ZERO,
+            kept_until: Duration::from_millis(kept_until.unwrap_or_default()),
             held_before: held.collect(),
-            ..Self::default()
+            relabelling: BTreeMap::new(),
+            wanted: BTreeMap::new(),
+            leases,
         }
     }
 
-    /// Holds addresses only under a lease.
-    #[must_use]
-    pub fn with_leases(mut self, leases: Leases) -> Self {
-        self.leases = Some(leases);
-        self
-    }
-
     /// The state of the lease protocol.
-    pub fn candidate(&self) -> Option<&Candidate> {
-        self.leases.as_ref().map(|leases| &leases.candidate)
+    pub fn candidate(&self) -> &Candidate {
+        &self.leases.candidate
     }
 
     /// Records a voter's response. A decision has to follow.
     pub fn voted(&mut self, now: Duration, voter: &str, request: &Request, votes: Votes) {
-        if let Some(leases) = &mut self.leases {
-            leases.candidate.record(now, voter, request, votes);
-        }
+        self.leases.candidate.record(now, voter, request, votes);
     }
 
     /// Records the outcome of an order. A decision has to follow.
@@ -161,21 +157,13 @@ impl Follower {
         if proven && !waits {
             self.wanted = claims
                 .iter()
-                .filter_map(|(ip, claim)| {
-                    Some((*ip, self.wanted_here(at.now, claim, &view, observed)?))
-                })
+                .filter_map(|(ip, claim)| Some((*ip, self.wanted_here(at.now, claim, observed)?)))
                 .collect();
         }
         let leases = match waits {
             true => LeaseDecision::default(),
-            false => self.lease(at.now, &proof, observed, &view, &claims, &mut complaints),
+            false => self.lease(at.now, observed, &view, &claims, &mut complaints),
         };
-        for (ip, claim) in &claims {
-            if !claim.service.single && self.follows_swarm(at.now, *ip) {
-                let text = "its virtual IP follows only the oldest task while hosts of an older release are running; finish `hive upgrade`";
-                complaints.push((claim.service.name.clone(), text.into()));
-            }
-        }
         let orders = if waits {
             Vec::new()
         } else {
@@ -204,7 +192,7 @@ impl Follower {
         let is_unused =
             observed.swarm.is_some() && view.services.is_empty() && self.vips.is_empty();
         let fenced = !proven && observed.me.is_some() && !is_unused;
-        let fenced = fenced.then(|| report::fence_reason(at, &proof, observed, &view, me));
+        let fenced = fenced.then(|| report::fence_reason(at, observed, &view, me));
         let mut report = FollowReport {
             version: FOLLOW_VERSION,
             fenced,
@@ -219,13 +207,9 @@ impl Follower {
         };
         report.complaints.sort();
         report.complaints.dedup();
-        let owners = self.owners.values();
-        let waiting = owners.filter_map(|t| t.free_at(&view, self.watching_since?));
+        let waiting = self.owners.values().filter_map(OwnerHistory::free_at);
         let wakes = self.vips.values().filter_map(Vip::wake).chain(waiting);
-        let wakes = wakes.chain(
-            self.candidate()
-                .and_then(|candidate| candidate.wake(at.now)),
-        );
+        let wakes = wakes.chain(self.candidate().wake(at.now));
         let wakes = wakes
             .chain([until, proof.full_until])
             .filter(|wake| *wake > at.now);
@@ -240,39 +224,29 @@ impl Follower {
     }
 
     fn proof(&self, now: Duration, observed: &Observation) -> Proof {
-        let needs_docker = self.leases.is_none()
-            || self
-                .owners
-                .keys()
-                .chain(self.vips.keys())
-                .any(|ip| self.follows_swarm(now, *ip));
         let (mut full, mut for_leases) = (None, None);
         if let (Some(Answer { asked, view, .. }), Some(engine), Some(me)) =
             (&observed.swarm, &observed.engine, &observed.me)
         {
             full = proved_until(view, *asked, engine.asked, &observed.heard, me);
-            if !needs_docker {
-                for_leases = managers_known_until(now, view, *asked, &observed.heard, me);
-            }
+            for_leases = managers_known_until(now, view, *asked, &observed.heard, me);
         }
         let full_until = full.unwrap_or_default().max(self.kept_until);
         Proof {
             until: for_leases.unwrap_or_default().max(full_until),
             full_until,
-            needs_docker,
         }
     }
 
     fn lease(
         &mut self,
         now: Duration,
-        proof: &Proof,
         observed: &Observation,
         view: &SwarmView,
         claims: &BTreeMap<IpAddr, Claim<'_>>,
         complaints: &mut Vec<(String, String)>,
     ) -> LeaseDecision {
-        let (Some(leases), Some(kernel)) = (&mut self.leases, &observed.kernel) else {
+        let Some(kernel) = &observed.kernel else {
             return LeaseDecision::default();
         };
         let addresses = kernel.interfaces.iter().flat_map(|on| &on.addresses);
@@ -284,10 +258,9 @@ impl Follower {
         let moved = self
             .owners
             .iter()
-            .filter(|(_, owners)| owners.former(view).is_some());
+            .filter(|(_, owners)| owners.was_elsewhere);
         let situation = Situation {
             now,
-            has_full_proof: now < proof.full_until,
             me: observed.me.as_deref().unwrap_or_default(),
             view,
             claims,
@@ -295,26 +268,7 @@ impl Follower {
             in_use: present.chain(active.map(|(ip, _)| *ip)).collect(),
             moved: moved.map(|(ip, _)| *ip).collect(),
         };
-        leases.apply(&situation, &mut self.wanted, complaints)
-    }
-
-    /// Whether Swarm's rule picks the holder.
-    fn follows_swarm(&self, now: Duration, ip: IpAddr) -> bool {
-        let leases = self.leases.as_ref();
-        leases.is_none_or(|leases| leases.is_mixed(now, ip))
-    }
-
-    /// The container that an address would be for on this host.
-    fn container<'a>(
-        &self,
-        now: Duration,
-        claim: &Claim<'_>,
-        observed: &'a Observation,
-    ) -> Option<&'a Container> {
-        match self.leases {
-            Some(_) => selection::leased(now, claim, observed),
-            None => selection::followed(claim, observed),
-        }
+        self.leases.apply(&situation, &mut self.wanted, complaints)
     }
 
     /// Records the owners in the newest view.
@@ -328,15 +282,13 @@ impl Follower {
             return;
         };
         // A cached view says nothing about the owners since.
-        if answer.came.is_zero() || answer.came == self.last_came && self.watching_since.is_some() {
+        if answer.came.is_zero() || answer.came == self.last_came {
             return;
         }
-        if let Some(leases) = &mut self.leases {
-            let managers = answer.view.managers();
-            leases.candidate.observe_managers(answer.came, managers);
-        }
-        if self.watching_since.is_none() || answer.came > self.last_came + GAP {
-            self.watching_since = Some(answer.came);
+        self.leases
+            .candidate
+            .observe_managers(answer.came, answer.view.managers());
+        if answer.came > self.last_came + GAP {
             self.owners.clear();
         }
         self.last_came = answer.came;
@@ -346,9 +298,7 @@ impl Follower {
         }
         for (ip, owners) in &mut self.owners {
             let task = claims.get(ip).and_then(|claim| claim.task);
-            let owner = task.and_then(|task| Some((task.id.as_str(), task.node.as_deref()?)));
-            owners.note_eviction(answer.came, &answer.view);
-            owners.note(answer.came, owner, me);
+            owners.note(answer.came, task.and_then(|task| task.node.as_deref()), me);
         }
     }
 
@@ -356,10 +306,9 @@ impl Follower {
         &self,
         now: Duration,
         claim: &Claim<'_>,
-        view: &SwarmView,
         observed: &Observation,
     ) -> Option<Wanted> {
-        self.container(now, claim, observed)?;
+        selection::leased(now, claim, observed)?;
         let kernel = observed.kernel.as_ref()?;
         let ip = claim.wish.address.ip;
         let place = choose(&claim.wish.address, &kernel.interfaces);
@@ -376,7 +325,7 @@ impl Follower {
             free_at: self
                 .owners
                 .get(&ip)
-                .and_then(|owners| owners.free_at(view, self.watching_since?))
+                .and_then(OwnerHistory::free_at)
                 .unwrap_or(Duration::MAX),
         })
     }
@@ -435,7 +384,7 @@ impl Follower {
             if claim.wish.ports.is_none() && !claim.wish.snat {
                 continue;
             }
-            let Some(container) = self.container(now, claim, observed) else {
+            let Some(container) = selection::leased(now, claim, observed) else {
                 continue;
             };
             let fits = |address: &&IpAddr| address.is_ipv6() == ip.is_ipv6();

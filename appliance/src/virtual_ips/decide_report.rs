@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hive_inventory::follow::{AddressReport, AddressState, RouterReport};
 
-use super::{Follower, Observation, Proof};
+use super::{Follower, Observation};
 use crate::calendar::rfc3339;
 use crate::virtual_ips::address::{Moment, Vip};
 use crate::virtual_ips::ownership::Claim;
@@ -25,12 +25,10 @@ impl Follower {
         let report = |ip: IpAddr| {
             let (claim, vip) = (claims.get(&ip), self.vips.get(&ip));
             let held = vip.and_then(Vip::held);
-            let owner = claim.and_then(|claim| match &self.leases {
-                Some(leases) if !claim.service.single && !leases.is_mixed(now, ip) => {
-                    leases.owner(now, claim, view, me)
-                }
-                _ if held.is_some() && claim.task.is_none() => Some(view.host(me)),
-                _ => Some(view.host(claim.task?.node.as_deref()?)),
+            let owner = claim.and_then(|claim| match claim.task {
+                _ if !claim.service.single => self.leases.owner(now, claim, view, me),
+                Some(task) => Some(view.host(task.node.as_deref()?)),
+                None => held.map(|_| view.host(me)),
             });
             let state = match vip {
                 _ if held.is_some() => AddressState::Held,
@@ -61,18 +59,13 @@ impl Follower {
 /// Which part of the proof is missing.
 pub(super) fn fence_reason(
     at: Moment,
-    proof: &Proof,
     observed: &Observation,
     view: &SwarmView,
     me: &str,
 ) -> String {
     let fresh = |asked: Duration| at.now < asked + PROOF_AGE;
     let within = PROOF_AGE.as_secs();
-    let cause = if observed
-        .engine
-        .as_ref()
-        .is_none_or(|list| proof.needs_docker && !fresh(list.asked))
-    {
+    let cause = if observed.engine.is_none() {
         format!(
             "Docker has not listed its containers for {within} s; see `systemctl status docker`"
         )

@@ -11,7 +11,7 @@ fn a_daemon_that_starts_anew_leaves_the_rules_of_ports_as_they_are() {
     let before = fixture.decide().leads.unwrap();
     assert_eq!(before.len(), 1);
     let report = fixture.report();
-    fixture.follower = Follower::resumed(&report, |_| Some(17));
+    fixture.restart(&report);
     // The kernel is the last that answers.
     fixture.seen.kernel = None;
     let at = fixture.moment();

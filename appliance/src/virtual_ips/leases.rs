@@ -8,7 +8,6 @@ use hive_lease::{Candidate, LONG_TERM, Request, Wish};
 
 use super::address::{Vip, Wanted};
 use super::ownership::Claim;
-use super::quorum::PROOF_AGE;
 use super::view::{Stage, SwarmView};
 
 /// Permission to use an address.
@@ -34,8 +33,6 @@ pub struct LeaseDecision {
 /// What the rest of the decision has found.
 pub(super) struct Situation<'a> {
     pub now: Duration,
-    /// Whether this host has the full proof on which older releases rely.
-    pub has_full_proof: bool,
     /// Docker's ID of this node.
     pub me: &'a str,
     pub view: &'a SwarmView,
@@ -66,7 +63,7 @@ impl Leases {
         }
     }
 
-    /// Advances the leases, and restricts `wanted`, whose `free_at` follows the rule of older releases, to what they permit.
+    /// Advances the leases, and restricts `wanted` to what they permit.
     pub(super) fn apply(
         &mut self,
         situation: &Situation<'_>,
@@ -83,7 +80,7 @@ impl Leases {
                 return false;
             };
             let standing = self.candidate.standing(now, *ip);
-            if standing.shared_until.is_some() && self.held.insert(*ip) {
+            if standing.until.is_some() && self.held.insert(*ip) {
                 let votes = self.candidate.describe(now, *ip);
                 log.push(format!("<6>lease on {ip} acquired ({votes}) EVENT=lease VIP={ip}"));
             }
@@ -104,13 +101,7 @@ impl Leases {
                 let host = situation.view.host(situation.me);
                 complain(format!("{ip}: its interface on {host} has no link; check `ip link` there"));
             }
-            // Swarm's wait is only skipped for an address that was acquired by Swarm's rule.
-            let was_exclusive = standing.last_exclusive.is_some_and(|end| now < end + PROOF_AGE);
-            let may_share = wish.is_followed && (now >= wanted.free_at || wish.is_in_use && !was_exclusive);
-            let until = match may_share {
-                true => standing.shared_until,
-                false => standing.exclusive_until,
-            };
+            let until = standing.until;
             if until.is_some() {
                 permits.insert(*ip, Permit { until, is_takeover });
                 wanted.free_at = Duration::ZERO;
@@ -137,7 +128,6 @@ impl Leases {
         let leftover = Wish {
             is_wanted: false,
             is_in_use: true,
-            is_followed: false,
             term: LONG_TERM,
         };
         let mut wishes: BTreeMap<_, _> =
@@ -158,8 +148,6 @@ impl Leases {
             let wish = Wish {
                 is_wanted: wanted.get(ip).is_some_and(is_able),
                 is_in_use,
-                is_followed: situation.has_full_proof
-                    && claim.task.is_some_and(|task| task.node.as_deref() == me),
                 term: if is_single {
                     LONG_TERM
                 } else {
@@ -177,7 +165,7 @@ impl Leases {
         self.held.retain(|ip| {
             if !wishes.get(ip).is_some_and(|wish| wish.is_wanted) {
                 log.push(format!("<6>lease on {ip} released EVENT=lease VIP={ip}"));
-            } else if self.candidate.standing(now, *ip).shared_until.is_none() {
+            } else if self.candidate.standing(now, *ip).until.is_none() {
                 let votes = self.candidate.describe(now, *ip);
                 log.push(format!(
                     "<4>lease on {ip} lost ({votes}) EVENT=lease VIP={ip}"
@@ -188,11 +176,6 @@ impl Leases {
             false
         });
         log
-    }
-
-    /// Whether a voter reports a host of an older release.
-    pub(super) fn is_mixed(&self, now: Duration, ip: IpAddr) -> bool {
-        self.candidate.standing(now, ip).is_mixed
     }
 
     /// The host to report for a service with several tasks: the holder, or else this host if it could be.

@@ -13,7 +13,6 @@ use tokio::time::{Instant, timeout};
 use super::batch::Batcher;
 use super::engine::Engine;
 use super::view::SwarmView;
-use super::voter;
 use crate::membership::View;
 use crate::paths::Paths;
 use crate::peers::Answers;
@@ -34,8 +33,7 @@ pub struct Question {
     pub node: Option<String>,
     /// Whether to read the swarm now, instead of returning the cached view.
     pub fresh: bool,
-    /// Whether the sender respects address leases. Older releases omit it.
-    #[serde(default)]
+    /// Always true. A sender without it would not respect address leases, and gets no response.
     leases: bool,
 }
 
@@ -99,13 +97,13 @@ impl Last {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    /// The status to respond with. While Docker hangs or restarts, this host still votes on leases, so a sender that
-    /// respects them gets the last known one.
-    fn membership(&self, status: Option<SwarmStatus>, has_leases: bool) -> Option<SwarmStatus> {
+    /// The status to respond with. While Docker hangs or restarts, this host still votes on leases, so it
+    /// reports the last known one.
+    fn membership(&self, status: Option<SwarmStatus>) -> Option<SwarmStatus> {
         let mut known = self.lock();
         match &status {
             Some(status) if status.node.is_none() && status.role == SwarmRole::Joining => {
-                if has_leases && known.member.is_some() {
+                if known.member.is_some() {
                     return known.member.clone();
                 }
             }
@@ -139,21 +137,18 @@ impl Last {
 }
 
 /// Returns the handler. `seen` is `hived`'s own view of its membership.
-pub fn answers(paths: &Paths, seen: watch::Receiver<View>, voter: Arc<voter::Service>) -> Answers {
+pub fn answers(paths: &Paths, seen: watch::Receiver<View>) -> Answers {
     let engine = Engine::new(paths);
     let (batcher, last) = (Arc::new(Batcher::new()), Arc::new(Last::default()));
     Arc::new(move |name, question| {
-        let (engine, seen, voter) = (engine.clone(), seen.clone(), Arc::clone(&voter));
+        let (engine, seen) = (engine.clone(), seen.clone());
         let (batcher, last) = (Arc::clone(&batcher), Arc::clone(&last));
         Box::pin(async move {
             let question: Question = serde_json::from_slice(&question).ok()?;
             if question.version != VERSION {
                 return None;
             }
-            // A response without a node ID does not count towards a proof.
-            let is_admitted = question.leases || question.fresh || voter.admit_older_release(&name);
-            let swarm = last.membership(seen.borrow().swarm.clone(), question.leases);
-            let swarm = swarm.filter(|_| is_admitted);
+            let swarm = last.membership(seen.borrow().swarm.clone());
             let role = swarm.as_ref().map(|swarm| swarm.role);
             let manager = matches!(role, Some(SwarmRole::Manager | SwarmRole::Lost));
             let mut tried = None;
@@ -219,11 +214,10 @@ mod tests {
             status(SwarmRole::Joining, None),
         );
         let last = Last::default();
-        assert_eq!(last.membership(manager.clone(), true), manager);
-        assert_eq!(last.membership(hung.clone(), true), manager);
-        assert_eq!(last.membership(hung.clone(), false), hung);
-        last.membership(status(SwarmRole::Removed, None), true);
-        assert_eq!(last.membership(hung.clone(), true).unwrap().node, None);
+        assert_eq!(last.membership(manager.clone()), manager);
+        assert_eq!(last.membership(hung.clone()), manager);
+        last.membership(status(SwarmRole::Removed, None));
+        assert_eq!(last.membership(hung.clone()).unwrap().node, None);
     }
 
     #[tokio::test]
@@ -231,16 +225,14 @@ mod tests {
         let (_told, seen) = watch::channel(View::default());
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::below(root.path());
-        let answers = answers(&paths, seen, voter::Service::new(&paths));
+        let answers = answers(&paths, seen);
         let asked = Question::to_json(Some("1".into()), true);
         let answer = answers("h1.example".into(), asked).await.unwrap();
         let answer = Answer::from_json(&answer).unwrap();
         assert_eq!((answer.node, answer.view), (None, None));
-        assert!(!voter::sees_older_release(&paths));
         let older = Bytes::from_static(br#"{"version":1,"node":"1","fresh":false}"#);
-        answers("h1.example".into(), older).await.unwrap();
-        assert!(voter::sees_older_release(&paths));
-        let newer = Bytes::from_static(br#"{"version":2,"node":null,"fresh":true}"#);
+        assert_eq!(answers("h1.example".into(), older).await, None);
+        let newer = Bytes::from_static(br#"{"version":2,"node":null,"fresh":true,"leases":true}"#);
         assert_eq!(answers("h1.example".into(), newer).await, None);
         assert!(
             Answer::from_json(br#"{"version":2,"node":null,"view":null,"tried":null}"#).is_err()

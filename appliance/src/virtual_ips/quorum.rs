@@ -7,13 +7,8 @@
 //! During an election the swarm neither responds nor changes. The last view then stays valid while a majority of the
 //! managers knows no other: a new leader would need one of them, and that one would know.
 //!
-//! An exclusive [lease](super::leases) needs less: only that the list of managers is current. Neither the local Docker nor
+//! Marks need this proof. A [lease](super::leases) needs less: only that the list of managers is current. Neither the local Docker nor
 //! the swarm has to respond for that.
-//!
-//! Older releases rely on the full proof and the following bound instead of leases. A partitioned host releases its
-//! addresses within [`PROOF_AGE`]. Swarm marks a node down three heartbeat periods (4.5 to 5.5 s each) after its last
-//! heartbeat, which was at most one period before the partition. No task is therefore replaced before [`DECLARED_DEAD`].
-//! If the leader itself is partitioned, the election takes at least 10 s, and the new leader allows twice the time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +18,8 @@ use super::view::SwarmView;
 
 /// How long a proof is valid.
 pub const PROOF_AGE: Duration = Duration::from_secs(6);
-/// The earliest time after a partition at which Swarm replaces a node's tasks.
+/// The earliest time after a partition at which Swarm replaces a node's tasks. It marks a node down three heartbeat
+/// periods (4.5 to 5.5 s each) after its last heartbeat, which was at most one period before the partition.
 pub const DECLARED_DEAD: Duration = Duration::from_secs(9);
 /// The margin for slow clocks and CPUs.
 const _: () = assert!(PROOF_AGE.as_millis() + 2000 < DECLARED_DEAD.as_millis());
@@ -53,7 +49,7 @@ pub fn proved_until(
     Some(confirmed.min(engine) + PROOF_AGE)
 }
 
-/// Until when `view` is known to have the current managers, which is all that an exclusive lease needs.
+/// Until when `view` is known to have the current managers, which is all that a lease needs.
 ///
 /// Unlike [`proved_until`], this needs no response from any Docker.
 pub(super) fn managers_known_until(

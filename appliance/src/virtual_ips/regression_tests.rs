@@ -10,10 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hive_inventory::follow::{AddressState, FollowReport};
+use hive_lease::{Candidate, SHORT_TERM, Voter};
 use hive_links::{Address, Interface, Mac};
 
 use super::address::{Moment, Order, Outcome};
 use super::decide::{Answer, Container, Containers, Decision, Follower, Kernel, Observation};
+use super::leases::Leases;
 use super::quorum::{PROOF_AGE, PeerReply};
 use super::sample::{running, task, view};
 use super::view::{Service, Stage, SwarmView};
@@ -23,6 +25,8 @@ use crate::paths::Paths;
 pub(super) struct Fixture {
     pub follower: Follower,
     pub seen: Observation,
+    /// The managers that its lease requests reach.
+    voters: BTreeMap<String, Voter>,
     now: u64,
     wall: u64,
     pub addresses: BTreeSet<IpAddr>,
@@ -39,8 +43,11 @@ fn web(labels: &[(&str, &str)]) -> Service {
 
 impl Fixture {
     fn new(view: SwarmView) -> Self {
+        let leases = Leases::new(Candidate::new("h1"), SHORT_TERM);
+        let voter = |host| (host, Voter::new(Duration::ZERO));
         let mut fixture = Self {
-            follower: Follower::default(),
+            follower: Follower::new(leases, None, |_| None),
+            voters: view.managers().into_iter().map(voter).collect(),
             seen: Observation {
                 me: Some("1".into()),
                 ..Observation::default()
@@ -51,6 +58,12 @@ impl Fixture {
         };
         fixture.look(view);
         fixture
+    }
+
+    /// Replaces the daemon with one that starts from the stored leases and `report`.
+    pub fn restart(&mut self, report: &FollowReport) {
+        let leases = Leases::new(self.follower.candidate().clone(), SHORT_TERM);
+        self.follower = Follower::new(leases, Some(report), |_| Some(17));
     }
 
     /// Everything answers; the engine runs the tasks that are running here.
@@ -99,7 +112,14 @@ impl Fixture {
         let interfaces = self.interfaces();
         self.seen.kernel = Some(Kernel { asked, interfaces });
         let at = self.moment();
-        self.follower.decide(at, &self.seen)
+        let decision = self.follower.decide(at, &self.seen);
+        if let Some(request) = &decision.leases.request {
+            for (host, voter) in &mut self.voters {
+                let votes = voter.vote(at.now, "h1", request);
+                self.follower.voted(at.now, host, request, votes);
+            }
+        }
+        decision
     }
 
     pub fn moment(&self) -> Moment {
@@ -124,8 +144,8 @@ impl Fixture {
     pub fn settle(&mut self) -> Vec<Order> {
         let mut all = Vec::new();
         loop {
-            let orders = self.decide().orders;
-            if orders.is_empty() {
+            let Decision { orders, leases, .. } = self.decide();
+            if orders.is_empty() && leases.request.is_none() {
                 return all;
             }
             for (ip, turn, order) in orders {
@@ -165,7 +185,7 @@ impl Fixture {
     /// A daemon that has held the address for a while.
     pub fn holding(labels: &[(&str, &str)]) -> Self {
         let mut fixture = Self::new(view(vec![web(labels)]));
-        fixture.live(PROOF_AGE.as_secs() + 1);
+        fixture.live(10);
         assert!(fixture.addresses.contains(&ip()), "{:?}", fixture.report());
         fixture
     }
@@ -208,8 +228,9 @@ fn the_labels_of_a_dead_node_are_removed() {
 #[test]
 fn a_partitioned_host_releases_its_addresses() {
     let mut fixture = Fixture::holding(&[]);
-    let last = fixture.now;
-    while fixture.addresses.contains(&ip()) {
+    fixture.voters.retain(|host, _| host == "h1");
+    for _ in 0..PROOF_AGE.as_secs() {
+        assert!(fixture.report().fenced.is_none());
         fixture.now += 1;
         // Its own engine and a leader without a majority go on answering.
         let asked = Duration::from_secs(fixture.now);
@@ -217,7 +238,7 @@ fn a_partitioned_host_releases_its_addresses() {
         fixture.seen.swarm.as_mut().unwrap().asked = asked;
         fixture.settle();
     }
-    assert_eq!(fixture.now - last, PROOF_AGE.as_secs());
+    assert!(fixture.addresses.is_empty());
     assert!(fixture.report().fenced.unwrap().contains("h2, h3"));
 }
 
@@ -251,12 +272,17 @@ fn several_replicas_have_one_owner() {
     let mut fixture = Fixture::new(view(vec![service]));
     fixture.live(20);
     assert!(fixture.addresses.contains(&ip()));
-    fixture.complains("follows only the oldest task");
     let mut view = fixture.view();
     view.services[0].tasks[0].created = "2026-03-01T00:00:00Z".into();
     fixture.look(view);
-    fixture.settle();
-    assert!(fixture.addresses.is_empty(), "one of them only");
+    fixture.live(5);
+    assert!(
+        fixture.addresses.contains(&ip()),
+        "the lease decides, not the age of the tasks"
+    );
+    fixture.voters.clear();
+    fixture.live(SHORT_TERM.as_secs());
+    assert!(fixture.addresses.is_empty());
 }
 
 #[test]
@@ -270,8 +296,9 @@ fn two_services_with_one_address_are_reported() {
 
 #[test]
 fn an_existing_address_is_announced_repeatedly() {
-    let mut fixture = Fixture::new(view(vec![web(&[("HIVE_ROUTER", "10.0.0.1")])]));
-    fixture.addresses.insert(ip());
+    let mut fixture = Fixture::holding(&[("HIVE_ROUTER", "10.0.0.1")]);
+    let report = fixture.report();
+    fixture.restart(&report);
     let orders = fixture.live(70);
     let announced = orders
         .iter()
@@ -422,7 +449,7 @@ fn an_unreachable_router_delays_no_other_address() {
 fn a_restarted_daemon_keeps_its_addresses() {
     let mut fixture = Fixture::holding(&[]);
     let report = fixture.report();
-    fixture.follower = Follower::resumed(&report, |_| Some(17));
+    fixture.restart(&report);
     // Nothing has answered yet.
     let seen = std::mem::take(&mut fixture.seen);
     fixture.seen.me.clone_from(&seen.me);
@@ -440,7 +467,7 @@ fn a_restarted_daemon_keeps_its_addresses() {
     assert_eq!(address.state, AddressState::Held);
     assert_eq!(address.since.as_deref(), Some("1970-01-01T00:00:17Z"));
     // A daemon that starts after its last proof has run out keeps nothing.
-    fixture.follower = Follower::resumed(&report, |_| Some(17));
+    fixture.restart(&report);
     fixture.seen = Observation::default();
     fixture.now += 60;
     fixture.settle();

@@ -145,8 +145,7 @@ impl Daemon {
         observers::start(&engine, links, peers, &shared, &update_sender);
         tokio::spawn(workers::rules(forwardings_receiver, rules_error_sender));
         let last_report = report::read(&paths.follow);
-        let resumed =
-            (last_report.as_ref()).map(|report| Follower::resumed(report, calendar::from_rfc3339));
+        let follower = Follower::new(leases, last_report.as_ref(), calendar::from_rfc3339);
         Ok(Self {
             engine,
             shared,
@@ -168,7 +167,7 @@ impl Daemon {
             cache,
             observation,
             processes,
-            follower: resumed.unwrap_or_default().with_leases(leases),
+            follower,
             reporter: Reporter::before(&paths.follow, last_report.unwrap_or_else(empty_report)),
         })
     }
@@ -307,9 +306,7 @@ impl Daemon {
     }
 
     fn dispatch_leases(&self, decision: LeaseDecision) {
-        let (Some(candidate), outputs) = (self.follower.candidate(), &self.outputs) else {
-            return;
-        };
+        let (candidate, outputs) = (self.follower.candidate(), &self.outputs);
         for line in decision.log {
             logging::line(&line);
         }

@@ -7,11 +7,6 @@ use super::ownership::Claim;
 use super::quorum::PROOF_AGE;
 use super::view::{Service, Stage, SwarmView, Task};
 
-/// The container that Swarm's rule picks, if it is on this host. The local list is newer than the swarm's view.
-pub(super) fn followed<'a>(claim: &Claim<'_>, observed: &'a Observation) -> Option<&'a Container> {
-    container(followed_task(claim, observed)?, observed)
-}
-
 /// The container that this host may request the lease for.
 ///
 /// That is a task that Swarm wants here. A task that it no longer wants counts too while its container runs and no other

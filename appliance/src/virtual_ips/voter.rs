@@ -14,7 +14,6 @@ use serde::de::DeserializeOwned;
 use tracing::info;
 
 use super::observers::now;
-use crate::logging::notice;
 use crate::paths::Paths;
 use crate::peers::Answers;
 use crate::{durable, unix_socket};
@@ -36,11 +35,6 @@ pub(super) fn store(path: &Path, state: &impl Serialize) {
     if text.and_then(|text| durable::replace(path, &text)).is_err() {
         drop(fs::remove_file(path));
     }
-}
-
-/// Whether a host of an older release has recently asked this one for a quorum proof.
-pub(crate) fn sees_older_release(paths: &Paths) -> bool {
-    load(&paths.run(STATE)).is_none_or(|voter: Voter| voter.sees_older_release(now()))
 }
 
 /// The voter and its file.
@@ -82,26 +76,9 @@ impl Service {
     fn vote(&self, host: &str, body: &[u8]) -> Option<Vec<u8>> {
         let request: Request = serde_json::from_slice(body).ok()?;
         let from = host.split('.').next()?;
-        serde_json::to_vec(&self.change(|voter| voter.vote(now(), from, &request))).ok()
-    }
-
-    /// See [`Voter::admit_older_release`].
-    pub(super) fn admit_older_release(&self, host: &str) -> bool {
-        self.change(|voter| {
-            if !voter.sees_older_release(now()) {
-                notice!(
-                    event = "vote",
-                    "{host} runs an older release, so virtual IPs follow Swarm's timing"
-                );
-            }
-            voter.admit_older_release(now())
-        })
-    }
-
-    fn change<T>(&self, change: impl FnOnce(&mut Voter) -> T) -> T {
         let mut voter = self.voter.lock().unwrap_or_else(|e| e.into_inner());
         let before = voter.clone();
-        let result = change(&mut voter);
+        let votes = voter.vote(now(), from, &request);
         if *voter != before {
             store(&self.path, &*voter);
             let holders: BTreeMap<IpAddr, &str> = before.holders().collect();
@@ -111,6 +88,6 @@ impl Service {
                 }
             }
         }
-        result
+        serde_json::to_vec(&votes).ok()
     }
 }

@@ -79,13 +79,7 @@ async fn ask(route: &Route, request: &Request) -> Result<Votes, Box<dyn Error + 
             let response = requests::put(socket, PATH, Ok(body)).await;
             response?.into()
         }
-        Route::Peer(peers, peer) => {
-            let response = peers.leases.ask_if_supported(peer, PATH, body.into());
-            match response.await? {
-                Some(response) => response,
-                None => return Ok(request.votes_of_older_release()),
-            }
-        }
+        Route::Peer(peers, peer) => peers.leases.ask(peer, PATH, body.into()).await?,
     };
     Ok(serde_json::from_slice(&response)?)
 }

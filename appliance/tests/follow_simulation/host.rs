@@ -76,8 +76,7 @@ pub struct Host {
     /// What the daemon wrote down, in memory.
     pub report: Option<FollowReport>,
     pub candidate: Option<Candidate>,
-    /// `None` on a host of an older release.
-    pub voter: Option<Voter>,
+    pub voter: Voter,
     /// The kernel removes an address when its last permit ends.
     pub permits: BTreeMap<IpAddr, Permit>,
     /// The daemon hangs until then.
@@ -101,7 +100,7 @@ impl Host {
             renew_at: 0,
             report: None,
             candidate: None,
-            voter: None,
+            voter: Voter::new(Duration::ZERO),
             permits: BTreeMap::new(),
             hung_until: 0,
             docker_paused_until: 0,
@@ -111,24 +110,19 @@ impl Host {
     }
 
     pub fn start(&mut self, id: usize, now: u64) {
-        let mut follower = match &self.report {
-            Some(report) => Follower::resumed(report, |_| Some(0)),
-            None => Follower::default(),
-        };
-        if self.voter.is_some() {
-            let stored = self.candidate.clone();
-            let candidate = stored.unwrap_or_else(|| Candidate::new(&format!("h{id}")));
-            follower = follower.with_leases(Leases::new(candidate, SHORT_TERM));
-        }
+        let stored = self.candidate.clone();
+        let candidate = stored.unwrap_or_else(|| Candidate::new(&format!("h{id}")));
+        let leases = Leases::new(candidate, SHORT_TERM);
+        let follower = Follower::new(leases, self.report.as_ref(), |_| Some(0));
         let mut seen = Observation {
             me: Some(format!("n{id}")),
             ..Observation::default()
         };
-        let voters = follower.candidate().map(Candidate::voters);
+        let voters = follower.candidate().voters();
         if let Some((view, running)) = self
             .cache
             .clone()
-            .filter(|(view, _)| Some(view.managers()) == voters)
+            .filter(|(view, _)| view.managers() == voters)
         {
             let (asked, came) = (Duration::ZERO, Duration::ZERO);
             seen.swarm = Some(Answer { asked, came, view });

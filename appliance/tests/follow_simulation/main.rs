@@ -14,12 +14,8 @@ mod world;
 use world::{Fault, World};
 
 /// What a seed came to: the first thing that must never be.
-fn run(seed: u64, fault: Option<Fault>, trace: bool) -> (Option<String>, u64) {
-    let mut world = World::new(seed, fault, trace);
-    // The broken fences are those of older releases, and so is every host of one seed in five.
-    if fault.is_none() && !seed.is_multiple_of(5) {
-        world.upgrade(seed % 5 < 3);
-    }
+fn run(seed: u64, trace: bool) -> (Option<String>, u64) {
+    let mut world = World::new(seed, None, trace);
     world.stormy(120_000);
     world.calm(90_000);
     world.judge_rest();
@@ -33,14 +29,14 @@ fn number(name: &str) -> Option<u64> {
 #[test]
 fn never_two_holders_and_all_is_right_once_it_is_calm() {
     if let Some(seed) = number("HIVE_SEED") {
-        let (violation, _) = run(seed, None, true);
+        let (violation, _) = run(seed, true);
         assert_eq!(violation, None);
         return;
     }
     let seeds = number("HIVE_SEEDS").unwrap_or(20);
     let mut takeovers = 0;
     for seed in 0..seeds {
-        let (violation, more) = run(seed, None, false);
+        let (violation, more) = run(seed, false);
         assert!(violation.is_none(), "HIVE_SEED={seed}: {violation:?}");
         takeovers += more;
     }
@@ -48,22 +44,9 @@ fn never_two_holders_and_all_is_right_once_it_is_calm() {
     assert!(takeovers > seeds, "nothing happened: {takeovers}");
 }
 
-/// The simulation finds what it is for: each of these must go wrong in some seed.
-#[test]
-fn broken_fences_are_found() {
-    // A seed that once found it comes first: the search for the second takes minutes.
-    for (fault, first) in [(Fault::NoFence, 2), (Fault::SwarmAlone, 362)] {
-        let mut seeds = (first..400).chain(0..first);
-        let found = seeds.find(|&seed| run(seed, Some(fault), false).0.is_some());
-        println!("{fault:?}: seed {found:?}");
-        assert!(found.is_some(), "{fault:?} was never noticed");
-    }
-}
-
 /// The first violation in a seed of ordinary life. In every third seed, a service has three tasks.
 fn run_busy(seed: u64, fault: Option<Fault>, trace: bool) -> Option<String> {
     let mut world = World::new(seed, fault, trace);
-    world.upgrade(false);
     // A slower `hived` is unreachable, which is a fault.
     world.max_latency = 2000;
     world.calm(30_000);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hive_appliance::virtual_ips::address::{Order, Outcome};
 use hive_appliance::virtual_ips::decide::Observation;
-use hive_appliance::virtual_ips::quorum::{PROOF_AGE, PeerReply};
+use hive_appliance::virtual_ips::quorum::PROOF_AGE;
 use hive_appliance::virtual_ips::view::Stage;
 use hive_lease::Voter;
 use hive_links::Mac;
@@ -22,10 +22,6 @@ const VIPS: [&str; 3] = ["10.0.0.101", "10.0.0.102", "10.0.0.103"];
 /// A daemon that was built wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It needs no proof at all.
-    NoFence,
-    /// It takes the swarm's answer alone for a proof.
-    SwarmAlone,
     /// It forgets its containers when Docker has not listed them for 6 s.
     NeedsDocker,
     /// It believes Docker's last list, without checking the processes.
@@ -46,7 +42,6 @@ pub struct World {
     /// Of one response in ten, in milliseconds.
     pub max_latency: u64,
     storm: bool,
-    has_leases: bool,
     fault: Option<Fault>,
     trace: bool,
     pub takeovers: u64,
@@ -69,21 +64,10 @@ impl World {
             swarm,
             max_latency: 4000,
             storm: true,
-            has_leases: false,
             fault,
             trace,
             takeovers: 0,
             violation: None,
-        }
-    }
-
-    /// Gives the hosts leases, except some if `is_mixed`. From then on services are scaled too, and daemons hang.
-    pub fn upgrade(&mut self, is_mixed: bool) {
-        self.has_leases = true;
-        for host in &mut self.hosts {
-            if !is_mixed || self.random.chance(600) {
-                host.voter = Some(Voter::new(ms(self.now)));
-            }
         }
     }
 
@@ -112,10 +96,10 @@ impl World {
             if self.storm && self.random.chance(8) {
                 self.mishap();
             }
-            if self.storm && self.has_leases && self.random.chance(4) {
+            if self.storm && self.random.chance(4) {
                 self.scale_or_hang();
             }
-            if self.storm && self.has_leases && self.random.chance(1) {
+            if self.storm && self.random.chance(1) {
                 self.pause_docker();
             }
             self.step();
@@ -191,8 +175,7 @@ impl World {
     fn scale_or_hang(&mut self) {
         let id = self.random.within(0, self.hosts.len() as u64 - 1) as usize;
         let service = self.random.within(0, NAMES.len() as u64 - 1) as usize;
-        let can_expire = self.hosts.len() > 1 && self.hosts.iter().all(|host| host.voter.is_some());
-        if can_expire && self.random.chance(400) {
+        if self.hosts.len() > 1 && self.random.chance(400) {
             self.say(|| format!("daemon {id} hangs"));
             self.hosts[id].hung_until = self.now + self.random.within(0, 12_000);
         } else if self.swarm.leader.is_some() {
@@ -219,7 +202,7 @@ impl World {
         for (id, host) in self.hosts.iter_mut().enumerate() {
             if !host.on && now >= host.on_at {
                 (host.on, host.start_at) = (true, now + 500);
-                host.voter = host.voter.take().map(|_| Voter::new(ms(now)));
+                host.voter = Voter::new(ms(now));
             }
             host.addresses.retain(|ip| {
                 let until = host.permits.get(ip).and_then(|permit| permit.until);
@@ -273,8 +256,7 @@ impl World {
             // Answered some time between the two.
             let late = self.random.within(10, slow);
             let mut view = self.swarm.answer(id, now, docker_hears);
-            let can_relay =
-                self.hosts[id].voter.is_some() && self.fault != Some(Fault::NoPeerViews);
+            let can_relay = self.fault != Some(Fault::NoPeerViews);
             if view.is_none() && can_relay && now >= daemon.relay_at {
                 daemon.relay_at = now + 4200;
                 let is_manager = |peer: &usize| self.swarm.truth.nodes[*peer].manager;
@@ -288,12 +270,7 @@ impl World {
             daemon.views.push((now + late, now, view));
             for manager in 0..self.hosts.len() {
                 let is = self.swarm.truth.nodes[manager].manager;
-                let is_old = self.hosts[id].voter.is_none();
-                let mut is_admitted = || {
-                    let voter = self.hosts[manager].voter.as_mut();
-                    !is_old || voter.is_none_or(|voter| voter.admit_older_release(ms(now)))
-                };
-                if is && manager != id && hears(id, manager) && is_admitted() {
+                if is && manager != id && hears(id, manager) {
                     let late = self.random.within(5, slow);
                     let last = self.hosts[manager].last.clone();
                     daemon.words.push((now + late, now, manager, last));
@@ -310,9 +287,7 @@ impl World {
                 .filter(|(_, (on, life))| *on == id && life.from <= now && now < life.until);
             daemon.engine(now, here.map(|(task, _)| task.clone()).collect());
         }
-        if self.hosts[id].voter.is_some() {
-            self.check_processes(id, &mut daemon.seen);
-        }
+        self.check_processes(id, &mut daemon.seen);
         let look = now >= daemon.kernel_at;
         self.hosts[id].daemon = Some(daemon);
         let worked = self.work(id, &others);
@@ -323,16 +298,6 @@ impl World {
         let Some(mut daemon) = host.daemon.take() else {
             return;
         };
-        match self.fault {
-            Some(Fault::NoFence) => {
-                if let Some(answer) = &mut daemon.seen.swarm {
-                    answer.asked = ms(now);
-                }
-                daemon.seen.heard = all(&self.swarm, now);
-            }
-            Some(Fault::SwarmAlone) => daemon.seen.heard = all(&self.swarm, now),
-            _ => {}
-        }
         if !(look || worked || came || looked || now >= daemon.wake) {
             host.daemon = Some(daemon);
             return;
@@ -374,14 +339,13 @@ impl World {
         host.permits
             .extend(decision.leases.permits.unwrap_or_default());
         if let Some(request) = decision.leases.request {
-            host.candidate = daemon.follower.candidate().cloned();
+            host.candidate = Some(daemon.follower.candidate().clone());
             for to in (0..self.hosts.len())
                 .filter(|to| hears(id, *to) && self.swarm.truth.nodes[*to].manager)
             {
-                let votes = match &mut self.hosts[to].voter {
-                    Some(voter) => voter.vote(ms(now), &format!("h{id}"), &request),
-                    None => request.votes_of_older_release(),
-                };
+                let votes = self.hosts[to]
+                    .voter
+                    .vote(ms(now), &format!("h{id}"), &request);
                 let at = now + self.random.within(0, 150);
                 daemon.votes.push((at, to, request.clone(), votes));
             }
@@ -545,14 +509,4 @@ impl World {
             self.violation = Some(format!("at rest: {}", wrong.join("; ")));
         }
     }
-}
-
-/// As if every manager had answered, and knew of nothing.
-fn all(swarm: &Swarm, now: u64) -> BTreeMap<String, PeerReply> {
-    let nodes = swarm.truth.nodes.iter();
-    let word = PeerReply {
-        asked: ms(now),
-        last: None,
-    };
-    nodes.map(|node| (node.id.clone(), word.clone())).collect()
 }

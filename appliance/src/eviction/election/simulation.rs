@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hive_volumes::eviction::{PROBE, Silences, Witness};
+use hive_volumes::eviction::{PROBE, Silences, agrees};
 
 use super::candidacy::{Candidacy, STAGGER, Step};
 use crate::eviction::timers::Timers;
@@ -53,7 +53,7 @@ struct Manager {
     log: u8,
     silences: Silences,
     probe_phase: u32,
-    /// `None` for the leader, for an older release, and if the internal API fails.
+    /// `None` for the leader and if the internal API fails.
     candidacy: Option<Candidacy>,
     campaigns: usize,
 }
@@ -133,10 +133,10 @@ fn run(seed: u64, removed: Option<Removed>) -> Result<(), Violation> {
     }));
     random.shuffle(&mut survivors);
     let partitioned = BTreeSet::from_iter(survivors[..count / 2].iter().copied());
-    let older = random.choice([None, None, Some(survivors[0])]).unwrap();
-    older.inspect(|host| managers[*host].candidacy = None);
+    let unable = random.choice([None, None, Some(survivors[0])]).unwrap();
+    unable.inspect(|host| managers[*host].candidacy = None);
     let longest = survivors.iter().map(|host| managers[*host].log).max();
-    let can_win = |host: &usize| Some(*host) != older && Some(managers[*host].log) == longest;
+    let can_win = |host: &usize| Some(*host) != unable && Some(managers[*host].log) == longest;
     let must_elect = fault == PowerFailure && survivors.iter().any(can_win);
     let deadline = election + STAGGER * u32::try_from(count - 1).unwrap();
 
@@ -157,10 +157,9 @@ fn run(seed: u64, removed: Option<Removed>) -> Result<(), Violation> {
                 managers[host].silences.record(NAMES[lost], responds, count);
             }
             let silence = managers[host].silences.of(NAMES[lost]);
-            let agreeing = survivors.iter().filter(|witness| {
-                let reported = Witness::Silence(managers[**witness].silences.of(NAMES[lost]));
-                reported.agrees(silence, threshold, Timers::SLOW.eviction)
-            });
+            let agreeing = survivors
+                .iter()
+                .filter(|witness| agrees(managers[**witness].silences.of(NAMES[lost]), threshold));
             let has_majority = 2 * agreeing.count() > count || is_removed(Removed::Majority);
             let me = &mut managers[host];
             let leader = me.leader.filter(|_| !is_removed(Removed::LeaderCheck));

@@ -29,8 +29,6 @@ pub struct Wish {
     pub is_wanted: bool,
     /// Whether the kernel may have the address. The lease is not released while it does.
     pub is_in_use: bool,
-    /// See [`Ask::is_followed`].
-    pub is_followed: bool,
     /// The length of the lease.
     pub term: Duration,
 }
@@ -39,17 +37,11 @@ pub struct Wish {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Standing {
     /// Until when this host may use it.
-    pub exclusive_until: Option<Duration>,
-    /// Until when this host may use it if the rule of older releases also allows that.
-    pub shared_until: Option<Duration>,
-    /// The end of the last exclusive lease, which may be in the past.
-    pub last_exclusive: Option<Duration>,
+    pub until: Option<Duration>,
     /// The other host that holds it.
     pub holder: Option<String>,
     /// Whether another host has had a grant since this one began to watch.
     pub had_other_holder: bool,
-    /// Whether a voter reports a host of an older release.
-    pub is_mixed: bool,
     /// The managers that do not respond, if that has prevented a majority for a while.
     pub unreachable: Vec<String>,
 }
@@ -74,9 +66,8 @@ struct Lease {
     withdrawn: Duration,
     not_before: Duration,
     ballots: BTreeMap<String, Ballot>,
-    /// The exclusive and the shared lease from before the managers changed.
-    carried: [Option<Duration>; 2],
-    last_exclusive: Option<Duration>,
+    /// The end of the lease from before the managers changed.
+    carried: Option<Duration>,
     had_other_holder: bool,
     last_quorum: Duration,
 }
@@ -97,17 +88,13 @@ impl Lease {
         (now < ballot.received + self.term * 2 / 3).then_some(ballot)
     }
 
-    /// The ends of the exclusive and of the shared lease, if they are in force.
-    fn ends(&self, now: Duration, electorate: &Electorate) -> [Option<Duration>; 2] {
-        [false, true].map(|may_share| {
-            let end = electorate.majority(|voter| {
-                let ballot = self.ballots.get(voter)?;
-                (ballot.vote == Vote::Granted || may_share && ballot.vote == Vote::Shared)
-                    .then(|| ballot.sent + ballot.term - ballot.term / ROUNDS)
-            });
-            let end = end.max(self.carried[usize::from(may_share)]);
-            end.filter(|end| now < *end)
-        })
+    /// The end of the lease, if it is in force.
+    fn end(&self, now: Duration, electorate: &Electorate) -> Option<Duration> {
+        let end = electorate.majority(|voter| {
+            let ballot = self.ballots.get(voter)?;
+            (ballot.vote == Vote::Granted).then(|| ballot.sent + ballot.term - ballot.term / ROUNDS)
+        });
+        end.max(self.carried).filter(|end| now < *end)
     }
 
     /// When a bid can succeed.
@@ -119,7 +106,7 @@ impl Lease {
                 Vote::Taken { remaining, .. } | Vote::Starting { remaining } => {
                     Some(Reverse(ballot.received.saturating_add(remaining)))
                 }
-                Vote::Granted | Vote::Shared | Vote::Older => None,
+                Vote::Granted => None,
             }
         })?;
         Some(free.max(self.not_before).max(electorate.settled))
@@ -150,8 +137,8 @@ impl Candidate {
         if managers != self.electorate.current {
             self.is_due = !self.leases.is_empty();
             for lease in self.leases.values_mut() {
-                let ends = lease.ends(at, &self.electorate);
-                lease.carried = ends.map(|end| end.map(|end| end.min(at + CARRY_OVER)));
+                let end = lease.end(at, &self.electorate);
+                lease.carried = end.map(|end| end.min(at + CARRY_OVER));
             }
         }
         self.electorate.observe(at, managers);
@@ -171,7 +158,7 @@ impl Candidate {
             let ask = Ask {
                 intent: self.advance(now, *ip, wish),
                 term: wish.term,
-                is_followed: wish.is_followed,
+                is_followed: false,
             };
             addresses.insert(*ip, ask);
         }
@@ -195,10 +182,8 @@ impl Candidate {
         lease.term = wish.term;
         let responded = electorate.majority(|voter| Some(lease.ballots.get(voter)?.received));
         lease.last_quorum = lease.last_quorum.max(responded.unwrap_or_default());
-        let [exclusive, shared] = lease.ends(now, electorate);
-        lease.last_exclusive = lease.last_exclusive.max(exclusive);
         lease.bidding = match lease.bidding {
-            Some(_) if wish.is_wanted && shared.is_some() => Some(now),
+            Some(_) if wish.is_wanted && lease.end(now, electorate).is_some() => Some(now),
             Some(since)
                 if wish.is_wanted && now < since + wish.term / 2 && !lease.has_rival(&self.me) =>
             {
@@ -206,7 +191,7 @@ impl Candidate {
             }
             Some(_) => {
                 lease.ballots.clear();
-                lease.carried = [None; 2];
+                lease.carried = None;
                 lease.withdrawn = self.last.sent;
                 lease.not_before = now + BACKOFF;
                 None
@@ -230,7 +215,7 @@ impl Candidate {
 
     fn next_request(&self, now: Duration) -> Option<Duration> {
         let interval = |lease: &Lease| match lease.bidding {
-            Some(_) if lease.ends(now, &self.electorate)[1].is_none() => BID_INTERVAL,
+            Some(_) if lease.end(now, &self.electorate).is_none() => BID_INTERVAL,
             _ => lease.term / ROUNDS,
         };
         Some(self.last.sent + self.leases.values().map(interval).min()?)
@@ -239,8 +224,10 @@ impl Candidate {
     /// When [`Self::update`] has to be called again.
     pub fn wake(&self, now: Duration) -> Option<Duration> {
         let events = self.leases.values().flat_map(|lease| {
-            let [exclusive, shared] = lease.ends(now, &self.electorate);
-            [exclusive, shared, lease.free_at(now, &self.electorate)]
+            [
+                lease.end(now, &self.electorate),
+                lease.free_at(now, &self.electorate),
+            ]
         });
         let events = events.chain([self.next_request(now)]).flatten();
         events.filter(|at| *at > now).min()
@@ -283,18 +270,13 @@ impl Candidate {
             self.electorate.majority(agrees).is_some()
         };
         let mut holders = managers.iter().filter_map(|voter| holder_at(voter));
-        let mut fresh = managers.iter().filter_map(|voter| lease.fresh(now, voter));
         let is_unreachable = |voter: &&String| {
             now > lease.last_quorum + NO_QUORUM && lease.fresh(now, voter).is_none()
         };
-        let [exclusive_until, shared_until] = lease.ends(now, &self.electorate);
         Standing {
-            exclusive_until,
-            shared_until,
-            last_exclusive: lease.last_exclusive,
+            until: lease.end(now, &self.electorate),
             holder: holders.find(has_majority).cloned(),
             had_other_holder: lease.had_other_holder,
-            is_mixed: fresh.any(|ballot| matches!(ballot.vote, Vote::Shared | Vote::Older)),
             unreachable: managers.iter().filter(is_unreachable).cloned().collect(),
         }
     }

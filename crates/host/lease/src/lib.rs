@@ -6,10 +6,6 @@
 //! A voter counts a term from when it receives the request. The candidate counts from when it sent it, and stops a
 //! sixth of the term early, which covers clock drift and the kernel's timers. No clock is compared with another
 //! host's: every time is a [`Duration`] on the caller's own monotonic clock.
-//!
-//! Older releases know no leases. They follow Swarm, and need a recent reply from a majority of the managers. A voter
-//! never gives such a reply while it has [granted](Vote::Granted) an address, and after one it only
-//! [shares](Vote::Shared) addresses with the host that Swarm's rule picks.
 
 mod candidate;
 mod electorate;
@@ -45,7 +41,7 @@ pub struct Ask {
     pub intent: Intent,
     /// The length of the lease, at most [`LONG_TERM`].
     pub term: Duration,
-    /// Whether the rule of older releases picks the sender.
+    /// Always false. The voters of release 0.5.0 require the field.
     pub is_followed: bool,
 }
 
@@ -65,10 +61,8 @@ pub enum Intent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Vote {
-    /// No other host of any release gets this voter's support during the term.
+    /// No other host gets this voter's support during the term.
     Granted,
-    /// No other host gets a grant, but an older release may hold the address, so Swarm's rule applies as well.
-    Shared,
     /// A bid would succeed.
     Free,
     /// Another host has the grant.
@@ -78,8 +72,6 @@ pub enum Vote {
         /// Until the grant expires.
         remaining: Duration,
     },
-    /// An older release is running, and Swarm's rule does not pick the sender.
-    Older,
     /// The voter has lost its state, and waits for its earlier grants to expire.
     Starting {
         /// The rest of that wait.
@@ -89,16 +81,3 @@ pub enum Vote {
 
 /// A voter's response.
 pub type Votes = BTreeMap<IpAddr, Vote>;
-
-impl Request {
-    /// How to count a manager of an older release, which is reachable but cannot vote.
-    pub fn votes_of_older_release(&self) -> Votes {
-        let vote = |ask: &Ask| match (ask.is_followed, ask.intent) {
-            (false, _) => Vote::Older,
-            (true, Intent::Bid) => Vote::Shared,
-            (true, _) => Vote::Free,
-        };
-        let addresses = self.addresses.iter();
-        addresses.map(|(ip, ask)| (*ip, vote(ask))).collect()
-    }
-}

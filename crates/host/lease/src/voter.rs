@@ -8,16 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Ask, Intent, LONG_TERM, Request, Vote, Votes};
 
-/// How long an older release counts as running after its last request. It exceeds the 6 s for which such a host relies
-/// on a reply, and the 15 s between its requests when idle.
-const OLDER_RELEASE: Duration = Duration::from_secs(20);
-
 /// A voter. The caller stores it before sending a response, and restores it after a restart within the same boot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voter {
     grants: BTreeMap<IpAddr, Grant>,
     starting_until: Duration,
-    older_until: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,8 +21,6 @@ struct Grant {
     /// The newest bid, on the holder's clock. A delayed release does not undo it.
     sent: Duration,
     until: Duration,
-    /// The end of the last [`Vote::Granted`].
-    exclusive_until: Duration,
 }
 
 impl Voter {
@@ -36,7 +29,6 @@ impl Voter {
         Self {
             grants: BTreeMap::new(),
             starting_until: now + LONG_TERM,
-            older_until: Duration::ZERO,
         }
     }
 
@@ -68,10 +60,6 @@ impl Voter {
             let remaining = self.starting_until - now;
             return Vote::Starting { remaining };
         }
-        let is_mixed = self.sees_older_release(now);
-        if is_mixed && !ask.is_followed {
-            return Vote::Older;
-        }
         if let Some(grant) = self.grants.get(&ip).filter(|grant| grant.holder != from) {
             return Vote::Taken {
                 holder: grant.holder.clone(),
@@ -85,27 +73,10 @@ impl Voter {
             holder: from.to_owned(),
             sent,
             until: now,
-            exclusive_until: now,
         });
         grant.sent = grant.sent.max(sent);
         grant.until = grant.until.max(now + ask.term);
-        if is_mixed {
-            return Vote::Shared;
-        }
-        grant.exclusive_until = grant.until;
         Vote::Granted
-    }
-
-    /// Records a request for a quorum proof by an older release, and returns whether it may be answered.
-    pub fn admit_older_release(&mut self, now: Duration) -> bool {
-        self.older_until = now + OLDER_RELEASE;
-        let mut grants = self.grants.values();
-        now >= self.starting_until && grants.all(|grant| now >= grant.exclusive_until)
-    }
-
-    /// Whether a host of an older release is running.
-    pub fn sees_older_release(&self, now: Duration) -> bool {
-        now < self.older_until
     }
 
     /// The holder of each grant that was in force at the last request.
@@ -126,7 +97,7 @@ mod tests {
         let ask = Ask {
             intent,
             term: SHORT_TERM,
-            is_followed: from == "followed",
+            is_followed: false,
         };
         let request = Request {
             sent: Duration::from_secs(sent),
@@ -146,16 +117,5 @@ mod tests {
         }
         ask(voter, 10, "a", 7, Intent::Watch);
         assert_eq!(ask(voter, 10, "b", 9, Intent::Bid), Vote::Granted);
-    }
-
-    #[test]
-    fn an_older_release_waits_for_grants_and_then_prevents_them() {
-        let voter = &mut Voter::new(Duration::ZERO);
-        assert_eq!(ask(voter, 10, "a", 1, Intent::Bid), Vote::Granted);
-        assert!(!voter.admit_older_release(Duration::from_secs(11)));
-        assert_eq!(ask(voter, 12, "a", 2, Intent::Bid), Vote::Older);
-        assert_eq!(ask(voter, 13, "followed", 1, Intent::Bid), Vote::Shared);
-        assert!(voter.admit_older_release(Duration::from_secs(13)));
-        assert_eq!(ask(voter, 33, "a", 3, Intent::Bid), Vote::Granted);
     }
 }

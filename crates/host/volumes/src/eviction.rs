@@ -40,25 +40,9 @@ impl Silences {
     }
 }
 
-/// What another manager reports about a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Witness {
-    /// The host has been unreachable for this long.
-    Silence(Duration),
-    /// The manager runs a release that does not probe.
-    OlderRelease,
-}
-
-impl Witness {
-    /// Whether it agrees to evict a host that this one has not reached for `own`.
-    ///
-    /// Its probes may lag behind this host's. An older release agrees once `swarm_timeout` has passed.
-    pub fn agrees(self, own: Duration, threshold: Duration, swarm_timeout: Duration) -> bool {
-        match self {
-            Self::Silence(silence) => silence + 2 * PROBE >= threshold,
-            Self::OlderRelease => own >= swarm_timeout,
-        }
-    }
+/// Whether a host that has observed this `silence` agrees to an eviction. Its probes may lag behind the leader's.
+pub fn agrees(silence: Duration, threshold: Duration) -> bool {
+    silence + 2 * PROBE >= threshold
 }
 
 /// Whether `me` mounts a volume of the evicted `peer` before a task asks for it. The lease applies as for any mount.
@@ -72,7 +56,7 @@ pub fn may_mount_early(
     silence: Duration,
     threshold: Duration,
 ) -> bool {
-    Witness::Silence(silence).agrees(silence, threshold, threshold)
+    agrees(silence, threshold)
         && state
             .lease
             .holder
@@ -104,10 +88,7 @@ mod tests {
 
     #[test]
     fn a_manager_that_still_reaches_the_host_does_not_agree() {
-        let [short, limit, long] = [5, 17, 60].map(Duration::from_secs);
-        assert!(!Witness::Silence(Duration::ZERO).agrees(long, limit, limit));
-        assert!(Witness::Silence(limit - PROBE).agrees(long, limit, limit));
-        assert!(!Witness::OlderRelease.agrees(short, short, limit));
-        assert!(Witness::OlderRelease.agrees(long, short, limit));
+        let limit = Duration::from_secs(17);
+        assert!(!agrees(Duration::ZERO, limit) && agrees(limit - PROBE, limit));
     }
 }

@@ -1,5 +1,5 @@
-//! A seeded simulation of one address under partitions, delays, pauses, restarts, clock drift, changes of managers and
-//! mixed releases. `HIVE_SEEDS` sets the number of seeds, and `HIVE_SEED` replays one.
+//! A seeded simulation of one address under partitions, delays, pauses, restarts, clock drift and changes of
+//! managers. `HIVE_SEEDS` sets the number of seeds, and `HIVE_SEED` replays one.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -41,7 +41,6 @@ fn broken_variants_have_two_holders() {
         (Defect::HolderCountsFromResponse, 9),
         (Defect::NoKernelLifetime, 13),
         (Defect::ReleaseBeforeRemoval, 68),
-        (Defect::OlderReleaseIgnored, 7),
         (Defect::ExcessiveDrift, 1),
     ] {
         let fails = |seed: &u64| run(*seed, Some(defect)).is_err_and(|e| e.contains("two holders"));

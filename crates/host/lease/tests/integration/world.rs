@@ -9,7 +9,7 @@ use hive_lease::{Candidate, LONG_TERM, Request, SHORT_TERM, Voter, Votes, Wish};
 
 const IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 9));
 const STEP: u64 = 20;
-/// How long a host relies on Swarm's state, and an older release on a manager's reply.
+/// How long a host relies on Swarm's state.
 const PROOF: u64 = 6000;
 
 /// A deliberate mistake.
@@ -19,20 +19,15 @@ pub enum Defect {
     HolderCountsFromResponse,
     NoKernelLifetime,
     ReleaseBeforeRemoval,
-    OlderReleaseIgnored,
     ExcessiveDrift,
 }
 
 enum Message {
     Request(Request),
     Votes(Request, Votes),
-    /// An older release's request for a proof, and the reply, with the time of the request.
-    Proof(Duration),
-    Proved(Duration),
 }
 
 struct Host {
-    is_old: bool,
     /// The clock's speed, in thousandths.
     rate: u64,
     booted: u64,
@@ -46,7 +41,6 @@ struct Host {
     wake: Duration,
     /// The managers as this host knows them, and when it learned that.
     managers: (BTreeSet<usize>, u64),
-    replies: Vec<Option<Duration>>,
     /// The kernel has the address until then, on the host's clock.
     address: Option<Duration>,
     removal: Option<u64>,
@@ -65,8 +59,6 @@ pub struct World {
     defect: Option<Defect>,
     hosts: Vec<Host>,
     managers: BTreeSet<usize>,
-    /// The host that the rule of older releases picks. The daemon's own simulation moves it.
-    followed: usize,
     /// Arrival time, sender and recipient.
     network: Vec<(u64, usize, usize, Message)>,
     is_congested: bool,
@@ -77,7 +69,7 @@ fn name(host: usize) -> String {
 }
 
 impl World {
-    /// Three managers and a worker, all of this release.
+    /// Three managers and a worker.
     pub fn healthy(seed: u64) -> Self {
         Self::new(Rng::with_seed(seed), 4, 3)
     }
@@ -88,14 +80,11 @@ impl World {
         let mut world = Self::new(rng, hosts, managers);
         world.defect = defect;
         let rng = &mut world.rng;
-        world.followed = rng.usize(..hosts);
-        let is_mixed = rng.u8(..3) == 0;
         let drift = match defect {
             Some(Defect::ExcessiveDrift) => 400,
             _ => 20,
         };
         for host in &mut world.hosts {
-            host.is_old = is_mixed && rng.u8(..3) == 0;
             host.rate = rng.u64(1000 - drift..=1000 + drift);
             host.term = [SHORT_TERM, SHORT_TERM, LONG_TERM][rng.usize(..3)];
         }
@@ -104,7 +93,6 @@ impl World {
 
     fn new(rng: Rng, hosts: usize, managers: usize) -> Self {
         let host = |index| Host {
-            is_old: false,
             rate: 1000,
             booted: 0,
             group: 0,
@@ -115,7 +103,6 @@ impl World {
             voter: Voter::new(Duration::ZERO),
             wake: Duration::ZERO,
             managers: Default::default(),
-            replies: vec![None; hosts],
             address: None,
             removal: None,
         };
@@ -126,7 +113,6 @@ impl World {
             defect: None,
             hosts: (0..hosts).map(host).collect(),
             managers: (0..managers).collect(),
-            followed: 0,
             network: Vec::new(),
             is_congested: false,
         }
@@ -192,22 +178,19 @@ impl World {
                 host.voter = Voter::new(Duration::ZERO);
             }
             9 => host.voter = Voter::new(host.clock(now)),
-            // A reboot, which may be an upgrade or a rollback.
+            // A reboot.
             10 => {
-                let changes_release = rng.u8(..if host.is_old { 2 } else { 10 }) == 0;
-                host.is_old ^= changes_release;
-                host.booted = now + rng.u64(if changes_release { 8000 } else { 500 }..12_000);
+                host.booted = now + rng.u64(500..12_000);
                 host.stopped = [host.booted; 2];
                 host.candidate = Candidate::new(&name(index));
                 host.voter = Voter::new(Duration::ZERO);
                 (host.address, host.removal, host.wake) = (None, None, Duration::ZERO);
                 host.managers = Default::default();
-                host.replies.fill(None);
                 self.network
                     .retain(|(_, from, to, _)| *from != index && *to != index);
             }
-            // Raft changes one member at a time. Older releases have no rule for such a change.
-            _ if has_quorum && self.hosts.iter().all(|host| !host.is_old) => {
+            // Raft changes one member at a time.
+            _ if has_quorum => {
                 self.managers = &self.managers ^ &BTreeSet::from([index]);
                 if self.managers.is_empty() {
                     self.managers.insert(index);
@@ -233,7 +216,7 @@ impl World {
     fn deliver(&mut self) {
         let now = self.now;
         for (at, from, to, message) in std::mem::take(&mut self.network) {
-            let is_for_voter = matches!(message, Message::Request(_) | Message::Proof(_));
+            let is_for_voter = matches!(message, Message::Request(_));
             if self.hosts[from].group != self.hosts[to].group || now < self.hosts[to].booted {
                 continue;
             }
@@ -245,10 +228,7 @@ impl World {
             let clock = host.clock(now);
             match message {
                 Message::Request(request) => {
-                    let votes = match host.is_old {
-                        true => request.votes_of_older_release(),
-                        false => host.voter.vote(clock, &name(from), &request),
-                    };
+                    let votes = host.voter.vote(clock, &name(from), &request);
                     self.send(to, from, Message::Votes(request, votes));
                 }
                 Message::Votes(mut request, votes) => {
@@ -258,15 +238,6 @@ impl World {
                     host.candidate.record(clock, &name(from), &request, votes);
                     host.wake = Duration::ZERO;
                 }
-                Message::Proof(asked) => {
-                    if host.is_old
-                        || self.defect == Some(Defect::OlderReleaseIgnored)
-                        || host.voter.admit_older_release(clock)
-                    {
-                        self.send(to, from, Message::Proved(asked));
-                    }
-                }
-                Message::Proved(asked) => host.replies[from] = host.replies[from].max(Some(asked)),
             }
         }
     }
@@ -289,21 +260,6 @@ impl World {
             host.candidate.observe_managers(clock, names);
         }
         let is_wanted = host.is_healthy && now < host.managers.1 + PROOF;
-        let is_followed = index == self.followed;
-        if host.is_old {
-            // This ignores that a stopped daemon of an older release keeps its address.
-            let mut replies = Vec::from_iter(host.managers.0.iter().map(|m| host.replies[*m]));
-            replies.sort_unstable_by(|a, b| b.cmp(a));
-            let proved = replies.get(replies.len() / 2).copied().flatten();
-            let until = proved.map(|asked| asked + Duration::from_millis(PROOF));
-            let until = until.filter(|until| is_wanted && is_followed && clock < *until);
-            self.acquisitions += u64::from(until.is_some() && host.address.is_none());
-            host.address = until;
-            for to in (0..self.hosts.len()).filter(|_| polls) {
-                self.send(index, to, Message::Proof(clock));
-            }
-            return;
-        }
         if host.removal.take_if(|at| *at <= now).is_some() {
             (host.address, host.wake) = (None, Duration::ZERO);
         }
@@ -313,16 +269,11 @@ impl World {
         let wish = Wish {
             is_wanted,
             is_in_use: host.address.is_some() && self.defect != Some(Defect::ReleaseBeforeRemoval),
-            is_followed,
             term: host.term,
         };
         let request = host.candidate.update(clock, &[(IP, wish)].into());
         host.wake = host.candidate.wake(clock).unwrap_or(Duration::MAX);
-        let standing = host.candidate.standing(clock, IP);
-        let until = match is_followed {
-            true => standing.shared_until,
-            false => standing.exclusive_until,
-        };
+        let until = host.candidate.standing(clock, IP).until;
         if until.is_some() && host.removal.is_none() {
             self.acquisitions += u64::from(host.address.is_none());
             host.address = until;
