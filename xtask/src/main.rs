@@ -54,7 +54,7 @@ cargo xtask bench boot      power-on to Docker ready, beside stock Debian
 cargo xtask bench bundle    time and memory of air-gap bundles, beside tar and sha256sum
 cargo xtask bench cross     an arm64 bake on an amd64 machine, beside a native one
 cargo xtask bench failover  PostgreSQL outage after a power failure (beside the CLI in HIVE_BASELINE) and on a sick host
-cargo xtask bench failover native  the same in namespaces without DRBD, beside 0.4.0 and plain Swarm
+cargo xtask bench failover native  the same in namespaces without DRBD, beside 0.5.0 and plain Swarm
 cargo xtask bench import    importing 2 GB and 20 GB (or HIVE_GIGABYTES) into a volume, beside rsync over ssh
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker

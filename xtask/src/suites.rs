@@ -261,7 +261,7 @@ pub const SUITES: &[Suite] = &[
     ])
         .covers(&["appliance/src/virtual_ips", "appliance/src/eviction", "appliance/src/guard", "crates/host/lease",
             "crates/operator/runner/src/chaos"]),
-    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.4.0", &[all("tests failover").only("https::").cluster()])
+    suite("https", "three VMs with no route out: `hive test` on examples/https, and its upgrade from 0.5.0", &[all("tests failover").only("https::").cluster()])
         .covers(&["examples/https", "crates/host/proxy", "crates/operator/site/src/service/https", "crates/operator/operations/src/workloads/https",
             "tests/tests/failover/https.rs"]),
     suite("compose", "three VMs with no route out: `hive test` on examples/compose, and the adoption of a stack", &[all("tests failover").only("compose::").loaded_cluster()])
@@ -359,7 +359,7 @@ pub const SUITES: &[Suite] = &[
             "crates/host/repository/src/backup/saving/freeze.rs", "tests/tests/services/volumes/one_host"]),
     suite("single", "one VM: a volume with one replica is created, grown and removed; invalid input; a pool with leaked blocks", &[all("tests services").only("one_host::lifecycle::")])
         .covers(&["appliance/src/volumes/drbd", "appliance/src/volumes/reconcile", "tests/tests/services/volumes/one_host"]),
-    suite("conversion", "one VM of release 0.4.0: upgrade, `hive volumes convert`, rollback", &[all("tests repository").only("growth::local_volumes")]).needs(debian::FOR_REPOSITORY)
+    suite("conversion", "one VM of release 0.4.0: upgrade through 0.5.0, `hive volumes convert`, rollback", &[all("tests repository").only("growth::local_volumes")]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/operator/operations/src/storage/conversion", "crates/operator/operations/src/swarm/single_node.rs"]),
     suite("growth", "one VM with PostgreSQL grows to three under a writer, and loses power", &[all("tests repository").only("growth::one_host").cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/operator/seeds/src/growth.rs", "tests/tests/repository/growth.rs"]),

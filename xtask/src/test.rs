@@ -216,7 +216,7 @@ pub fn benchmark_of(program: &str, name: &str) -> Result {
     step::run(&mut slow_motion::fitting(command, CLUSTER_CORES, None)?)
 }
 
-/// Prints the outage of PostgreSQL at native speed, beside release 0.4.0 and plain Swarm.
+/// Prints the outage of PostgreSQL at native speed, beside release 0.5.0 and plain Swarm.
 pub fn native_failover_benchmark() -> Result {
     debian::install(&[debian::FOR_FAILOVER_BENCHMARK])?;
     run_selections(&[suites::NATIVE_FAILOVER], "")

@@ -73,9 +73,9 @@ fn seed(authority: &Authority, me: u8, hosts: &[u8]) -> Seed {
     }
 }
 
-/// The directory with the daemons of release 0.4.0: beside its CLI, or where its build has left them.
+/// The directory with the daemons of the last release: beside its CLI, or where its build has left them.
 fn released_daemons() -> PathBuf {
-    let cli = released_cli("7dc2adb2");
+    let cli = released_cli();
     let built = format!("../node/{}-unknown-linux-gnu/node", std::env::consts::ARCH);
     let candidates = ["", &built].map(|name| cli.with_file_name("").join(name));
     let found = candidates.iter().find(|path| path.join("hived").exists());

@@ -1,4 +1,4 @@
-//! The CLI of an earlier release.
+//! The CLIs of earlier releases.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,11 +15,19 @@ pub fn run(program: impl AsRef<Path>, directory: &Path, arguments: &[&str]) {
     assert!(command.status().unwrap().success(), "{command:?}");
 }
 
-/// The CLI that `HIVE_RELEASED` names, or one built from git in the target directory.
-pub fn released_cli(release: &str) -> PathBuf {
-    if let Some(path) = std::env::var_os("HIVE_RELEASED") {
-        return fs::canonicalize(path).unwrap();
+/// The commit of release 0.4.0, which created local and anonymous volumes that stages still have.
+pub const RELEASE_0_4: &str = "7dc2adb2";
+
+/// The CLI of release 0.5.0, or the one that `HIVE_RELEASED` names.
+pub fn released_cli() -> PathBuf {
+    match std::env::var_os("HIVE_RELEASED") {
+        Some(path) => fs::canonicalize(path).unwrap(),
+        None => cli_of("7ce57408"),
     }
+}
+
+/// The CLI of a commit, built from git in the target directory.
+pub fn cli_of(release: &str) -> PathBuf {
     // A test's program is in TARGET/PROFILE/deps.
     let program = std::env::current_exe().unwrap();
     let source = program

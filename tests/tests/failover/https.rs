@@ -93,7 +93,7 @@ fn a_released_site_gets_the_new_proxy_and_keeps_its_ca() {
     if !is_root() {
         return skipped("a network namespace requires root");
     }
-    let (old, site) = (released_cli("7dc2adb2"), Site::new());
+    let (old, site) = (released_cli(), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     copy_example(&site, "https");
     // That release and its hosts have no dumps.

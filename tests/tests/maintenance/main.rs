@@ -21,7 +21,6 @@ use hive_tests::swarm::patience;
 use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 
-const RELEASE: &str = "7dc2adb2";
 const SERVICES: &str = "plugin: hive_services
 services:
   writer:
@@ -67,7 +66,7 @@ fn verify_by(cluster: &Cluster, listener: &Listener, manager: &str) -> String {
 #[test]
 #[ignore = "suite rollout"]
 fn released_hosts_upgrade_without_losing_a_record() {
-    let (old, new, site) = (released_cli(RELEASE), hive_program(), Site::new());
+    let (old, new, site) = (released_cli(), hive_program(), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     run(&old, &root, &["init", "released"]);
     fs::remove_dir_all(site.path("inventory")).unwrap();

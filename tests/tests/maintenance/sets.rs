@@ -1,4 +1,4 @@
-//! A service with four volumes, and two that share one, through a split set, a drain and the loss of their host.
+//! A service with four volumes, and two that share one, through a drain and the loss of their host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,10 +12,8 @@ use hive_tests::waiting::other;
 use hive_tests::{Site, hive_program, said};
 use serde_json::Value;
 
-use crate::{SERVICES, released_cli, run, verify_by};
+use crate::{SERVICES, run, verify_by};
 
-/// The last release that placed each volume alone.
-const RELEASE: &str = "7bb4273";
 const WRITER_VOLUMES: [&str; 4] = ["records", "logs", "index", "spool"];
 
 fn mount(name: &str) -> String {
@@ -96,7 +94,7 @@ fn follow_doctor(cluster: &Cluster, ending: &str, options: &[&str]) {
 #[test]
 #[ignore = "suite sets"]
 fn services_with_several_or_shared_volumes_start_and_fail_over() {
-    let (old, site) = (released_cli(RELEASE), Site::baked());
+    let site = Site::baked();
     site.edit(
         "module: kernel\n",
         "module: kernel\n      replace_after: 30s\n",
@@ -113,29 +111,15 @@ fn services_with_several_or_shared_volumes_start_and_fail_over() {
     cluster.load(&Images::with_program(&[image], program));
     let listener = Listener::to(&cluster, "writer");
 
-    println!("== {RELEASE} splits the writer's volumes");
     for phase in ["build-volumes", "build-networks", "deploy-services"] {
-        run(&old, &cluster.path(""), &[phase]);
+        hive(&[phase]);
     }
     verify_by(&cluster, &listener, HOSTS[0]);
-    let status = said(&cluster.hive(&["status"]));
-    assert!(
-        status.contains("service writer cannot fail over") && status.contains("(split set)"),
-        "{status}"
-    );
-    let metrics = cluster.sh(HOSTS[0], "hived repository metrics");
-    let usable = "hive_service_usable_hosts{service=\"writer\"} 1\n";
-    assert!(
-        metrics.contains(usable) && metrics.contains("cause=\"split_set\""),
-        "{metrics}"
-    );
 
-    println!("== `hive apply` joins them, and adds volumes and services");
+    println!("== `hive apply` adds volumes and services");
     let mounts: String = WRITER_VOLUMES[1..].iter().map(|name| mount(name)).collect();
     let services = [SERVICES, &mounts, &sharing("first"), &sharing("second")];
     fs::write(&path, services.concat()).unwrap();
-    let plan = said(&cluster.hive(&["plan"]));
-    assert!(plan.contains("the pair of its placement set"), "{plan}");
     follow_doctor(&cluster, "apply", &["--yes"]);
     wait_for_failover_readiness(&cluster, HOSTS[0], None);
     let plan = said(&cluster.hive(&["plan"]));

@@ -1,4 +1,4 @@
-//! A stage of release 0.2.0 is converted, and a deployer releases a tag with nothing but its own key.
+//! A stage of the last release is converted, and a deployer releases a tag with nothing but its own key.
 
 use std::fs;
 
@@ -9,7 +9,6 @@ use hive_tests::{Site, hive_program, said};
 
 use crate::{released_cli, run};
 
-const RELEASE: &str = "7bb4273";
 const SERVICES: &str = "plugin: hive_services
 services:
   web: {image: 'box:1', command: [sleep, 1d], stop_grace_period: 1s}
@@ -18,7 +17,7 @@ services:
 #[test]
 #[ignore = "suite teams"]
 fn a_released_stage_gets_a_deployer() {
-    let (old, site, clone) = (released_cli(RELEASE), Site::new(), Site::new());
+    let (old, site, clone) = (released_cli(), Site::new(), Site::new());
     let (root, timeout) = (site.path(""), patience().as_secs().to_string());
     run(&old, &root, &["init", "released"]);
     fs::remove_dir_all(site.path("inventory")).unwrap();
@@ -56,13 +55,6 @@ fn a_released_stage_gets_a_deployer() {
     )
     .unwrap();
 
-    println!("== the old image gives the deployer nothing");
-    let converted = cluster.hive(&["operators", "sync", "--no-rotate"]);
-    assert!(
-        said(&converted).contains("runs an image without roles"),
-        "{}",
-        said(&converted)
-    );
     let pull = || {
         run(
             "cp",
@@ -82,13 +74,6 @@ fn a_released_stage_gets_a_deployer() {
             .output()
             .unwrap()
     };
-    pull();
-    let refused = as_deployer(&["deploy", "web=2"]);
-    assert!(
-        said(&refused).contains("its image has no roles"),
-        "{}",
-        said(&refused)
-    );
 
     println!("== after an upgrade it releases, and `apply` keeps the tag");
     let hive = |arguments: &[&str]| run(hive_program(), &root, arguments);

@@ -11,7 +11,7 @@ use std::thread::{self, JoinHandle};
 
 use hive_tests::checklist::Checklist;
 use hive_tests::cluster::{Cluster, HOSTS};
-use hive_tests::released::released_cli;
+use hive_tests::released::{RELEASE_0_4, cli_of, released_cli};
 use hive_tests::{Site, has, hive_program, said, skipped};
 
 use crate::total_loss::IMAGE;
@@ -196,25 +196,17 @@ fn require_old_rows(cluster: &Cluster, driver: &str) {
 }
 
 fn upgrade(cluster: &Cluster) {
-    let leaves_the_data = |advice: &str| {
-        let plan = said(&cli(cluster, &hive_program(), "plan").output().unwrap());
-        assert!(
-            plan.contains(advice)
-                && !plan.contains("+ create volume")
-                && !plan.contains("update service db"),
-            "{plan}"
-        );
-    };
-    leaves_the_data("apply --upgrade`, and then");
-    expect(
-        cluster,
-        "volumes convert db_data -y",
-        1,
-        &["release 0.4.0 or older"],
-    );
+    expect(cluster, "plan", 1, &["with hive 0.5.0 first"]);
+    run(cluster, &released_cli(), "apply --yes --upgrade");
     run(cluster, &hive_program(), "apply --yes --upgrade");
     require_old_rows(cluster, "local");
-    leaves_the_data("`hive -s private volumes convert db_data` gives it");
+    let plan = said(&cli(cluster, &hive_program(), "plan").output().unwrap());
+    assert!(
+        plan.contains("`hive -s private volumes convert db_data` gives it")
+            && !plan.contains("+ create volume")
+            && !plan.contains("update service db"),
+        "{plan}"
+    );
 }
 
 fn convert(cluster: &Cluster) {
@@ -251,7 +243,6 @@ fn roll_back(cluster: &Cluster) {
     run(cluster, &hive_program(), "upgrade --rollback --yes");
     assert_ne!(image(), new);
     require_old_rows(cluster, "drbd");
-    // The old image cannot create such a volume, but the existing ones must stay as they are.
     let plan = said(&cli(cluster, &hive_program(), "plan").output().unwrap());
     assert!(
         !plan.contains("is not mirrored") && !plan.contains("update service"),
@@ -385,7 +376,7 @@ fn one_host_survives_a_power_failure_and_grows_to_three() {
 #[test]
 #[ignore = "suite conversion"]
 fn local_volumes_survive_an_upgrade_and_are_converted() {
-    let released = released_cli("7dc2adb2");
+    let released = cli_of(RELEASE_0_4);
     run_steps(
         &released,
         &[

@@ -72,7 +72,7 @@ fn another_stack_and_an_outage_change_no_image(site: &Site, cli: &str) {
 #[ignore = "suite pins"]
 fn a_stage_of_the_last_release_keeps_its_images() {
     let Some(site) = Site::start() else { return };
-    let released = released_cli("7dc2adb2").display().to_string();
+    let released = released_cli().display().to_string();
     let first_lock = include_str!("../../../../builder/fixtures/ee73908/hive.lock");
     site.write("hive.lock", first_lock);
     another_stack_and_an_outage_change_no_image(&site, &released);
@@ -282,10 +282,7 @@ fn each_build_keeps_its_base_image() {
     let first = site.publish("base:1", 1);
     site.write("app/Dockerfile", "FROM REGISTRY/base:1\nENV ROUND=1\n");
     site.services(services);
-    site.ok(&format!(
-        "{} apply --yes",
-        released_cli("7dc2adb2").display()
-    ));
+    site.ok(&format!("{} apply --yes", released_cli().display()));
     site.publish("base:1", 2);
     site.ok("hive plan; hive apply");
     assert_has(&site.lock(), &[&first, "base = true"]);

@@ -1,6 +1,6 @@
 //! Volumes without a name, and keys that Swarm lacks.
 
-use hive_testkit::released::released_cli;
+use hive_testkit::released::{RELEASE_0_4, cli_of};
 
 use super::{APPLY, Site, Tool};
 use crate::team::desk::assert_has;
@@ -78,10 +78,7 @@ fn a_released_stack_keeps_running_and_its_data_can_be_saved() {
         ),
     );
     site.inventory("stacks: {notes: {file: notes}}");
-    site.ok(&format!(
-        "{} apply --yes",
-        released_cli("7dc2adb2").display()
-    ));
+    site.ok(&format!("{} apply --yes", cli_of(RELEASE_0_4).display()));
     let containers = || ["db", "files"].map(|service| site.container(Tool::Hive, "notes", service));
     let before = containers();
     site.exec(

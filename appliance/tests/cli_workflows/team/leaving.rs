@@ -1,14 +1,7 @@
 //! Whoever leaves has no access, and whoever stays keeps theirs.
 
-use std::fs;
-use std::os::unix::fs::symlink;
-
-use hive_testkit::released::released_cli;
-
 use super::desk::{Team, assert_has};
 
-/// Release 0.3.0.
-const RELEASE: &str = "7ab83a65";
 const SYNC: &str = "hive operators sync";
 const SHARED_KEY: &str = ".hive/private/id_ed25519";
 const OPERATORS: [(&str, &str); 5] = [
@@ -39,62 +32,6 @@ fn on_a_stage_that_this_release_converts() {
     a_rotation_locks_out_nobody_else(&team);
     another_administrator_finishes_a_rotation(&team);
     a_demoted_administrator_keeps_no_account(&team);
-}
-
-#[test]
-#[ignore = "suite teams"]
-fn on_a_stage_that_release_0_3_0_converted() {
-    let Some(team) = Team::without_services("number_of_managers: 1") else {
-        return;
-    };
-    let links = OPERATORS.map(|(who, _)| team.stage.path(who).join("bin/hive"));
-    for link in &links {
-        fs::create_dir(link.parent().unwrap()).unwrap();
-        symlink(released_cli(RELEASE), link).unwrap();
-    }
-    list_operators(&team);
-    convert(&team);
-    remove_vera(&team);
-    assert!(team.gives_root("~/first-key", 0));
-    for link in &links {
-        fs::rename(link, link.with_file_name("released")).unwrap();
-    }
-    an_older_branch_restores_nobody_without_a_flag(&team);
-    administrators_cannot_remove_themselves(&team);
-
-    let (_, plan) = team.run("alice", "hive plan");
-    assert_has(
-        &plan,
-        &["may still be root", "Run `hive -s private operators sync`"],
-    );
-    team.ok("alice", "hive -s private operators sync; share");
-    assert_no_root(&team, "~/first-key");
-    assert!(
-        !team
-            .run("alice", "hive plan")
-            .1
-            .contains("may still be root")
-    );
-    team.ok("ci", "hive ps");
-
-    // The earlier release reads the signed file, but what it writes is refused until its administrator upgrades.
-    team.ok("vera", "git pull -q");
-    team.ok("ci", "git pull -q; released ps");
-    team.ok(
-        "rita",
-        "git pull -q; released ps; echo x >.hive/private/password; released ps; share",
-    );
-    team.fails(
-        "alice",
-        "git pull -q; hive plan",
-        "changes that are not signed",
-    );
-    team.ok("rita", &format!("{SYNC}; share"));
-    team.ok(
-        "alice",
-        "git pull -q; hive ps; test -e .hive/private/password",
-    );
-    a_rotation_locks_out_nobody_else(&team);
 }
 
 fn list_operators(team: &Team) {

@@ -105,11 +105,8 @@ impl Stage {
         write(&site.directory.path().join("data/start"), &script);
         let check = format!("#!/bin/busybox sh\nexec {bin}/pg_isready -h 127.0.0.1 -U postgres\n");
         write(&site.directory.path().join("data/check"), &check);
-        // The defaults that each release's CLI adds. Plain Swarm gets the current ones, and a port on each host.
-        let (period, interval) = match variant {
-            Variant::Released => ("30s", "1s"),
-            _ => ("180s", "500ms"),
-        };
+        // The defaults that the CLI adds. Plain Swarm gets them too, and a port on each host.
+        let (period, interval) = ("180s", "500ms");
         let (access, servers) = match variant {
             Variant::PlainSwarm => (
                 "--publish mode=host,published=5432,target=5432".to_owned(),

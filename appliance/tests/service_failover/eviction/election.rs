@@ -99,7 +99,7 @@ fn raft_elects_by_itself_if_the_internal_api_fails() {
 
 #[test]
 #[ignore = "suite failover"]
-fn a_manager_of_0_4_0_agrees_and_the_next_one_campaigns() {
+fn a_released_manager_campaigns_with_the_consent_of_a_new_one() {
     let daemons = released_daemons();
     let site = Site::start_with(|index, machine| {
         if index == 1 {
@@ -107,9 +107,9 @@ fn a_manager_of_0_4_0_agrees_and_the_next_one_campaigns() {
         }
     });
     let Some(site) = site else { return };
-    // The first host bootstraps the swarm, so the first candidate by name has the older release.
+    // The first host bootstraps the swarm, so the first candidate by name has the last release.
     assert_eq!(lose_leader(&site), 0);
-    assert_eq!(campaigners(&site), [2], "{}", site.daemon_logs());
+    assert_eq!(campaigners(&site), [1], "{}", site.daemon_logs());
 }
 
 #[test]
