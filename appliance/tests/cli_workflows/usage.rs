@@ -58,11 +58,7 @@ fn a_viewer_sees_the_usage_of_all_hosts() {
 
     stage.set_reachable("p-hive2", false);
     team.without_subcommand(1, "usage", || {
-        let output = team.fails(
-            "alice",
-            "hive top",
-            "p-hive1 and its tasks are left out: its image is too old",
-        );
+        let output = team.fails("alice", "hive top", "p-hive1 and its tasks are left out");
         assert_has(&output, &["p-hive2 and its tasks are left out", "web"]);
         assert!(!team.run("alice", "hive status").1.contains("hive top"));
     });

@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow};
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use hive_operations::invocation::args::Global;
 use hive_operations::repository::kit::{self, secret::Secret};
-use hive_operations::repository::{self, Remote, RequestError};
+use hive_operations::repository::{self, Remote};
 use hive_operations::site::names;
 use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::swarm::confirmation;
@@ -147,17 +147,8 @@ pub struct Restore {
 impl Restore {
     fn run(self, global: &Global, remote: &Remote, stage: &str) -> Result<ExitCode> {
         let is_plain = !(self.offsite || self.undo || self.abort || self.no_undo);
-        let capabilities = remote.capabilities();
-        let has_sets = capabilities.as_ref().is_ok_and(|host| host.sets);
-        let services = match capabilities {
-            Ok(_) => {
-                "Services that use a directory or volume among them will be stopped meanwhile."
-            }
-            Err(RequestError::Outdated(_)) if is_plain => {
-                "The repository host's image is too old to stop services; restart them afterwards."
-            }
-            Err(error) => return Err(error.into()),
-        };
+        let services =
+            "Services that use a directory or volume among them will be stopped meanwhile.";
         if self.new_name.is_some() {
             require_parts(remote)?;
         }
@@ -177,7 +168,7 @@ impl Restore {
             _ if self.undo => Request::PlanUndo(targets),
             file => Request::PlanRestore(Selection { targets, file }),
         };
-        if self.only && has_sets {
+        if self.only {
             plan = Request::Only(Box::new(plan));
         }
         let mut steps: Vec<RestoreStep> = remote.query(&plan)?;
@@ -321,7 +312,6 @@ impl Backup {
             ),
             Action::Restore(restore) => restore.run(global, &remote, context.stage.name.name()),
             Action::Accept { limit, offsite } => {
-                remote.capabilities()?;
                 if offsite {
                     kit::forget_recovered_tags(&context.private)?;
                 }

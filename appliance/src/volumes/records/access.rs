@@ -255,15 +255,7 @@ impl Access {
 
     /// Whether the disk of the replica on `host` works now. No response is a no.
     pub(in crate::volumes) async fn has_working_disk(&self, host: &str, record: &Record) -> bool {
-        match self.query(host, Request::Probe(Volume::of(record))).await {
-            Some(Response::Probed(works)) => works,
-            // An older release has no probe, but its inspection reads LVM's metadata from the same disk.
-            _ => {
-                let inspection = self.inspect(host).await;
-                let replica = inspection.and_then(|found| found.replica(record, host));
-                replica.is_some_and(|replica| replica.is_promotable())
-            }
-        }
+        self.query(host, Request::Probe(Volume::of(record))).await == Some(Response::Probed(true))
     }
 
     async fn query(&self, host: &str, request: Request) -> Option<Response> {

@@ -39,9 +39,9 @@ pub enum Request {
     /// See [`hive_volumes::peers::replication`].
     #[serde(rename = "sees")]
     Replication(Volume),
-    /// Release 0.1.0 does not support this.
+    /// The host's replicas and snapshots.
     Inspect,
-    /// The checksum of a flagged replica. Releases up to 0.3.0 support neither this nor the requests below.
+    /// The checksum of a flagged replica.
     Checksum(Volume),
     /// Whether the replica's disk completes a read now.
     Probe(Volume),

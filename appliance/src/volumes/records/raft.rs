@@ -27,7 +27,7 @@ pub struct Snapshot {
     pub records: Records,
     /// DRBD's shared secrets, by the name of their config.
     pub secrets: BTreeMap<String, String>,
-    /// The hosts that are neither down nor evicted; `None` without DRBD 8.4 volumes, and may be from an older manager.
+    /// The hosts that are neither down nor evicted; `None` without DRBD 8.4 volumes.
     pub live: Option<BTreeSet<String>>,
 }
 

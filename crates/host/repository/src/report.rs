@@ -40,7 +40,6 @@ pub struct Report {
     pub services: Option<BTreeMap<String, Replicas>>,
     pub backups: Vec<backup::Health>,
     pub log_errors: BTreeMap<String, u64>,
-    /// `None` from an older image.
     pub machine: Option<Machine>,
     /// The targets of unfinished restores.
     pub restores: Vec<String>,
@@ -63,11 +62,9 @@ pub struct Report {
     pub usage: Option<HostUsage>,
     /// Those of the host's HTTPS proxy.
     pub certificates: Vec<https::Certificate>,
-    /// Whether the agent can take the snapshots of a set.
+    /// These three are always true. Hosts of release 0.5.0 use fewer features of an agent that omits them.
     pub sessions: bool,
-    /// Whether an undo can keep the blocks that files share.
     pub clones: bool,
-    /// Whether the agent takes and restores the snapshots before an update.
     pub checkpoints: bool,
     /// `None` unless the host is a manager with quorum.
     pub volume_records: Option<Vec<declared::Spec>>,
@@ -203,22 +200,6 @@ impl Stage {
     pub fn is_complete(&self) -> bool {
         let reports = self.reports().filter(|(_, report)| report.status.is_some());
         reports.count() == self.0.len()
-    }
-
-    /// Whether the host's image can hold a volume for a restore and take a snapshot first.
-    pub fn is_current(&self, peer: &Peer) -> bool {
-        self.reports()
-            .any(|(other, report)| other == peer && report.machine.is_some())
-    }
-
-    pub fn has_sessions(&self, peer: &Peer) -> bool {
-        self.reports()
-            .any(|(other, report)| other == peer && report.sessions)
-    }
-
-    pub fn keeps_clones(&self, host: &str) -> bool {
-        self.reports()
-            .any(|(peer, report)| peer.host == host && report.clones)
     }
 
     pub fn services(&self) -> Option<&BTreeMap<String, Replicas>> {

@@ -56,7 +56,7 @@ pub enum Request {
     StopZabbix,
     /// Enable or disable the Zabbix agent. Every host accepts this request.
     ZabbixAgent(bool),
-    /// Print the [`Capabilities`]. Every host accepts this request; older images know neither it nor those below.
+    /// Print the [`Capabilities`]. Every host accepts this request.
     Capabilities,
     /// Store the backup policy.
     ConfigurePolicy(Policy),
@@ -75,14 +75,17 @@ pub enum Request {
     /// Let this installation write to the off-site repository.
     AcceptOffsite,
     /// Store or remove the alert settings. Every host accepts this request.
+    /// The CLI of release 0.5.0 also sends it under the other names.
+    #[serde(
+        alias = "configure_extended_alerts",
+        alias = "configure_repeated_alerts"
+    )]
     ConfigureAlerts(Option<Box<alerts::Settings>>),
     /// Send a test alert. Every host accepts this request.
     TestAlerts,
-    /// Like [`Self::ConfigureAlerts`]. Release 0.2 refuses it, where it would ignore some of the settings.
-    ConfigureExtendedAlerts(Box<alerts::Settings>),
     /// Import or export the data of mirrored volumes.
     Transfer(backup::transfer::Transfer),
-    /// Plan a restore without the other volumes of a set. It needs [`Capabilities::sets`].
+    /// Plan a restore without the other volumes of a set.
     Only(Box<Request>),
     /// Like [`Self::PlanOffsite`], and can select a file, by default from the newest snapshot that has it.
     PlanOffsiteFile(backup::Selection, Option<String>),
@@ -90,8 +93,6 @@ pub enum Request {
     ListOffsite(Vec<String>),
     /// Record the locked packages for the off-site copy, and print those that the host lacks.
     ExpectPackages(backup::Packages),
-    /// Like [`Self::ConfigureAlerts`]. Releases up to 0.4 refuse it, where they would ignore `repeat_hours`.
-    ConfigureRepeatedAlerts(Box<alerts::Settings>),
     /// Print an [`alerts::Alert`] for each condition that holds. Every host accepts this request.
     Alerts(()),
     /// Take the snapshots before an update, and print a [`checkpoints::Response`]. Managers accept this request.
@@ -110,19 +111,17 @@ pub enum Request {
     FetchPath(String, String),
 }
 
-/// The response of a host that knows [`Request::Capabilities`].
+/// The response to [`Request::Capabilities`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Capabilities {
     /// The [`backup::Kit::digest`] of the site directory that the repository host has.
     pub kit: Option<String>,
-    /// Whether it saves and restores a service's volumes together.
-    pub sets: bool,
-    /// Whether it follows [`Policy::schedule`] and [`Policy::retention`].
-    pub schedule: bool,
-    /// Whether it runs [`backup::transfer::Receiver::stripping_command`].
-    pub strip_components: bool,
+    /// These three are always true. The CLI of release 0.5.0 requires them.
+    sets: bool,
+    schedule: bool,
+    strip_components: bool,
     /// Whether it can initialize a DRBD 8.4 volume with a single replica.
     pub single_replica: bool,
     /// Whether it knows [`Request::RestoreBeside`] and [`Request::FetchPath`].
@@ -138,17 +137,6 @@ impl Request {
         }
     }
 
-    /// The request that stores or removes these alert settings.
-    pub fn configure_alerts(settings: Option<alerts::Settings>) -> Self {
-        match settings.map(Box::new) {
-            Some(settings) if settings.repeat_hours.is_some() => {
-                Self::ConfigureRepeatedAlerts(settings)
-            }
-            Some(settings) if settings.is_extended() => Self::ConfigureExtendedAlerts(settings),
-            settings => Self::ConfigureAlerts(settings),
-        }
-    }
-
     pub(crate) fn serve(self, host: &Host) -> Result {
         self.serve_with(host, Scope::WholeSets)
     }
@@ -159,8 +147,6 @@ impl Request {
             Self::ZabbixAgent(_)
                 | Self::Capabilities
                 | Self::ConfigureAlerts(_)
-                | Self::ConfigureExtendedAlerts(_)
-                | Self::ConfigureRepeatedAlerts(_)
                 | Self::Alerts(())
                 | Self::Snapshot(_)
                 | Self::TestAlerts
@@ -224,9 +210,6 @@ impl Request {
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),
             Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
-            Self::ConfigureExtendedAlerts(settings) | Self::ConfigureRepeatedAlerts(settings) => {
-                alerts::configure(host, Some(*settings))
-            }
             Self::Alerts(()) => print(&alerts::open(host)),
             Self::Snapshot(request) => {
                 print(&instant::take(host, &declared::gather(host), &request)?)
@@ -243,4 +226,18 @@ impl Request {
 
 fn print(value: &impl Serialize) -> Result {
     Ok(writeln!(io::stdout(), "{}", serde_json::to_string(value)?)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alert_settings_are_accepted_under_each_name_of_release_0_5_0() {
+        for name in ["", "extended_", "repeated_"] {
+            let text = format!(r#"{{"configure_{name}alerts": {{"repeat_hours": 2}}}}"#);
+            let request = serde_json::from_str(&text).unwrap();
+            assert!(matches!(request, Request::ConfigureAlerts(Some(_))));
+        }
+    }
 }

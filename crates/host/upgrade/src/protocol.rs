@@ -12,10 +12,6 @@ use crate::manifest::SignedManifest;
 use crate::slots::esp::Selection;
 use crate::swarm::{Change, Lock, Record};
 
-/// The CLI brings its own agent to a host whose `hived` has another version.
-pub const VERSION: &str = "1";
-/// [`VERSION`] with [`Request::Lock`], service replicas, and a baseline for trials. Rollouts ask for it.
-pub const ROLLOUT_VERSION: &str = "2";
 /// A copy of a sole manager's swarm directory from before its last trial.
 pub const SAVED_SWARM: &str = "/var/lib/hive/upgrade/swarm";
 /// The agent's state on the host.

@@ -101,7 +101,7 @@ pub struct Swarm {
     /// The lock's record; empty without a lock.
     #[serde(default)]
     pub record: Record,
-    /// The services by name; `None` from an agent that predates them.
+    /// The services by name.
     #[serde(default)]
     pub services: Option<BTreeMap<String, Replicas>>,
 }

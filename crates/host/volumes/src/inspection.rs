@@ -105,7 +105,7 @@ pub struct Inspection {
     pub replicas: BTreeMap<String, Replica>,
 }
 
-/// Inspections by short host name. Hosts that are unreachable or run release 0.1.0 have none.
+/// Inspections by short host name. Hosts that are unreachable  have none.
 pub type Inspections = BTreeMap<String, Inspection>;
 
 impl Inspection {

@@ -26,13 +26,13 @@ pub struct Policy {
     /// Availability zones by host.
     pub zones: BTreeMap<String, String>,
     /// The volumes of each [shared set](crate::sets::Set::is_shared), so that it has a primary before its services
-    /// are created. Releases up to 0.2.0 ignore this.
+    /// are created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shared: Vec<BTreeSet<String>>,
-    /// When scheduled verifies may run. Releases up to 0.3.0 ignore this.
+    /// When scheduled verifies may run.
     #[serde(skip_serializing_if = "Schedule::is_default")]
     pub verify: Schedule,
-    /// The minimum resync rate of a busy volume in MiB/s, unless it is the default. Releases up to 0.3.0 ignore this.
+    /// The minimum resync rate of a busy volume in MiB/s, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resync_min_rate: Option<u64>,
 }

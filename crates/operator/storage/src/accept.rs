@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use hive_volumes::Record;
 use hive_volumes::inspection::{Replica, Request};
 use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{Kind, SnapshotName};
-use hive_volumes::{Record, replicas};
 
 use crate::snapshots::time;
 use crate::{Error, Goal, Observation, Operation, Plan};
@@ -248,49 +248,20 @@ fn accept(
         false => others.join(" or "),
     };
     summary.push(format!("  writes that only {names} acknowledged {loss}"));
-    let operation = if observation.inspections.contains_key(host) {
-        summary.push(format!(
+    if !observation.inspections.contains_key(host) {
+        let cause = format!("{host} cannot list its disks; see `hive status`");
+        return Err(Error::refused(record, cause));
+    }
+    summary.push(format!(
             "  the replica on {names} never overwrites this data, and is kept as a snapshot until you delete it"
         ));
-        let request = Request::Accept {
-            volume: volume.clone(),
-            snapshot: chosen.snapshot.clone(),
-        };
-        Operation::Request(host.to_owned(), request)
-    } else {
-        summary.push(format!(
-            "  {host} runs release 0.1.0, so the replica on {names} is overwritten when it returns; keep that host off if you need it"
-        ));
-        by_record(observation, record, host)?
+    let request = Request::Accept {
+        volume: volume.clone(),
+        snapshot: chosen.snapshot.clone(),
     };
     Ok(Plan {
         summary,
-        operations: vec![operation],
+        operations: vec![Operation::Request(host.to_owned(), request)],
         goals: vec![Goal::Usable(volume.clone())],
     })
-}
-
-/// Hosts of release 0.1.0 take no requests and know no generations, so only the lease changes.
-fn by_record(observation: &Observation, record: &Record, host: &str) -> Result<Operation, Error> {
-    let name = &record.identity.name;
-    let is_promotable = (observation.replica(record, host)).is_some_and(|r| r.is_promotable());
-    if !is_promotable {
-        let cause = format!(
-            "{host} runs release 0.1.0 and its replica is outdated; clear that mark first with `hive ssh -t {host} -- \
-             'sudo drbdadm primary --force {name} && sudo drbdadm secondary {name}'`"
-        );
-        return Err(Error::refused(record, cause));
-    }
-    if replicas::generation(&record.state) > 0 {
-        return Err(Error::refused(
-            record,
-            format!("{host} cannot list its disks; see `hive status`"),
-        ));
-    }
-    let state = record.state.changed(|next| {
-        next.lease.current = BTreeSet::from([host.to_owned()]);
-        next.lease.holder.take_if(|holder| holder != host);
-        next.lease.epoch = observation.epoch;
-    });
-    Ok(Operation::Change(Box::new((record.clone(), state))))
 }

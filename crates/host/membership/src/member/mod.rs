@@ -140,7 +140,7 @@ pub struct Member {
     /// A manager with quorum says that this node is not in the list; until then.
     unlisted_until: Option<Duration>,
     repair: Repair,
-    /// `None` only in simulations of older releases.
+    /// `None` only in the model checker.
     liveness: Option<Liveness>,
     /// By short host name.
     zones: BTreeMap<String, String>,
@@ -311,14 +311,6 @@ impl Member {
     /// Sets the zones over which the managers are spread, by short host name.
     pub fn set_zones(&mut self, zones: BTreeMap<String, String>) {
         self.zones = zones;
-    }
-
-    /// The same host as in releases up to 0.2.0, which exchange no manager. It must not be given zones.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_exchanges(mut self) -> Self {
-        self.liveness = None;
-        self
     }
 
     /// The same hive with a broken protocol.

@@ -116,12 +116,6 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Whether a key is set that release 0.2 would ignore.
-    pub fn is_extended(&self) -> bool {
-        self.max_image_age_days.is_some()
-            || self.mail.as_ref().is_some_and(|mail| mail.tls.is_some())
-    }
-
     /// The seconds after which an open alert is sent again.
     pub(super) fn repeat_seconds(&self) -> u64 {
         match self.repeat_hours.unwrap_or(DEFAULT_REPEAT_HOURS) {

@@ -12,10 +12,9 @@ use hive_volumes::record::Birth;
 use hive_volumes::record::document::{self, CONFIG_PREFIX};
 use serde::{Deserialize, Serialize};
 
-use super::services::Swarm;
 use crate::agent::may_control;
 use crate::config::validate_volume;
-use crate::error::{Result, log};
+use crate::error::log;
 use crate::files;
 use crate::host::{Host, short_name};
 use crate::report::{Report, Stage};
@@ -65,7 +64,6 @@ pub fn load(host: &Host, stage: &Stage) -> Volumes {
         .unwrap_or_default();
     let mut trusted = stage.reports().filter(|(peer, _)| may_control(peer));
     let configs = trusted.find_map(|(_, report)| report.volume_records.clone());
-    let configs = configs.or_else(|| query(&Swarm::manager(host, stage).ok()?).map_err(log).ok());
     let read = configs.map(|configs| configs.iter().filter_map(Spec::read).collect::<Volumes>());
     let Some(volumes) = read else {
         return serde_json::from_str(&cached).unwrap_or_default();
@@ -77,22 +75,6 @@ pub fn load(host: &Host, stage: &Stage) -> Volumes {
         files::write(&host.path(CACHE), 0o600, json.as_bytes()).unwrap_or_else(log);
     }
     volumes
-}
-
-/// For managers of earlier releases, whose reports lack the records.
-fn query(docker: &hive_system::Program) -> Result<Vec<Spec>> {
-    let config = docker.clone().arg("config");
-    let filter = format!("--filter=name={CONFIG_PREFIX}");
-    let ids = config.clone().args(["ls", "--quiet", &filter]).text()?;
-    if ids.trim().is_empty() {
-        return Ok(Vec::new());
-    }
-    let inspect = config.args(["inspect", "--format={{json .Spec}}"]);
-    let specs = inspect.args(ids.lines()).text()?;
-    specs
-        .lines()
-        .map(|line| Ok(serde_json::from_str(line)?))
-        .collect()
 }
 
 /// The specification of a Docker config.

@@ -19,7 +19,6 @@ pub(crate) mod storage;
 pub mod transfer;
 pub(crate) mod volume;
 
-pub use checkpoint::instant::outdated as predates_checkpoints;
 pub use checkpoint::rollback::Rollback;
 pub use restoring::extract::{destination, receive_path};
 pub use restoring::restore::{RestoreOptions, Selection};

@@ -96,7 +96,7 @@ pub fn standby_replicas<'a>(stage: &'a Stage, name: &'a str, source: &Peer) -> V
     .collect()
 }
 
-/// Reads the archive of one volume, with the call that agents of all releases know.
+/// Reads the archive of one volume.
 pub fn archive(host: &Host, stage: &Stage, name: &str, sink: Sink<'_>) -> Result {
     let peer = current_replica(stage, name)?;
     if !copy_until(

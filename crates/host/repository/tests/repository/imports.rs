@@ -161,7 +161,7 @@ fn refusals_change_nothing(f: &Fixture) {
     }
     assert!(stdout(f.import(&format!("{DATA} --plan"))).contains("MiB"));
     worker.sh("mount --bind /dev/null /usr/bin/rsync");
-    assert_fails(f.import(DATA), "predates imports or lacks rsync");
+    assert_fails(f.import(DATA), "lacks rsync");
     worker.sh("umount /usr/bin/rsync");
     let repository = &f.stage.repository;
     let outdated = "#!/bin/sh\nsed s/transfer/unknown/ | hived-repository / request\n";
@@ -270,7 +270,6 @@ fn empty_and_nested_archives_are_noticed(f: &Fixture) {
         tar -C .. --xattrs --sparse -czf $site/nested.tgz _data",
         f.site.path("").display()
     ));
-    let tasks = f.stage.worker.sh("docker ps -q");
     assert_fails(f.import("data --from empty.tgz"), "only erase the volume");
     let warning = |file: &str| {
         let plan = f.import(&format!("data --from {file} --plan"));
@@ -285,13 +284,6 @@ fn empty_and_nested_archives_are_noticed(f: &Fixture) {
         advice.split('`').nth(3).unwrap()
     );
 
-    let worker = &f.stage.worker;
-    let outdated = "#!/bin/sh\nhived-repository / request | sed s/strip_components/unknown/\n";
-    write(&worker.path("/run/old"), outdated);
-    worker.sh("mount --bind /run/old /usr/bin/hived");
-    assert_fails(f.import(&import), "predates this feature");
-    worker.sh("umount /usr/bin/hived");
-    assert_eq!(worker.sh("docker ps -q"), tasks);
     stdout(f.import(&import));
     f.assert_imported();
 }

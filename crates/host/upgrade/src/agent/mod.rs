@@ -72,10 +72,8 @@ impl Agent {
     /// Runs a subcommand of `hived upgrade`.
     pub fn run(&self, arguments: &[&str]) -> Result<()> {
         match *arguments {
-            [
-                "supports",
-                protocol::VERSION | protocol::ROLLOUT_VERSION | "keys",
-            ] => Ok(()),
+            // The CLI of release 0.5.0 asks for these versions of the protocol.
+            ["supports", "1" | "2" | "keys"] => Ok(()),
             ["supports", "wireguard"] => {
                 Ok(self.program("wg").arg("--version").output().map(drop)?)
             }

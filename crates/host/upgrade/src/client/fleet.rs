@@ -33,8 +33,7 @@ pub struct Fleet {
 
 impl Fleet {
     /// Connects to all hosts.
-    pub fn connect(mut hosts: BTreeMap<String, Remote>) -> Self {
-        hosts.values_mut().for_each(Remote::prepare_for_rollout);
+    pub fn connect(hosts: BTreeMap<String, Remote>) -> Self {
         let mut fleet = Self {
             hosts,
             managers: Vec::new(),
@@ -241,12 +240,8 @@ impl Fleet {
             .first()
             .ok_or("no manager is reachable")?
             .clone();
-        let keeps_records = seen
-            .swarm
-            .as_ref()
-            .is_some_and(|swarm| swarm.services.is_some());
         let request = match change {
-            Change::Lock(lock) if keeps_records => Request::Lock(lock, goal.record(seen)),
+            Change::Lock(lock) => Request::Lock(lock, goal.record(seen)),
             change => Request::Change(change),
         };
         describe(self.call(&manager, &request), message)

@@ -4,28 +4,17 @@ use std::io::{self, BufReader};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 
 use anyhow::{Context, Result, anyhow};
-use hive_inventory::architecture::Architecture;
 use hive_system::Program;
-use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
 
 use crate::image::Image;
 use crate::manifest::SignedManifest;
-use crate::protocol::{self, DIRECTORY, ROLLOUT_VERSION, Request, VERSION};
-
-/// The shell's exit status for a missing program.
-const NOT_FOUND: i32 = 127;
+use crate::protocol::{self, Request};
 
 /// The agent received the request and reported an error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Refused(String);
-
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "the host has no upgrade agent, and this build of `hive` contains none; use a release build"
-)]
-struct NoAgent;
 
 struct Session {
     ssh: Child,
@@ -58,12 +47,7 @@ impl Session {
             .take()
             .and_then(|pipe| io::read_to_string(pipe).ok())
             .unwrap_or_default();
-        if ssh
-            .wait()
-            .is_ok_and(|status| status.code() == Some(NOT_FOUND))
-        {
-            return NoAgent.into();
-        }
+        drop(ssh.wait());
         messages
             .trim()
             .lines()
@@ -75,11 +59,8 @@ impl Session {
 /// A host.
 pub struct Remote {
     logins: Vec<Program>,
-    agent: Option<&'static [u8]>,
-    agent_hash: Option<String>,
     session: Option<Session>,
     has_moved: bool,
-    version: &'static str,
 }
 
 /// `script` contains no single quote.
@@ -88,15 +69,12 @@ fn as_root(login: &Program, script: &str) -> Program {
 }
 
 impl Remote {
-    /// `login` is ssh up to the remote command, and `agent` a static `hived` for hosts that need one.
-    pub fn new(login: Program, agent: Option<&'static [u8]>) -> Self {
+    /// `login` is ssh up to the remote command.
+    pub fn new(login: Program) -> Self {
         Self {
             logins: vec![login],
-            agent,
-            agent_hash: None,
             session: None,
             has_moved: false,
-            version: VERSION,
         }
     }
 
@@ -107,23 +85,13 @@ impl Remote {
         self
     }
 
-    /// Uses the CLI's own agent on a host whose `hived` lacks what rollouts need.
-    pub(super) fn prepare_for_rollout(&mut self) {
-        if self.agent.is_some() {
-            self.version = ROLLOUT_VERSION;
-        }
-    }
-
     /// A shell script to run as root. It contains no single quote.
     pub fn script(&self, script: &str) -> Program {
         as_root(&self.logins[0], script)
     }
 
-    fn start(login: &Program, version: &str, hash: &str) -> Result<Session> {
-        let script = format!(
-            "hived upgrade supports {version} 2>/dev/null && exec hived upgrade serve; exec {DIRECTORY}/hived-{hash} upgrade serve"
-        );
-        let program = as_root(login, &script);
+    fn start(login: &Program) -> Result<Session> {
+        let program = as_root(login, "exec hived upgrade serve");
         let spawned = program
             .command()
             .stdin(Stdio::piped())
@@ -148,37 +116,12 @@ impl Remote {
     }
 
     fn connect(&mut self) -> Result<Session> {
-        let (agent, version) = (self.agent, self.version);
-        let hash = &*self
-            .agent_hash
-            .get_or_insert_with(|| hex::encode(digest(&SHA256, agent.unwrap_or_default())));
-        let open = |login: &Program| match (Self::start(login, version, hash), agent) {
-            (Err(error), Some(agent)) if error.is::<NoAgent>() => {
-                if let Some(expected) = Architecture::of_elf(agent) {
-                    let machine = as_root(login, "uname -m").text()?;
-                    crate::changes::check_architecture(
-                        Architecture::parse(machine.trim()),
-                        expected,
-                    )?;
-                }
-                let script = format!(
-                    "set -e; mkdir -p {DIRECTORY}; cd {DIRECTORY}; rm -f hived-*; cat >hived-$$; \
-                     echo \"{hash}  hived-$$\" | sha256sum -c --quiet; chmod 700 hived-$$; sync hived-$$; mv hived-$$ hived-{hash}"
-                );
-                as_root(login, &script)
-                    .stdin(agent)
-                    .output()
-                    .context("copying the upgrade agent to the host")?;
-                Self::start(login, version, hash)
-            }
-            (result, _) => result,
-        };
-        let first = open(&self.logins[0]);
+        let first = Self::start(&self.logins[0]);
         self.has_moved = first.is_err();
         first.or_else(|error| {
             self.logins[1..]
                 .iter()
-                .find_map(|login| open(login).ok())
+                .find_map(|login| Self::start(login).ok())
                 .ok_or(error)
         })
     }

@@ -59,7 +59,7 @@ fn minutes_waited(minutes: u64, running: usize) -> u64 {
         replicas: [("web".into(), 1)].into(),
         ..Goal::default()
     };
-    let mut fleet = Fleet::connect([("a".into(), Remote::new(agent, None))].into());
+    let mut fleet = Fleet::connect([("a".into(), Remote::new(agent))].into());
     let start = Instant::now();
     let result = fleet.roll(&goal, Duration::from_secs(10 * MINUTE), &|_| ());
     let error = result.unwrap_err().to_string();

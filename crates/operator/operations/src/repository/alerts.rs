@@ -80,10 +80,9 @@ pub fn deploy(context: &Context<'_>, settings: Option<&Settings>) -> Result<()> 
         return Ok(());
     }
     context_folder::write(&marker, 0o600, b"")?;
-    let request = Request::configure_alerts(settings.cloned());
+    let request = Request::ConfigureAlerts(settings.cloned().map(Box::new));
     let outcomes = call_each(&context.private, senders(context.stage), &request);
-    let mut errors: Vec<RequestError> = outcomes.into_iter().filter_map(Result::err).collect();
-    errors.retain(|error| settings.is_some() || !error.is_unsupported());
+    let errors: Vec<RequestError> = outcomes.into_iter().filter_map(Result::err).collect();
     for error in &errors {
         output::warn(&format!("hive_alerts was not delivered: {error}"));
     }

@@ -275,31 +275,6 @@ pub(super) fn send_offsite(context: &Context<'_>, remote: &Remote) -> Result<()>
     Ok(())
 }
 
-fn send_policy(context: &Context<'_>, remote: &Remote) -> Result<()> {
-    let Some(policy) = stored::<Policy>(context, DEPLOYED_POLICY)? else {
-        return Ok(());
-    };
-    let needs_new_image = policy.max_megabytes.is_some() || !policy.ignored.is_empty();
-    if policy.schedule.is_some() || policy.retention.is_some() {
-        match remote.capabilities() {
-            Ok(capabilities) if capabilities.schedule => {}
-            Err(error) if !error.is_unsupported() => return Err(error.into()),
-            _ => output::warn(&format!(
-                "hive_backup_schedule and hive_backup_keep have no effect: {}, then `hive setup-hosts`",
-                RequestError::Outdated(remote.host.clone())
-            )),
-        }
-    }
-    match remote.call(&Request::ConfigurePolicy(policy)) {
-        Err(error) if !error.is_unsupported() => return Err(error.into()),
-        Err(error) if needs_new_image => output::warn(&format!(
-            "hive_backup_max_megabytes and hive_backup_ignore have no effect: {error}, then `hive setup-hosts`"
-        )),
-        _ => {}
-    }
-    Ok(())
-}
-
 /// Returns false if the host's image is too old. Services must remain deployable while the host is down.
 fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
     let remote = Remote::new(&context.private, host);
@@ -307,7 +282,9 @@ fn send(context: &Context<'_>, host: &Host, config: &Config) -> Result<bool> {
     context_folder::write(&undelivered, 0o600, b"")?;
     match remote.call(&Request::configure(config.clone())) {
         Ok(_) => {
-            send_policy(context, &remote)?;
+            if let Some(policy) = stored(context, DEPLOYED_POLICY)? {
+                remote.call(&Request::ConfigurePolicy(policy))?;
+            }
             // Another deployment may have removed it.
             drop(fs::remove_file(undelivered));
             Ok(true)

@@ -127,7 +127,7 @@ impl Remote {
         })
     }
 
-    /// Fails with [`RequestError::Outdated`] on an image of the first release with backups.
+    /// What the host has and supports.
     pub fn capabilities(&self) -> Result<Capabilities, RequestError> {
         serde_json::from_slice(&self.call(&Request::Capabilities)?.stdout)
             .map_err(|error| RequestError::Failed(self.host.clone(), error.to_string()))
@@ -188,7 +188,7 @@ impl Remote {
 }
 
 /// Sends a request to several hosts at once.
-fn call_each<'a>(
+pub(crate) fn call_each<'a>(
     private: &ContextFolder,
     hosts: impl Iterator<Item = &'a Host>,
     request: &Request,
@@ -224,7 +224,7 @@ pub(crate) fn is_selected(context: &Context<'_>, host: &Host) -> bool {
 }
 
 /// Brings the off-site copy's site directory and packages up to date, if the stage has one.
-/// Warns of a failure, and returns false unless the cause is an older image.
+/// Warns of a failure, and returns false.
 pub fn update_kit(context: &Context<'_>) -> bool {
     update_offsite(context, kit::deliver)
 }
@@ -240,9 +240,6 @@ fn update_offsite(context: &Context<'_>, send: fn(&Context<'_>, &Remote) -> Resu
     let Err(error) = deliver() else {
         return true;
     };
-    let is_too_old = error
-        .downcast_ref()
-        .is_some_and(RequestError::is_unsupported);
     kit::warn(error.about("adding the site directory to the off-site copy"));
-    is_too_old
+    false
 }

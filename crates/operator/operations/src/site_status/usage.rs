@@ -65,7 +65,6 @@ async fn of_host(config: &Path, host: &str) -> Result<HostUsage, String> {
     match output.status.code() {
         Some(0) => serde_json::from_slice(&output.stdout)
             .map_err(|error| format!("invalid response: {error}")),
-        Some(2) => Err("its image is too old to measure usage".into()),
         _ => Err(errors
             .trim()
             .lines()

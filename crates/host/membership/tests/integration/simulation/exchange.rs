@@ -11,8 +11,8 @@ use super::world::World;
 
 const MINUTE: u64 = 60_000;
 
-/// A settled swarm. Docker calls fail only once `calm` is cleared. The hosts in `older` behave as release 0.2.0 does.
-fn settled(seed: u64, hosts: usize, older: BTreeSet<usize>) -> World {
+/// A settled swarm. Docker calls fail only once `calm` is cleared.
+fn settled(seed: u64, hosts: usize) -> World {
     let entry = |i| HiveEntry {
         name: format!("h{i}.site"),
         member: Membership::Manager,
@@ -24,7 +24,6 @@ fn settled(seed: u64, hosts: usize, older: BTreeSet<usize>) -> World {
         ..Weather::default()
     };
     let mut world = World::of_site(seed, (0..hosts).map(entry).collect(), weather);
-    world.older = older;
     world.heal_and_settle();
     assert_eq!(world.violation, None, "seed {seed}");
     world
@@ -77,7 +76,7 @@ impl World {
 #[test]
 fn a_dead_manager_is_exchanged_once_and_returns_as_a_worker() {
     for seed in seeds(12) {
-        let mut world = settled(seed, [4, 6, 8][seed as usize % 3], BTreeSet::new());
+        let mut world = settled(seed, [4, 6, 8][seed as usize % 3]);
         world.calm = seed / 6 % 2 == 0;
         let before = world.managers();
         let dead = match seed % 2 {
@@ -106,7 +105,7 @@ fn a_dead_manager_is_exchanged_once_and_returns_as_a_worker() {
 #[test]
 fn a_dead_manager_stays_without_a_running_worker() {
     for hosts in [3, 4] {
-        let mut world = settled(0, hosts, BTreeSet::new());
+        let mut world = settled(0, hosts);
         let managers = world.managers();
         for host in (0..hosts).filter(|h| !managers.contains(h) || managers.last() == Some(h)) {
             world.power_off(host);
@@ -118,7 +117,7 @@ fn a_dead_manager_stays_without_a_running_worker() {
 #[test]
 fn managers_spread_over_zones_and_survive_the_loss_of_one() {
     for seed in seeds(1) {
-        let mut world = settled(seed, 12, BTreeSet::new());
+        let mut world = settled(seed, 12);
         world.calm = false;
         world.assign_zones(4);
         world.pass(33);
@@ -133,43 +132,4 @@ fn managers_spread_over_zones_and_survive_the_loss_of_one() {
         assert_eq!(world.pass(7), 4, "seed {seed}");
         assert_eq!(world.managers_by_zone(4), [2, 2, 3], "seed {seed}");
     }
-}
-
-#[test]
-fn a_leader_of_an_older_release_completes_an_exchange_and_undoes_none() {
-    for seed in seeds(4) {
-        // h0 bootstraps the swarm and leads it.
-        let mut world = settled(seed, 6, (1..6).collect());
-        let (size, is_interrupted) = (world.managers().len(), seed % 2 == 0);
-        let dead = *world.managers().iter().nth(1).unwrap();
-        world.power_off(dead);
-        let end = world.now + 15 * MINUTE;
-        while world.managers().len() == size {
-            assert!(world.now < end, "seed {seed}");
-            world.run(world.now + 100);
-        }
-        if !is_interrupted {
-            world.pass(2);
-        }
-        // It is rolled back, in the middle of the exchange or after it.
-        world.older.insert(0);
-        world.restart(0);
-        assert!(world.pass(3) <= usize::from(is_interrupted), "seed {seed}");
-        world.power_on(dead);
-        assert_eq!(world.pass(12), 0, "seed {seed}");
-        assert!(!world.managers().contains(&dead));
-        assert_eq!(world.missing(), None, "seed {seed}");
-    }
-}
-
-#[test]
-fn a_leader_of_an_older_release_leaves_spread_managers_alone() {
-    let mut world = settled(0, 4, (1..4).collect());
-    let managers = world.managers();
-    let zone = |host| (format!("h{host}"), managers.contains(&host).to_string());
-    world.zones = (0..4).map(zone).collect();
-    assert_eq!(world.pass(33), 2);
-    world.older.insert(0);
-    world.restart(0);
-    assert_eq!(world.pass(33), 0);
 }

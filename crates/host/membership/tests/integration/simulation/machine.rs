@@ -85,10 +85,7 @@ impl World {
         h.start += 1;
         let start = h.start;
         h.asked_before = false;
-        let mut member = Member::new(config, h.disk.record.clone(), instance);
-        if self.older.contains(&host) {
-            member = member.without_exchanges();
-        }
+        let member = Member::new(config, h.disk.record.clone(), instance);
         h.member = Some(member.with_fault(self.fault));
         self.after(0, Happening::Tick { host, start });
         self.after(100, Happening::Ask { host, start });
@@ -181,9 +178,7 @@ impl World {
             }
         ) {
             self.hosts[host].asked_before = true;
-            if let Some(member) = &mut self.hosts[host].member
-                && !self.older.contains(&host)
-            {
+            if let Some(member) = &mut self.hosts[host].member {
                 member.set_zones(self.zones.clone());
             }
         }

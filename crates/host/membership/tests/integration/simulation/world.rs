@@ -66,8 +66,6 @@ pub struct World {
     pub weather: Weather,
     pub calm: bool,
     pub fault: Option<Fault>,
-    /// The hosts that run a release that exchanges no manager.
-    pub older: BTreeSet<usize>,
     /// What the swarm's placement policy has.
     pub zones: BTreeMap<String, String>,
     pub steps: u64,
@@ -119,7 +117,6 @@ impl World {
             weather,
             calm: false,
             fault: None,
-            older: BTreeSet::new(),
             zones: BTreeMap::new(),
             steps: 0,
             made: 0,

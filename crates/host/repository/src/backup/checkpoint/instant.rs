@@ -45,17 +45,15 @@ type Orders<'a> = BTreeMap<&'a str, (&'a Peer, Order)>;
 
 /// Takes the snapshots on every host that has a current replica and enough space.
 pub fn take(host: &Host, stage: &Stage, request: &Request) -> Result<Response> {
-    let Ok(repository) = host.repository() else {
+    if host.repository().is_err() {
         let cause = "a rollback needs a repository host in the stage";
         return Ok(Response::Unsupported(cause.into()));
-    };
-    let is_outdated = |peer: &Peer| (stage.reports()).any(|it| it.0 == peer && !it.1.checkpoints);
-    let (mut orders, mut sources) = (Orders::new(), vec![repository]);
+    }
+    let mut orders = Orders::new();
     for name in &request.volumes {
         let source = volume::current_replica(stage, name)?;
         let standbys = volume::standby_replicas(stage, name, source);
-        let standbys = standbys.into_iter().filter(|peer| !is_outdated(peer));
-        for peer in standbys.chain([source]) {
+        for peer in standbys.into_iter().chain([source]) {
             let order = Order {
                 id: request.id.clone(),
                 volumes: BTreeMap::new(),
@@ -64,10 +62,6 @@ pub fn take(host: &Host, stage: &Stage, request: &Request) -> Result<Response> {
             let (_, order) = orders.entry(&peer.host).or_insert((peer, order));
             order.volumes.insert(name.clone(), peer != source);
         }
-        sources.push(source);
-    }
-    if let Some(peer) = sources.into_iter().find(|peer| is_outdated(peer)) {
-        return Ok(Response::Unsupported(outdated(&peer.host)));
     }
     let bytes = |name: &str| volume::used_bytes(stage, name).unwrap_or(0);
     for (peer, order) in orders.values_mut() {
@@ -104,11 +98,6 @@ pub fn take(host: &Host, stage: &Stage, request: &Request) -> Result<Response> {
     Ok(Response::Taken(
         request.volumes.iter().map(snapshots).collect(),
     ))
-}
-
-/// Why a host of an earlier release prevents snapshots.
-pub fn outdated(host: &str) -> String {
-    format!("the image of {host} predates snapshots before updates; run `hive apply --upgrade`")
 }
 
 /// Closing the connections makes the hosts thaw, and discard their snapshots.

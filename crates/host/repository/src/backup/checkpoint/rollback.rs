@@ -83,10 +83,10 @@ impl Change {
 
 fn manager(stage: &Stage) -> Result<&hive_inventory::seed::Peer> {
     let mut trusted = stage.reports().filter(|(peer, _)| may_control(peer));
-    match trusted.find(|(_, report)| report.services.is_some() && report.checkpoints) {
+    match trusted.find(|(_, report)| report.services.is_some()) {
         Some((peer, _)) => Ok(peer),
         None => fail!(
-            "no manager with a current image has quorum (see `hive status`){}",
+            "no manager has quorum (see `hive status`){}",
             stage.unreachable()
         ),
     }
@@ -124,10 +124,7 @@ pub(crate) fn check(host: &Host, stage: &Stage, rollback: &Rollback) -> Result {
     manager(stage)?;
     let volumes = &rollback.target.volumes;
     for name in volumes.keys() {
-        let peer = volume::current_replica(stage, name)?;
-        if !stage.keeps_clones(&peer.host) {
-            fail!("{}", instant::outdated(&peer.host));
-        }
+        volume::current_replica(stage, name)?;
         open(host, &rollback.target, name, Action::Check)?;
     }
     // The target keeps its blocks while the files are written again, so even a rollback without an undo needs space.

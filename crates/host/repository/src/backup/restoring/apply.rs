@@ -124,7 +124,7 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
         let place = Place::of_volume(name);
         let peer = place.peer(&stage)?;
         receiver::remove_leftover(host, peer, name);
-        let shell = tools::shell(host, peer, &place.options(stage.is_current(peer)))?;
+        let shell = tools::shell(host, peer, &place.options())?;
         let held = place.mount_points();
         shell.run(tools::RELEASE, &[&held[0]], Stdio::null())?;
     }
@@ -608,9 +608,7 @@ impl<'a> Restore<'a> {
         };
         if let Some(place) = &entry.place {
             let peer = place.peer(stage)?;
-            // The driver of an older image cannot hold a volume, and its agent takes no snapshot.
-            let hold = stage.is_current(peer);
-            let method = match hold && place.is_mirrored() {
+            let method = match place.is_mirrored() {
                 true => "in-place",
                 false => "staged",
             };
@@ -622,23 +620,21 @@ impl<'a> Restore<'a> {
                 false => Stored::find(host, &self.store, &entry.step.file)?,
             };
             if let Some(snapshot) = &snapshot
-                && snapshot.is_readable_by(stage, peer)?
+                && snapshot.is_readable_by(peer)?
             {
                 return snapshot.restore(peer, place, attempt);
             }
-            let shell = tools::shell(host, peer, &place.options(hold))?;
+            let shell = tools::shell(host, peer, &place.options())?;
             if let Some(snapshot) = snapshot {
                 return snapshot.with_archive(|input| shell.run(tools::UNPACK, &args, input));
             }
             return match &job.source {
                 Source::Volume(name) if entry.step.is_undo() || entry.step.is_rollback() => {
-                    let (mut archive, has_clones) = match entry.step.is_rollback() {
-                        true => (rollback::archive(host, &self.journal, name)?, true),
-                        false => undo::archive(host, stage, &self.journal, name, peer)?,
+                    let mut archive = match entry.step.is_rollback() {
+                        true => rollback::archive(host, &self.journal, name)?,
+                        false => undo::archive(host, &self.journal, name)?,
                     };
-                    if has_clones {
-                        args[2] = "clones";
-                    }
+                    args[2] = "clones";
                     let (reader, mut writer) = std::io::pipe()?;
                     // tar fails on a truncated archive, so the copy needs no check of its own.
                     std::thread::spawn(move || {

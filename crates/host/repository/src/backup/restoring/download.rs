@@ -28,7 +28,6 @@ use crate::config::Restic;
 use crate::error::{Context as _, Result, fail, log};
 use crate::files;
 use crate::host::Host;
-use crate::report::Stage;
 
 const SCRIPT: &str = concat!(
     include_str!("../shell/prelude.sh"),
@@ -214,8 +213,8 @@ impl<'a> Stored<'a> {
     }
 
     /// Whether `peer` has restic. Otherwise it needs an archive, which has to be exact.
-    pub fn is_readable_by(&self, stage: &Stage, peer: &Peer) -> Result<bool> {
-        let has_restic = stage.has_sessions(peer) && operations::has_restic(self.host, peer)?;
+    pub fn is_readable_by(&self, peer: &Peer) -> Result<bool> {
+        let has_restic = operations::has_restic(self.host, peer)?;
         if !has_restic && !self.can_extract()? {
             fail!(
                 "{}; {} needs the repository host's image for a volume of this size; run `hive upgrade`",
@@ -240,7 +239,7 @@ impl<'a> Stored<'a> {
     /// Replaces the volume's files, with restic on `peer`.
     pub fn restore(&self, peer: &Peer, place: &Place, attempt: &str) -> Result {
         let host = self.host;
-        let mut options = place.options(true);
+        let mut options = place.options();
         options.extend(HOST_FILES.map(|path| format!("--volume={path}:{path}:ro")));
         options.push("--tmpfs=/tmp".into());
         // A restore that is stopped starts from the beginning, so a large one could never end.

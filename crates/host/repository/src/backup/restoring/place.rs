@@ -192,11 +192,11 @@ impl Place {
         }
     }
 
-    /// The options of `docker run`. With `hold`, the driver refuses other mounts of mirrored volumes until they are released.
-    pub fn options(&self, hold: bool) -> Vec<String> {
+    /// The options of `docker run`. The driver refuses other mounts of mirrored volumes until they are released.
+    pub fn options(&self) -> Vec<String> {
         let option = |mount: &Mount| {
             let driver = &mount.volume_options.driver_config;
-            let prefix = match hold && is_mirrored(mount) {
+            let prefix = match is_mirrored(mount) {
                 true => RESTORE_PREFIX,
                 false => "",
             };

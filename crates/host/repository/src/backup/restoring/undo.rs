@@ -34,7 +34,6 @@ pub enum Action {
     Create,
     Check,
     Archive,
-    /// It needs [`crate::report::Report::clones`].
     ArchiveWithClones,
     Remove,
 }
@@ -75,9 +74,7 @@ pub(crate) fn check_pools<'a>(
 ) -> Result {
     let mut totals = BTreeMap::<[&str; 2], u64>::new();
     for (name, bytes) in needed {
-        let report = stage
-            .reports()
-            .find(|(other, _)| *other == peer && stage.is_current(peer));
+        let report = stage.reports().find(|(other, _)| *other == peer);
         let (Some((_, report)), Some(record)) = (report, stage.1.get(name)) else {
             continue;
         };
@@ -125,12 +122,7 @@ pub(crate) fn replace(
         drop(request(host, &old, name, Action::Remove));
     }
     let peer = volume::current_replica(stage, name)?;
-    if wanted && !stage.is_current(peer) {
-        log(format_args!(
-            "warning: {} runs an older image, so this restore cannot be undone and needs space for a second copy",
-            peer.host
-        ));
-    } else if wanted {
+    if wanted {
         let undo = Undo {
             host: peer.host.clone(),
             time: Timestamp::now(),
@@ -166,23 +158,14 @@ pub(crate) fn check_exists(host: &Host, journal: &Journal, volumes: &BTreeSet<St
     Ok(())
 }
 
-/// The snapshot's files as tar.gz, followed by the end marker, and whether the list of shared blocks precedes them.
-/// `writer` is the host that extracts them.
-pub(crate) fn archive(
-    host: &Host,
-    stage: &Stage,
-    journal: &Journal,
-    name: &str,
-    writer: &Peer,
-) -> Result<(Stream, bool)> {
-    let undo = recorded(journal, name)?;
-    let has_clones = stage.keeps_clones(&undo.host) && stage.keeps_clones(&writer.host);
-    let action = if has_clones {
-        Action::ArchiveWithClones
-    } else {
-        Action::Archive
-    };
-    Ok((request(host, undo, name, action)?, has_clones))
+/// The list of the snapshot's shared blocks, its files as tar.gz, and the end marker.
+pub(crate) fn archive(host: &Host, journal: &Journal, name: &str) -> Result<Stream> {
+    request(
+        host,
+        recorded(journal, name)?,
+        name,
+        Action::ArchiveWithClones,
+    )
 }
 
 /// No mirrored volume can have a `+` in its name.

@@ -48,8 +48,7 @@ pub struct Taken {
     pub unfrozen: Option<String>,
     pub boot_id: String,
     pub has_restic: bool,
-    /// The unique IDs of the mounts that were frozen, by volume. The agents of earlier releases omit them.
-    #[serde(default)]
+    /// The unique IDs of the mounts that were frozen, by volume.
     pub mounts: BTreeMap<String, u64>,
 }
 

@@ -49,15 +49,13 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job], is_incomplete: bool) -> Res
     }
     let time = store.next_time(&Vec::from_iter(jobs.iter().map(|job| &job.script)))?;
 
-    let open = |volumes: &[&str]| {
-        let peer = volume::common_replica(stage, volumes).filter(|peer| stage.has_sessions(peer));
-        let session = peer.map(|peer| Session::open(host, &peer, volumes));
-        session.transpose()
-    };
-    let mut shared = open(&volumes)?;
+    let common = volume::common_replica(stage, &volumes);
+    let mut shared = common
+        .map(|peer| Session::open(host, &peer, &volumes))
+        .transpose()?;
     let unfrozen = match &shared {
         Some(session) => session.taken.unfrozen.clone(),
-        None => Some("they are in use on different hosts, or on one with an older image".into()),
+        None => Some("they are in use on different hosts".into()),
     };
     let mut available = forecast::available(&store, &store.room()?, jobs);
     let mut members = Vec::new();
@@ -66,12 +64,12 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job], is_incomplete: bool) -> Res
             catalog::dated_name(&job.script, time),
             store.latest(&job.script),
         );
-        let mut own = match shared {
-            Some(_) => None,
-            None => open(&[volume])?,
+        let session = match &mut shared {
+            Some(session) => session,
+            None => &mut Session::open(host, volume::current_replica(stage, volume)?, &[volume])?,
         };
-        let content = match shared.as_mut().or(own.as_mut()) {
-            Some(session) if may_use_restic && session.taken.has_restic => {
+        let content = match may_use_restic && session.taken.has_restic {
+            true => {
                 let destination = Destination {
                     host,
                     store: &store,
@@ -91,11 +89,8 @@ pub fn run(host: &Host, stage: &Stage, jobs: &[Job], is_incomplete: bool) -> Res
                 }
                 Content::Snapshot(snapshot)
             }
-            mut session => Content::Archive(store.stage(&job.script, &file, &mut |sink| {
-                match &mut session {
-                    Some(session) => session.archive(volume, sink)?,
-                    None => volume::archive(host, stage, volume, sink)?,
-                }
+            false => Content::Archive(store.stage(&job.script, &file, &mut |sink| {
+                session.archive(volume, sink)?;
                 Ok(true)
             })?),
         };

@@ -288,7 +288,7 @@ impl<'a> Snapshots<'a> {
         })
     }
 
-    /// Responds to the repository host of an earlier release.
+    /// Responds to an export.
     pub fn serve_archive(host: &'a Host, volume: &str, out: &mut dyn Write) -> Result {
         let snapshots = Self::create(host, &[volume.into()]);
         let error = snapshots.as_ref().err().map(ToString::to_string);

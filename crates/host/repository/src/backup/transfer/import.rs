@@ -39,7 +39,7 @@ fn check(stage: &Stage, name: &str, source: &Source) -> Result {
         };
         if !report.accepts_imports {
             fail!(
-                "{} runs an image that predates imports or lacks rsync; run `hive lock --update`, `hive bake` and `hive upgrade`",
+                "{} runs an image that lacks rsync; run `hive lock --update`, `hive bake` and `hive upgrade`",
                 peer.host
             );
         }

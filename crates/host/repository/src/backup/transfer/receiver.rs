@@ -85,7 +85,7 @@ impl Receiver {
         command
     }
 
-    /// The command of an extraction that removes `count` leading components from the names. An older host refuses it.
+    /// The command of an extraction that removes `count` leading components from the names.
     pub fn stripping_command(&self, pass: Pass, count: u8) -> Vec<String> {
         let mut command = Vec::from_iter(self.command(pass, false).into_iter().map(str::to_owned));
         if let Some(name) = command.last_mut() {
@@ -99,7 +99,7 @@ impl Receiver {
         let peer = place.peer(&stage)?;
         let run = tools::container(host, peer, &container_name(volume))?
             .args(["--detach", "--stop-signal=KILL"])
-            .args(place.options(true))
+            .args(place.options())
             .args([tools::IMAGE, "sleep", "infinity"]);
         Ok(Self {
             volume: volume.to_owned(),

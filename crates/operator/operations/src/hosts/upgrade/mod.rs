@@ -5,8 +5,8 @@ pub mod outdated;
 pub mod rollout;
 pub mod seeds;
 pub mod stale;
+pub(crate) mod supported;
 
-use hive_builder::node_programs;
 use hive_site::{Host, Provider};
 use hive_system::Program;
 use hive_upgrade::client::Remote;
@@ -50,10 +50,7 @@ fn connect(context: &Context<'_>, host: &Host, ssh: Program) -> Remote {
         ssh.args(options.flat_map(|option| ["-o", option]))
             .arg(&host.name)
     };
-    let agent = Remote::new(
-        login(ssh, &[]),
-        node_programs::get(stage.image.architecture, "hived").ok(),
-    );
+    let agent = Remote::new(login(ssh, &[]));
     if ssh_files::is_custom(private) {
         return agent;
     }

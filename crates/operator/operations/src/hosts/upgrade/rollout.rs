@@ -87,6 +87,7 @@ impl<'a> Rollout<'a> {
             .hosts()
             .iter()
             .filter(|host| known.contains(&host.name));
+        super::supported::require(&context, hosts.clone())?;
         let mut fleet = Fleet::connect(
             hosts
                 .map(|host| (host.short_name().to_owned(), super::agent(&context, host)))

@@ -12,7 +12,6 @@ use hive_inventory::resync::Resyncs;
 use hive_records::Written;
 use hive_site::Stage;
 use hive_storage::{Goal, Observation, Operation, Plan};
-use hive_volumes::inspection::Request;
 
 use super::reports::{self, Asker};
 use super::{there, writing};
@@ -165,7 +164,7 @@ impl<'a> Admin<'a> {
         for operation in operations {
             let written = match operation {
                 Operation::Request(host, request) => {
-                    let response = self.request(host, request).await;
+                    let response = self.asker.request(host, request).await;
                     response.with_context(|| format!("on {host}"))?;
                     Written::Done
                 }
@@ -193,25 +192,6 @@ impl<'a> Admin<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Sends a request. A host of release 0.3.0 or older snapshots only the named volume of a set.
-    async fn request(&self, host: &str, request: &Request) -> anyhow::Result<()> {
-        match (self.asker.request(host, request).await, request.clone()) {
-            (
-                Err(error),
-                Request::CreateSnapshotSet {
-                    volume, snapshot, ..
-                },
-            ) if error.to_string().contains("unknown variant") => {
-                output::warn(&format!(
-                    "only volume {volume} gets the snapshot: {host} needs `hive upgrade` to snapshot several at one instant"
-                ));
-                let single = Request::CreateSnapshot { volume, snapshot };
-                self.asker.request(host, &single).await.map(drop)
-            }
-            (response, _) => response.map(drop),
-        }
     }
 
     /// Waits for each goal in turn.

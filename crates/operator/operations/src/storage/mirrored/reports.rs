@@ -90,22 +90,13 @@ impl Asker {
     }
 
     /// Sends a request to the host with this short name.
-    ///
-    /// # Errors
-    /// It is unreachable, runs an older release, or refuses.
     pub async fn request(&self, host: &str, request: &Request) -> anyhow::Result<Inspection> {
         // Names of volumes and snapshots have no quotes.
         let json = format!("'{}'", serde_json::to_string(request)?);
         let words = ["sudo", "-n", "hived", "volumes", "request", &json];
         let full = self.full(host).unwrap_or(host);
-        match remote::told(remote::on_host(&self.config, full, CONNECT, &words)).await {
-            Ok(text) => Ok(serde_json::from_str(&text)?),
-            // The last line of the usage text of release 0.1.0.
-            Err(error) if error.to_string().starts_with("hived fence-peer") => {
-                anyhow::bail!("its image is too old for this; run `hive upgrade`")
-            }
-            Err(error) => Err(error),
-        }
+        let text = remote::told(remote::on_host(&self.config, full, CONNECT, &words)).await?;
+        Ok(serde_json::from_str(&text)?)
     }
 
     /// Listens to all from now on.

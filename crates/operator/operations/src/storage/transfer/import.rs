@@ -15,7 +15,7 @@ use super::endpoint::Endpoint;
 use super::{PLACEHOLDER, PREFER_AES, quote, spawn};
 use crate::error::{Result, Usage};
 use crate::output;
-use crate::repository::{Remote, RequestError};
+use crate::repository::Remote;
 use crate::site::names;
 use crate::site::pending::Pending;
 use crate::site::phase_context::Context;
@@ -86,9 +86,6 @@ impl Import {
         let (volumes, stage) = (self.volumes(context)?, context.stage.name.name());
         let remote = Remote::repository(&context.private, context.stage)?;
         remote.call(&Request::Transfer(Transfer::Find(volumes.clone())))?;
-        if self.strip_components > 0 {
-            require_stripping(context)?;
-        }
         let (mut inputs, mut sources, mut changes) = (Vec::new(), BTreeMap::new(), Vec::new());
         let mut details = Vec::new();
         for name in volumes {
@@ -233,19 +230,6 @@ impl Import {
             }
         }
     }
-}
-
-/// The volume may move to any node before the extraction. One that is unreachable cannot receive it.
-fn require_stripping(context: &Context<'_>) -> Result<()> {
-    for host in context.stage.hosts().iter().filter(|host| host.is_hive()) {
-        match Remote::new(&context.private, host).capabilities() {
-            Ok(capabilities) if capabilities.strip_components => {}
-            Err(RequestError::Unreachable(..)) => {}
-            Err(error) => return Err(error.into()),
-            Ok(_) => return Err(RequestError::Outdated(host.name.clone()).into()),
-        }
-    }
-    Ok(())
 }
 
 /// Runs both sides of a pass, each reading the other's output.

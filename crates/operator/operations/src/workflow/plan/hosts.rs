@@ -315,6 +315,10 @@ pub fn setup(plan: &mut Plan, context: &Context<'_>, statuses: &[HostStatus]) ->
             seeded.push((&host.name, seed, upgrade::observer(context, host)));
         }
     }
+    upgrade::supported::require(
+        context,
+        seeded.iter().filter_map(|(name, ..)| stage.host(name)),
+    )?;
     let mut running = Vec::new();
     for (name, new, probe) in in_parallel(seeded, |(name, new, agent)| (name, new, agent.probe())) {
         match probe.map(|probe| probe.seed) {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bollard::models::ServiceSpec;
-use hive_access::checkpoints::{self, Checkpoint, History, Response, Update, WAIVE};
+use hive_access::checkpoints::{self, Checkpoint, History, Update, WAIVE};
 use hive_access::jobs::{PRE_DEPLOY, SETTINGS_PREFIX};
 use hive_access::local_data::{self, Service};
 use hive_access::{Engine, failed_releases};
@@ -14,7 +14,6 @@ use hive_deploy::actual::Actual;
 use hive_deploy::plan::{Action, Kind, Plan, Step};
 use hive_deploy::split_image;
 use hive_inventory::checkpoints::CONFIG_LABEL;
-use hive_repository::backup::predates_checkpoints;
 use hive_repository::request::Request;
 
 use super::deployment::missing::has_record;
@@ -156,9 +155,6 @@ fn take(
     checkpoint.take(engine, is_preview, |request| {
         match remote.call(&Request::Snapshot(request)) {
             Ok(output) => Ok(serde_json::from_slice(&output.stdout)?),
-            Err(error) if error.is_unsupported() => {
-                Ok(Response::Unsupported(predates_checkpoints(&remote.host)))
-            }
             Err(error) => Err(hive_access::Error::Refused(error.to_string())),
         }
     })
