@@ -59,11 +59,7 @@ const ITEMS: &[(Metric, Option<Trigger>)] = &[
 
 /// A stable identifier in the form of a version 4 UUID, which Zabbix requires.
 fn uuid(name: &str) -> String {
-    let hex: String = digest(&SHA256, name.as_bytes())
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hex = hex::encode(digest(&SHA256, name.as_bytes()));
     format!("{}4{}8{}", &hex[..12], &hex[13..16], &hex[17..32])
 }
 

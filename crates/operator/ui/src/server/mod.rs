@@ -102,7 +102,7 @@ impl Server {
         SystemRandom::new()
             .fill(&mut random)
             .map_err(|_| ServerError::Random)?;
-        let token = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        let token = hex::encode(random);
         let page = Arc::new(Page {
             address,
             token,

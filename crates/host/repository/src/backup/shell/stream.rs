@@ -36,12 +36,7 @@ pub fn hashed(produce: impl FnOnce(Sink<'_>) -> Result, sink: Sink<'_>) -> Resul
         hash.update(bytes);
         sink(bytes)
     })?;
-    Ok(hash
-        .finish()
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect())
+    Ok(hex::encode(hash.finish()))
 }
 
 /// Passes on all of `input`, and returns its SHA-256 in hex.

@@ -30,9 +30,7 @@ fn spawn(program: &Program, input: impl Into<Stdio>, output: impl Into<Stdio>) -
 
 /// Quotes a word for a POSIX shell, if it needs that.
 pub(super) fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
+    // Only a NUL could make it fail.
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.unwrap_or_default().into_owned()
 }
