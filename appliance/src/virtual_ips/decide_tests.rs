@@ -52,11 +52,13 @@ fn an_address_stays_when_the_task_beside_its_successor_ends() {
         .running
         .remove("t-next");
     assert_eq!(fixture.settle(), []);
-    // One that is to end, too, is none.
+    // A task that Swarm has given up keeps it until its container exits, since no other host has one.
     let mut view = fixture.view();
     view.services[0].tasks[0].stage = Stage::Ended;
     view.services[0].tasks[1].wanted = false;
     fixture.look(view);
+    assert_eq!(fixture.settle(), []);
+    fixture.seen.engine.as_mut().unwrap().running.clear();
     fixture.settle();
     assert!(fixture.addresses.is_empty());
 }
