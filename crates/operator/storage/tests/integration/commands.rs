@@ -1,6 +1,6 @@
 //! The subcommands of `hive volumes`: refused, repeated and interrupted.
 
-use hive_storage::{Operation, accept};
+use hive_storage::accept;
 
 use crate::failure_table::{leave_b_behind, lose_a_during_the_resync};
 use crate::world::{A, B, C, World};
@@ -141,24 +141,13 @@ fn an_acceptance_that_is_interrupted_at_any_step_can_be_finished() {
 }
 
 #[test]
-fn a_host_of_the_first_release_is_accepted_through_the_record_alone() {
+fn a_replica_is_not_accepted_on_a_host_that_cannot_list_its_disks() {
     let mut world = World::new(3, None);
     world.power_off(A);
     world.power_off(C);
     world.recover(B);
     let mut observation = world.observe();
     observation.inspections.clear();
-    let plan = accept::plan(&observation, "db", None, None).unwrap();
-    assert!(
-        plan.summary
-            .concat()
-            .contains("is overwritten when it returns")
-    );
-    let [Operation::Change(change)] = &plan.operations[..] else {
-        panic!("{plan:?}");
-    };
-    assert_eq!(change.1.hosts, world.state().hosts);
-    world.write_record(change.1.clone());
-    assert_eq!(world.serve(), Some(B));
-    world.assert_sound();
+    let error = accept::plan(&observation, "db", None, None).unwrap_err();
+    assert!(error.to_string().contains("cannot list its disks"));
 }
