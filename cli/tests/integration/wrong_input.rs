@@ -81,6 +81,25 @@ fn a_stage_that_is_not_there() {
 }
 
 #[test]
+fn status_waits_longer_for_the_only_host_that_accepts_connections() {
+    let site = Site::sample();
+    let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = busy.local_addr().unwrap().port();
+    site.write(
+        ".hive/private/ssh_config",
+        &format!("Host p-hive0.hive.example\n  HostName 127.0.0.1\n  Port {port}\n"),
+    );
+    // It is silent until the first attempt has given up, and then closes every connection.
+    std::thread::spawn(move || {
+        let _first = busy.accept();
+        busy.incoming().for_each(drop);
+    });
+    let text = site.hive(&["status"]);
+    assert!(text.contains("closed") || text.contains("reset"), "{text}");
+    assert!(!text.contains("banner exchange"), "{text}");
+}
+
+#[test]
 fn hosts_that_do_not_exist_or_never_ran() {
     let site = Site::sample();
     assert_eq!(

@@ -275,6 +275,22 @@ fn a_vanished_image_is_taken_from_a_host_or_the_site_registry() {
 
 #[test]
 #[ignore = "suite pins"]
+fn an_image_is_taken_from_a_host_while_its_registry_is_down() {
+    let Some(mut site) = Site::start() else {
+        return;
+    };
+    site.publish("web:1", 1);
+    site.services("services: {web: {image: 'REGISTRY/web:1', placement: {constraints: [node.hostname == p-hive0]}}}");
+    site.ok("hive apply --yes");
+    site.registry.kill().unwrap();
+    site.team.stage.sh(1, "docker image prune -af");
+    site.ok("sed -i 's/hostname == p-hive0/hostname == p-hive1/' inventory/services.yml; hive deploy-services --locked");
+    assert!(site.team.image("web").starts_with("p-hive2.test:5000/"));
+    site.ok("hive plan");
+}
+
+#[test]
+#[ignore = "suite pins"]
 fn each_build_keeps_its_base_image() {
     let Some(site) = Site::start() else { return };
     let versions = || ["a", "b", "user"].map(|name| site.version(name));

@@ -103,7 +103,7 @@ fn the_services_of_the_last_release_do_not_restart() {
     let compose = COMPOSE.replace("IMAGE", "p-hive2.test:5000/box");
     fs::write(team.site("alice").join("app.yml"), compose).unwrap();
     let stack = "stack deploy --with-registry-auth app.yml outside";
-    let old = released_cli("7ce57408").display().to_string();
+    let old = released_cli().display().to_string();
     team.ok(
         "alice",
         &format!("echo x >first.txt; {old} deploy-services; {old} {stack}"),

@@ -283,12 +283,6 @@ impl<W: Fn() -> Result<Program, Silence>> Listener<W> {
         }
         let mut text = String::new();
         drop(said.take(TAIL).read_to_string(&mut text));
-        if text.contains("unknown arguments") {
-            return Silence::staying(format!(
-                "cannot watch {}: its image is older than this `hive`; use the release that baked it",
-                self.host
-            ));
-        }
         let why = text.trim().lines().next_back();
         Silence::passing(why.unwrap_or("the connection was closed").to_owned())
     }
@@ -352,12 +346,9 @@ mod tests {
 
     #[test]
     fn what_does_not_get_better_is_told_as_that() {
-        let old = "echo 'hived: unknown arguments' >&2; echo usage >&2; exit 2";
-        for script in [old, "echo '{}'"] {
-            until(&mut following(script.into()), |word| {
-                word.is_err_and(|silence| silence.stays)
-            });
-        }
+        until(&mut following("echo '{}'".into()), |word| {
+            word.is_err_and(|silence| silence.stays)
+        });
     }
 
     #[test]

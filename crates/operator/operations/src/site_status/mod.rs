@@ -30,6 +30,8 @@ use crate::{known_swarm, remote, ssh_files};
 /// Seconds until a host that does not even take the connection counts as silent. One that took it
 /// is alive, and may take its time.
 const CONNECT: u64 = 3;
+/// The same for a second attempt, if no host responded and one accepted the connection but was too busy to greet.
+const CONNECT_TO_BUSY: u64 = 20;
 /// Why a host says nothing that `ssh_config` does not have.
 const NEVER_STARTED: &str = "it was never started from this computer";
 
@@ -72,11 +74,22 @@ pub struct HostReport<'a> {
 
 /// Asks all hosts of a stage at once. A host that was never given an address is not asked, and says so.
 pub fn ask(context: &ContextFolder, stage: &Stage) -> Result<Vec<HostStatus>> {
+    let hosts = ask_within(context, stage, CONNECT)?;
+    let mut errors = hosts.iter().flat_map(|host| &host.error);
+    match hosts.iter().all(|host| host.status.is_none())
+        && errors.any(|error| error.contains("during banner exchange"))
+    {
+        true => ask_within(context, stage, CONNECT_TO_BUSY),
+        false => Ok(hosts),
+    }
+}
+
+fn ask_within(context: &ContextFolder, stage: &Stage, seconds: u64) -> Result<Vec<HostStatus>> {
     let reachable = ssh_files::hosts(context)?;
     let config = ssh_files::config_file(context);
     let ask = |name: &String| {
         let answer = match reachable.contains(name) {
-            true => remote::status(&config, name, CONNECT),
+            true => remote::status(&config, name, seconds),
             false => Err(anyhow::anyhow!(NEVER_STARTED)),
         };
         let (status, error) = match answer {

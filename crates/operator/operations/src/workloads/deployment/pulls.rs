@@ -28,6 +28,8 @@ const UNREACHABLE: [&str; 8] = [
     "TLS handshake timeout",
     "EOF",
 ];
+/// The error code of a registry's rate limit.
+const RATE_LIMIT: &str = "toomanyrequests";
 
 /// Pulls the images of services to all hosts; tells how each pull ended.
 ///
@@ -125,8 +127,7 @@ pub(crate) fn warn(conflicts: &[TagConflict], images: &Images) {
     }
 }
 
-/// The first image tells whether the registry is there; when it is not, asking for each of the others
-/// would take as long again.
+/// Pulls one image first. If the registry is unreachable or limits a host's requests, that host does not request the others.
 async fn from_registry(
     engines: &BTreeMap<String, Docker>,
     images: &BTreeSet<String>,
@@ -136,21 +137,17 @@ async fn from_registry(
     let mut others = images.clone();
     let first = others.pop_first().into_iter().collect();
     let mut pulls = images::pull(engines, &first, credentials, report).await;
-    let gone: Vec<(&String, &Docker)> = engines
+    let stopped = pulls
         .iter()
-        .filter(|(host, _)| {
-            pulls
-                .iter()
-                .any(|pull| pull.host == **host && is_gone(pull))
-        })
-        .collect();
+        .filter(|pull| is_gone(pull) || is_limited(pull));
+    let stopped = BTreeMap::from_iter(stopped.map(|pull| (&pull.host, cause(pull))));
     let mut there = engines.clone();
-    there.retain(|host, _| gone.iter().all(|(gone, _)| *gone != host));
+    there.retain(|host, _| !stopped.contains_key(host));
     let rest = images::pull(&there, &others, credentials, report);
-    let looks = gone.iter().flat_map(|&(host, docker)| {
+    let looks = stopped.into_iter().flat_map(|(host, why)| {
         others.iter().map(move |image| async move {
-            let why = "the registry is unreachable".to_owned();
-            let state = match docker.inspect_image(image).await {
+            let why = why.to_owned();
+            let state = match engines[host].inspect_image(image).await {
                 Ok(_) => PullState::Kept { why },
                 Err(_) => PullState::Failed { why },
             };
@@ -166,13 +163,20 @@ async fn from_registry(
     pulls
 }
 
-fn is_gone(pull: &Pull) -> bool {
+/// Docker's message, if the pull failed.
+fn cause(pull: &Pull) -> &str {
     match &pull.state {
-        PullState::Kept { why } | PullState::Failed { why } => {
-            UNREACHABLE.iter().any(|words| why.contains(words))
-        }
-        _ => false,
+        PullState::Kept { why } | PullState::Failed { why } => why,
+        _ => "",
     }
+}
+
+fn is_gone(pull: &Pull) -> bool {
+    UNREACHABLE.iter().any(|words| cause(pull).contains(words))
+}
+
+fn is_limited(pull: &Pull) -> bool {
+    cause(pull).contains(RATE_LIMIT)
 }
 
 fn summary(pulls: &[Pull]) -> String {
@@ -218,13 +222,10 @@ pub(crate) fn judge(pulls: &[Pull]) -> Result<()> {
     let mut nowhere = Vec::new();
     for (image, failed) in failed {
         let hosts: Vec<&str> = failed.iter().map(|pull| pull.host.as_str()).collect();
-        let why = failed.first().map_or("", |pull| match &pull.state {
-            PullState::Failed { why } => why.as_str(),
-            _ => "",
-        });
+        let why = cause(failed[0]);
         if pulls.iter().filter(|pull| pull.image == image).count() == hosts.len() {
             nowhere.push(format!("{image}: {why}"));
-            if image.contains('@') {
+            if image.contains('@') && !is_limited(failed[0]) {
                 nowhere.push(
                     "`docker load` does not restore digests: refer to a loaded image by its tag"
                         .into(),
@@ -243,6 +244,12 @@ pub(crate) fn judge(pulls: &[Pull]) -> Result<()> {
     let error = anyhow::anyhow!(nowhere.join("\n"));
     let error = error
         .context("images are missing on every host and cannot be pulled; nothing was deployed");
+    if pulls.iter().any(is_limited) {
+        return Err(CommandError::from(error).hint(
+            "the registry's rate limit is reached: wait, add a login to the variable hive_ext_repositories, \
+             or set hive_registry_mirror",
+        ));
+    }
     Err(CommandError::from(error).hint(
         "check the image names and that the registry is reachable; credentials go in the \
          variable hive_ext_repositories. `hive images push SOURCE` copies an image to the site \
@@ -280,5 +287,15 @@ mod tests {
         let told = judge(&none).unwrap_err().text();
         assert!(told.contains("cause: b: dial tcp"), "{told}");
         assert_eq!(summary(&some), "1 not pulled, using local images");
+    }
+
+    #[test]
+    fn a_rate_limit_is_named_with_its_remedies() {
+        let mut limited = pull("h1", "a@sha256:1", true);
+        let why = "toomanyrequests: You have reached your pull rate limit".into();
+        limited.state = PullState::Failed { why };
+        let text = judge(&[limited]).unwrap_err().text();
+        assert!(text.contains("rate limit is reached"), "{text}");
+        assert!(!text.contains("docker load"), "{text}");
     }
 }

@@ -1,4 +1,4 @@
-//! Copies of pinned images in the site registry, for images that have vanished from their own registry.
+//! Copies of pinned images in the site registry, for images that their own registry does not deliver.
 //!
 //! A copy has one platform and therefore another digest. Its tag is `sha256-DIGEST` of the original, which is also the
 //! name that `hive images push` and bundles give an image that is named by its digest.
@@ -27,11 +27,12 @@ use crate::workloads::images::sources::Sources;
 use crate::workloads::images::{imported, mirrored, registry};
 
 /// What Docker says if a registry responds and lacks the image.
-const ABSENT: [&str; 4] = [
+const ABSENT: [&str; 5] = [
     "manifest unknown",
     "name unknown",
     "repository does not exist",
     ": not found",
+    "unknown: artifact ",
 ];
 /// A push responds only when it is complete.
 const PUSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3600);
@@ -147,11 +148,11 @@ fn tag_options(image: &str) -> TagImageOptions {
     }
 }
 
-/// Provides a copy of each pinned image that a host could not pull because its registry no longer has it. Returns the
-/// copies by original.
+/// Provides a copy of each pinned image that a host could not pull. Returns the copies by original.
 ///
 /// # Errors
-/// Neither a host nor the site registry has such an image.
+/// An image is gone for good: its registry, the hosts and the site registry all lack it. Other failed pulls are left to
+/// the caller.
 pub(crate) async fn rescue(
     context: &Context<'_>,
     engines: &BTreeMap<String, Docker>,
@@ -159,9 +160,12 @@ pub(crate) async fn rescue(
     pulled: &[Pull],
 ) -> Result<BTreeMap<String, String>> {
     let is_supplied = hive_runner::copy::is_restored(&context.folder.root);
-    let is_absent = |pull: &&Pull| matches!(&pull.state, PullState::Failed { why } if is_supplied || ABSENT.iter().any(|text| why.contains(text)));
+    let failed = pulled.iter().filter_map(|pull| match &pull.state {
+        PullState::Failed { why } => Some((&pull.image, why)),
+        _ => None,
+    });
     let mut copies = BTreeMap::new();
-    for image in BTreeSet::from_iter(pulled.iter().filter(is_absent).map(|pull| &pull.image)) {
+    for (image, why) in BTreeMap::from_iter(failed) {
         let (name, Some(digest)) = split_image(image) else {
             continue;
         };
@@ -176,18 +180,23 @@ pub(crate) async fn rescue(
         let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
         let logins = credentials::of(context, &evaluation, &address)?;
         let copy = mirrored(image, &address)?;
-        let vanished = format!(
-            "image {name}@{} is no longer in its registry",
-            short(&digest)
-        );
+        let is_absent = is_supplied || ABSENT.iter().any(|text| why.contains(text));
+        let problem = match is_absent {
+            true => "is no longer in its registry".to_owned(),
+            false => format!("cannot be pulled ({why})"),
+        };
+        let problem = format!("image {name}@{} {problem}", short(&digest));
         if let Err(error) = provide(engines, image, &copy, &logins).await {
-            let error = error.context(format!("{vanished}, and hive.lock pins it for {services}"));
+            if !is_absent {
+                continue;
+            }
+            let error = error.context(format!("{problem}, and hive.lock pins it for {services}"));
             return Err(CommandError::from(error)
                 .hint(format!("take the tag's current image with `hive lock --update {services}`"))
                 .hint(format!("or, with a `docker save` archive of the image, run `hive images push FILE {copy}`")));
         }
         if !is_supplied {
-            output::warn(&format!("{vanished}; the site registry has a copy"));
+            output::warn(&format!("{problem}; the site registry has a copy"));
         }
         copies.insert(image.clone(), copy);
     }

@@ -13,12 +13,10 @@ pub(super) const FILTERS: &[(&str, Filter)] = &[
         Ok(value::list(distinct(left)))
     }),
     ("intersect", |_, a| {
-        let (left, right) = both(a)?;
-        Ok(value::list(
-            distinct(left)
-                .into_iter()
-                .filter(|item| right.contains(item)),
-        ))
+        let (mut left, right) = both(a)?;
+        // First, because `distinct` is quadratic and a group can have every service.
+        left.retain(|item| right.contains(item));
+        Ok(value::list(distinct(left)))
     }),
     ("difference", |_, a| {
         let (left, right) = both(a)?;
