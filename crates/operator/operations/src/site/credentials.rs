@@ -9,6 +9,7 @@ use bollard::auth::DockerCredentials;
 use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{can_be_carried, registry_of};
 use hive_deploy::logins::{self, Logins};
+use hive_inventory::image_name::split_registry;
 use hive_site::Evaluation;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -147,7 +148,7 @@ fn by_path(list: Vec<Login>) -> Logins {
         let registry = registry(login.repository.as_deref());
         let written = bare(login.repository.as_deref().unwrap_or_default());
         let path = match written.split_once('/').unwrap_or((written, "")) {
-            (first, path) if registry_of(&format!("{first}/x")) == first => path,
+            (first, path) if split_registry(&format!("{first}/x")).1 == "x" => path,
             _ => written,
         };
         let key = match path {

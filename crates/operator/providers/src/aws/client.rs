@@ -66,7 +66,8 @@ impl<'a> Aws<'a> {
             .enable_all()
             .build()?;
         let profile = profiles::selected();
-        let ca_bundle = runtime.block_on(profiles::ca_bundle(profile.clone()))?;
+        let files = runtime.block_on(profiles::load(profile.clone()));
+        let ca_bundle = profiles::ca_bundle(files.as_ref().ok())?;
         let mut loader = aws_config::defaults(BehaviorVersion::latest())
             .region(Region::new(spec.region.to_owned()))
             .http_client(http_client(ca_bundle.as_ref())?)
@@ -109,6 +110,10 @@ impl<'a> Aws<'a> {
             .credentials_provider()
             .context("cannot load AWS credentials")?;
         let credentials = runtime.block_on(provider.provide_credentials()).map_err(|error| {
+            // The provider's error omits the file and the line.
+            if let Err(invalid) = files {
+                return CommandError::from(invalid).about("cannot load AWS credentials");
+            }
             CommandError::from(error).about("cannot load AWS credentials").hint(
                 "set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the variables `aws_access_key_id` and `aws_secret_access_key`",
             )

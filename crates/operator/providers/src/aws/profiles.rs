@@ -1,6 +1,7 @@
 //! Selects the profile of `~/.aws/config` and `~/.aws/credentials`.
 
 use anyhow::Result;
+use aws_config::profile::{ProfileFileLoadError, ProfileSet};
 use aws_types::os_shim_internal::{Env, Fs};
 
 use crate::cloud::http::{environment, expand_home};
@@ -18,13 +19,16 @@ pub fn selected() -> Option<String> {
     name
 }
 
-/// `AWS_CA_BUNDLE`, or else the profile's `ca_bundle`.
-pub async fn ca_bundle(profile: Option<String>) -> Result<Option<Bundle>> {
+/// Parses the files. An error matters only if the credentials come from them.
+pub async fn load(profile: Option<String>) -> Result<ProfileSet, ProfileFileLoadError> {
     let (fs, env, files) = (Fs::real(), Env::real(), Default::default());
-    let profiles = aws_config::profile::load(&fs, &env, &files, profile.map(Into::into)).await;
-    // A syntax error matters only if the credentials come from the files, and the SDK reports it then.
-    let path = environment(&["AWS_CA_BUNDLE"])
-        .or_else(|| Some(profiles.ok()?.get("ca_bundle")?.to_owned()));
+    aws_config::profile::load(&fs, &env, &files, profile.map(Into::into)).await
+}
+
+/// `AWS_CA_BUNDLE`, or else the profile's `ca_bundle`.
+pub fn ca_bundle(profiles: Option<&ProfileSet>) -> Result<Option<Bundle>> {
+    let path =
+        environment(&["AWS_CA_BUNDLE"]).or_else(|| Some(profiles?.get("ca_bundle")?.to_owned()));
     path.map(|path| Bundle::read("AWS CA bundle", &expand_home(&path)))
         .transpose()
 }
