@@ -49,7 +49,7 @@ fn a_password_is_changed_as_advised_and_the_major_version_as_in_the_guide() {
         r#"set -e; mkdir /run/postgres; cp entrypoint.sh /run/postgres; cd /run/postgres
          mkdir -p etc var/lib/postgresql/data; mkdir -m 1777 tmp; chown -R nobody var/lib/postgresql
          cp /etc/passwd /etc/group etc; for name in bin lib lib64; do ln -s usr/$name $name; done
-         publish() {{ tar -c . | docker import -c "ENV PATH=$2:/bin PGDATA=$3" -c "VOLUME $4" - {IMAGE}:$1; docker push {IMAGE}:$1; }}
+         publish() {{ tar -c . | docker import -c "ENV PATH=$2:/bin PGHOST=/tmp PGDATA=$3" -c "VOLUME $4" - {IMAGE}:$1; docker push {IMAGE}:$1; }}
          publish 15 $(ls -d /usr/lib/postgresql/*/bin | head -1) /var/lib/postgresql/data /var/lib/postgresql/data
          publish 18 {}/bin /var/lib/postgresql/18/docker /var/lib/postgresql"#,
         later.display()
@@ -76,7 +76,7 @@ fn a_password_is_changed_as_advised_and_the_major_version_as_in_the_guide() {
         Vec::from_iter(advice).join("\n"),
     )
     .unwrap();
-    team.ok("alice", "answer() { until grep -qs \"$1\" ~/screen; do sleep 0.2; done; echo second; }
+    team.ok("alice", "answer() { until grep -qse \"$1\" -e 'Script done' ~/screen; do sleep 0.2; done; echo second; }
         { answer 'new password'; answer again; until grep -q 'Script done' ~/screen; do sleep 0.2; done; } | script -fec 'sh -e ~/advice' ~/screen
         hive apply --yes");
     assert_has(&query(&team, "second", "TABLE rows"), &["41"]);
