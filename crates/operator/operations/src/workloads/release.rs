@@ -85,14 +85,15 @@ impl release::Operator for Administrator<'_> {
         Engine(self.cluster.manager().await.socket().to_owned())
     }
 
-    /// A failure is left to the tasks, since a service may have a login that the site does not know.
+    /// A refused login is left to the tasks, since a service may have one that the site does not know.
     async fn pull(&mut self, changes: &[Released]) -> Result<()> {
         let connected =
             Connected::to_all(self.cluster, "it pulls the images when a task starts").await;
         let logins = stack::deploy::logins(self.context).unwrap_or_default();
         let images = changes.iter().map(|it| it.image.clone()).collect();
-        pulls::attempt(&connected.service_engines(), images, &logins).await;
-        Ok(())
+        let mut pulled = pulls::attempt(&connected.service_engines(), images, &logins).await;
+        pulled.retain(|pull| !pulls::is_unauthorized(pull));
+        pulls::judge(&pulled)
     }
 
     async fn snapshot(&mut self, updates: Vec<Update>) -> Result<()> {

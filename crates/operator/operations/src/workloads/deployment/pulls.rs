@@ -175,6 +175,12 @@ fn is_gone(pull: &Pull) -> bool {
     UNREACHABLE.iter().any(|words| cause(pull).contains(words))
 }
 
+/// Whether the registry demanded another login.
+pub(crate) fn is_unauthorized(pull: &Pull) -> bool {
+    let messages = ["unauthorized", "denied", "no basic auth credentials"];
+    messages.iter().any(|words| cause(pull).contains(words))
+}
+
 fn is_limited(pull: &Pull) -> bool {
     cause(pull).contains(RATE_LIMIT)
 }
