@@ -307,7 +307,7 @@ fn git_does_not_add_a_fetched_backup() {
         "{image: 'p-hive2.test:5000/box:1', backup_scripts: [{name: etc, directory: /etc}]}";
     let added = team.ok("alice", &format!(
         "{{ echo \"{{plugin: hive_services, services: {{files: {service}}}}}\" >inventory/services.yml
-           hive apply --yes; hive backup run; hive backup fetch -l files; hive backup fetch -l files --path etc/hosts --output a/b; }} >~/log 2>&1 || cat ~/log
+           hive apply --yes; hive backup run; hive backup fetch -l files; hive backup fetch -l files --path hosts --output a/b; }} >~/log 2>&1 || cat ~/log
          test -s backup-*.tar.gz; test -s a/b/hosts; git add -An | grep -v sha256"
     ));
     assert!(
