@@ -301,6 +301,31 @@ fn renaming_a_stack_does_not_leave_its_data_behind() {
 
 #[test]
 #[ignore = "suite safeguards"]
+fn a_database_waits_while_its_engine_restarts_without_a_drain() {
+    let Some(team) = start(["shop"]) else { return };
+    let case = Case {
+        team: &team,
+        command: Command::DeployServices(Kind::Inventory),
+        prefix: "shop",
+    };
+    case.docker("node update --availability pause p-hive0");
+    case.passes(DATABASE);
+    case.docker("node update --availability active p-hive0");
+    assert_eq!(case.host(), "p-hive1");
+
+    let stop = "pid=$(cat /run/docker.pid); cat /proc/$pid/cmdline >/run/arguments; kill $pid";
+    team.stage.sh(1, stop);
+    wait("a pending task", || case.task().find("Pending"));
+    team.stage.wait_until(1, "test ! -e /run/docker.pid");
+    let start =
+        "setsid -f nsenter -t 1 -u xargs -0 -a /run/arguments env >/var/log/dockerd.out 2>&1";
+    team.stage.sh(1, start);
+    wait("the task to run", || case.task().find("Running"));
+    assert_eq!((case.host().as_str(), case.starts()), ("p-hive1", 2));
+}
+
+#[test]
+#[ignore = "suite safeguards"]
 fn git_does_not_add_a_fetched_backup() {
     let Some(team) = start(["kept"]) else { return };
     let service =
