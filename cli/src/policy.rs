@@ -54,7 +54,7 @@ impl Subcommand {
         )
     }
 
-    /// Whether it logs in to each host only once. Commands that test logins, or that watch hosts fail, need new ones.
+    /// Whether it shares its logins, also with other commands. Commands that test logins, or that watch hosts fail, need new ones.
     pub fn shares_connections(&self, command: &Command) -> bool {
         use Command as C;
         let deploys = matches!(
@@ -69,7 +69,10 @@ impl Subcommand {
                 | C::Stack(_)
         );
         deploys
-            || matches!(command, C::Forward(_))
+            || matches!(
+                command,
+                C::Forward(_) | C::Ps(_) | C::Logs(_) | C::Exec(_) | C::History(_)
+            )
             || matches!(command, C::Status(_)) && !self.has("watch")
     }
 

@@ -1,5 +1,6 @@
 //! Several operators with their own clones and ssh keys work on one stage.
 
+mod connections;
 pub mod desk;
 mod leaving;
 mod locking;

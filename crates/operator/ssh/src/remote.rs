@@ -8,6 +8,14 @@ use anyhow::{Context, bail};
 use hive_inventory::node::{NODE_VERSION, NodeStatus};
 use hive_system::Program;
 
+/// The seconds for a second attempt to reach a busy host.
+pub const CONNECT_TO_BUSY: u64 = 20;
+
+/// Whether ssh says that a host accepted the connection, but did not greet in time.
+pub fn is_busy(message: &str) -> bool {
+    message.contains("timed out during banner exchange")
+}
+
 /// ssh with a stage's configuration.
 pub fn ssh(config: &Path) -> Program {
     Program::new("ssh")

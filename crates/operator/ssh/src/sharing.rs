@@ -1,19 +1,24 @@
-//! One ssh connection to each host for a whole command, with OpenSSH's `ControlMaster`.
+//! One ssh connection to each host for consecutive commands, with OpenSSH's `ControlMaster`.
+//!
+//! Each command has its own directory of control sockets. When it ends, `sharing.sh` links them into the user's common
+//! directory, from which the next command links them into its own.
 
+use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use hive_system::Program;
 
 use crate::cluster::socket_folder::SocketFolder;
 use crate::error::Result;
-use crate::remote;
+use crate::{remote, ssh_files};
 
-/// Closes the connections at the end of its input, so also if this process is killed.
-const CLEANUP: &str = r#"while read -r _; do :; done
-for socket in "$1"/*; do [ ! -S "$socket" ] || ssh -F /dev/null -S "$socket" -O exit host 2>/dev/null; done"#;
+const CLEANUP: &str = include_str!("sharing.sh");
+/// A kept connection's socket is touched every 2 s while the host responds. An older one might hang for 30 s.
+const MAX_SILENCE: Duration = Duration::from_secs(4);
 /// The first session's options apply to the connection. A host that is silent for 30 s is given up.
 const OPTIONS: [&str; 4] = [
     "-oControlMaster=auto",
@@ -36,7 +41,8 @@ impl SharedConnections {
         let sockets = Arc::new(SocketFolder::make()?);
         let program = Program::new("/bin/sh")
             .args(["-c", CLEANUP, "sh"])
-            .arg(sockets.path());
+            .arg(sockets.path())
+            .args(sockets.common());
         let cleanup = remote::kept(&program)
             .spawn()
             .map_err(|error| program.start_error(error))?;
@@ -62,8 +68,24 @@ pub(crate) fn control_path(config: &Path, host: &str) -> Option<PathBuf> {
         .unwrap_or_else(PoisonError::into_inner)
         .upgrade()?;
     let mut hasher = DefaultHasher::new();
-    (config, host).hash(&mut hasher);
-    let path = sockets.path().join(format!("{:016x}", hasher.finish()));
+    let text = fs::read_to_string(config).unwrap_or_default();
+    (config, host, &text).hash(&mut hasher);
+    // Somebody else's configuration may depend on further files, so its connections are not kept.
+    let kind = if text.starts_with(ssh_files::OURS) {
+        'k'
+    } else {
+        'x'
+    };
+    let name = format!("{kind}{:015x}", hasher.finish() >> 4);
+    let path = sockets.path().join(&name);
+    let is_alive = |kept: &PathBuf| {
+        let touched = fs::metadata(kept).and_then(|it| it.modified());
+        touched.is_ok_and(|it| it.elapsed().is_ok_and(|silence| silence < MAX_SILENCE))
+    };
+    if let Some(kept) = sockets.common().map(|it| it.join(&name)).filter(is_alive) {
+        // This fails if the command has that connection already.
+        drop(fs::hard_link(kept, &path));
+    }
     // A socket's path has 107 bytes, and ssh appends 17 while it creates one.
     (path.as_os_str().len() <= 90).then_some(path)
 }

@@ -13,7 +13,7 @@ use crate::error::{CommandError, Result};
 use crate::output;
 
 /// How our `ssh_config` begins.
-const OURS: &str = "# Written by hive";
+pub(crate) const OURS: &str = "# Written by hive";
 const CONFIG: &str = "ssh_config";
 const KNOWN: &str = "known_hosts";
 /// What ends the names of files that are not in use yet.

@@ -30,8 +30,6 @@ use crate::{known_swarm, remote, ssh_files};
 /// Seconds until a host that does not even take the connection counts as silent. One that took it
 /// is alive, and may take its time.
 const CONNECT: u64 = 3;
-/// The same for a second attempt, if no host responded and one accepted the connection but was too busy to greet.
-const CONNECT_TO_BUSY: u64 = 20;
 /// Why a host says nothing that `ssh_config` does not have.
 const NEVER_STARTED: &str = "it was never started from this computer";
 
@@ -77,9 +75,9 @@ pub fn ask(context: &ContextFolder, stage: &Stage) -> Result<Vec<HostStatus>> {
     let hosts = ask_within(context, stage, CONNECT)?;
     let mut errors = hosts.iter().flat_map(|host| &host.error);
     match hosts.iter().all(|host| host.status.is_none())
-        && errors.any(|error| error.contains("during banner exchange"))
+        && errors.any(|error| remote::is_busy(error))
     {
-        true => ask_within(context, stage, CONNECT_TO_BUSY),
+        true => ask_within(context, stage, remote::CONNECT_TO_BUSY),
         false => Ok(hosts),
     }
 }

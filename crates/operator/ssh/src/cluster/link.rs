@@ -53,11 +53,21 @@ impl Link {
     /// # Errors
     /// ssh is missing, the host can't be reached or lets nobody in; the error says what ssh said.
     pub async fn open(config: &Path, host: &str, socket: PathBuf) -> anyhow::Result<Self> {
+        Self::open_within(config, host, socket, CONNECT).await
+    }
+
+    /// [`Self::open`] for a host that may take `seconds` to accept the connection and greet.
+    pub(crate) async fn open_within(
+        config: &Path,
+        host: &str,
+        socket: PathBuf,
+        seconds: u64,
+    ) -> anyhow::Result<Self> {
         let forward = format!("{}:{DOCKER}", socket.display());
         // ssh uses the first value of each option, so those of a shared connection take precedence.
         let program = sharing::ssh(config, host)
             .args(["-T", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR"])
-            .args(["-o", &format!("ConnectTimeout={CONNECT}")])
+            .args(["-o", &format!("ConnectTimeout={seconds}")])
             .args(["-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"]);
         let control = ssh_files::is_restricted(config).then(|| {
             sharing::control_path(config, host).unwrap_or_else(|| socket.with_extension("m"))
@@ -100,12 +110,6 @@ impl Link {
                 let status = ssh.wait().await?;
                 // What it said arrives on a pipe of its own.
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                // An older hived does not know the forced command, and prints its usage.
-                if control.is_some() && status.code() == Some(2) {
-                    bail!(
-                        "its image has no roles; an administrator has to run `hive apply --upgrade`"
-                    );
-                }
                 let words = last_words(&said);
                 bail!(words.unwrap_or_else(|| format!("ssh failed with {status}")));
             }

@@ -183,7 +183,15 @@ async fn first_manager(
 ) -> Result<(Arc<Link>, String)> {
     let swarm = swarm.filter(|swarm| !swarm.is_empty());
     let ask = |name: String, socket: PathBuf| async move {
-        let link = match Link::open(config, &name, socket).await {
+        let mut opened = Link::open(config, &name, socket.clone()).await;
+        // The first manager that responds ends the wait for the others.
+        if opened
+            .as_ref()
+            .is_err_and(|error| remote::is_busy(&error.to_string()))
+        {
+            opened = Link::open_within(config, &name, socket, remote::CONNECT_TO_BUSY).await;
+        }
+        let link = match opened {
             Ok(link) => link,
             Err(error) => return (name, Err(Standing::Silent(format!("{error:#}")))),
         };

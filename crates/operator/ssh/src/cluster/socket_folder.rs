@@ -66,6 +66,15 @@ impl SocketFolder {
         &self.path
     }
 
+    /// The user's private directory beside this one, which outlives it.
+    pub fn common(&self) -> Option<PathBuf> {
+        let me = rustix::process::geteuid().as_raw();
+        let path = self.path.with_file_name(format!("hive-connections-{me}"));
+        drop(DirBuilder::new().mode(0o700).create(&path));
+        let found = fs::symlink_metadata(&path).ok()?;
+        (found.is_dir() && found.uid() == me && found.mode() & 0o777 == 0o700).then_some(path)
+    }
+
     /// A path for a socket, never given before.
     pub fn socket(&self) -> PathBuf {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
