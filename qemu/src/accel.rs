@@ -55,10 +55,16 @@ impl Accelerator {
         }
     }
 
-    /// KVM if it passes [`Accelerator::probe`], otherwise emulation. The probe runs once per process.
-    pub fn detect() -> Self {
+    /// KVM if it passes [`Accelerator::probe`], otherwise emulation. The probe runs once per process, and so `report`
+    /// gets the cause of a fallback only once.
+    pub fn detect(report: impl FnOnce(Error)) -> Self {
         static DETECTED: std::sync::OnceLock<Accelerator> = std::sync::OnceLock::new();
-        *DETECTED.get_or_init(|| Self::Kvm.probe().map_or(Self::Tcg, |()| Self::Kvm))
+        *DETECTED.get_or_init(|| {
+            Self::Kvm
+                .probe()
+                .map_err(report)
+                .map_or(Self::Tcg, |()| Self::Kvm)
+        })
     }
 
     /// Boots a minimal guest. Under nested virtualization `/dev/kvm` may open although guests hang.

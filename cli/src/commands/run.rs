@@ -10,11 +10,10 @@ use hive_operations::repository::endings;
 use hive_operations::site::site_folder::SiteFolder;
 use hive_operations::workflow::phases::Context;
 use hive_providers::qemu::{Qemu, stopping};
-use hive_qemu::Accelerator;
 use hive_site::Provider;
 
 use crate::admin_key::AdminKey;
-use crate::error::Result;
+use crate::error::{Result, Usage};
 use crate::output;
 use crate::seeds::logins;
 
@@ -42,8 +41,8 @@ pub struct Run {
     #[arg(long, overrides_with = "wait")]
     no_wait: bool,
     /// Accelerator: kvm, tcg (software emulation), or auto, which uses KVM if a test guest boots with it
-    #[arg(long, env = "HIVE_ACCEL", value_name = "ACCEL", value_parser = accelerator, default_value = "auto")]
-    accel: Accelerator,
+    #[arg(long, env = "HIVE_ACCEL", value_name = "ACCEL", default_value = "auto")]
+    accel: String,
     /// Print the hosts' status as JSON
     #[arg(long)]
     json: bool,
@@ -81,7 +80,7 @@ impl Run {
         }
         let how = How {
             fresh: self.fresh,
-            accelerator: self.accel,
+            accelerator: accelerator(&self.accel).map_err(Usage)?,
         };
         let context = &context;
         let published = (stage.provider == Provider::Vagrant)

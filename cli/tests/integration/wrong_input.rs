@@ -125,6 +125,9 @@ fn hosts_that_do_not_exist_or_never_ran() {
         ),
         "{text}"
     );
+    let cause = hive_qemu::Accelerator::Kvm.probe().err();
+    let notes = text.matches("emulated, which is slow: ");
+    assert_eq!(notes.count(), usize::from(cause.is_some()), "{text}");
 }
 
 #[test]

@@ -12,13 +12,17 @@ use hive_site::{Host, Stage};
 
 use crate::context_folder::ContextFolder;
 use crate::error::{Result, Usage};
-use crate::site_status;
+use crate::{output, site_status};
 use machine::Machine;
 
 /// Parses the name of an accelerator.
 pub fn accelerator(word: &str) -> Result<Accelerator, String> {
     match word {
-        "auto" => Ok(Accelerator::detect()),
+        "auto" => Ok(Accelerator::detect(|cause| {
+            output::say(&format!(
+                "note: local VMs are emulated, which is slow: {cause}"
+            ));
+        })),
         "tcg" => Ok(Accelerator::Tcg),
         "kvm" => Ok(Accelerator::Kvm),
         other => Err(format!(
