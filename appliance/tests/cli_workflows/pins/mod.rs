@@ -3,6 +3,8 @@
 mod bundles;
 mod confirmation;
 mod model;
+mod probes;
+mod public;
 mod updates;
 
 use std::fs;

@@ -1,5 +1,8 @@
-"""publish.py NAME:TAG VERSION: pushes a two-platform index. The image has /version, and was built on day VERSION of 2026."""
-import datetime, gzip, hashlib, io, json, shutil, ssl, sys, tarfile, urllib.request
+"""publish.py NAME:TAG VERSION: pushes a two-platform index. The image has /version, and was built on day VERSION of 2026.
+
+HEALTHCHECK has further keys of a health check as JSON, and OTHER replaces the other platform.
+"""
+import datetime, gzip, hashlib, io, json, os, shutil, ssl, sys, tarfile, urllib.request
 
 (name, tag), version = sys.argv[1].split(":"), sys.argv[2]
 base = f"https://10.77.0.200:5001/v2/{name}"
@@ -34,7 +37,7 @@ with tarfile.open(fileobj=layer, mode="w") as tar:
     tar.addfile(entry, io.BytesIO(version.encode()))
 layers = [blob("layer.v1.tar+gzip", gzip.compress(layer.getvalue(), 1, mtime=0))]
 entries = []
-for architecture in "arm64", "amd64":
+for architecture in os.environ.get("OTHER", "arm64"), "amd64":
     platform = {"os": "linux", "architecture": architecture}
     config = {
         **platform,
@@ -42,6 +45,8 @@ for architecture in "arm64", "amd64":
         "config": {"Cmd": ["sh", "-c", "sleep 1d"], "Labels": {"org.opencontainers.image.version": f"v{version}"}},
         "rootfs": {"type": "layers", "diff_ids": [digest(layer.getvalue())]},
     }
+    if "HEALTHCHECK" in os.environ:
+        config["config"]["Healthcheck"] = {"Test": ["CMD", "sh", "-c", ":"], **json.loads(os.environ["HEALTHCHECK"])}
     image = {"config": blob("config.v1+json", json.dumps(config).encode()), "layers": layers}
     entries.append({**manifest("manifest.v1+json", image), "platform": platform})
 print(manifest("index.v1+json", {"manifests": entries}, tag)["digest"])

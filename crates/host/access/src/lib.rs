@@ -20,6 +20,7 @@ pub mod key_list;
 pub mod local_data;
 pub mod lock;
 pub mod operators;
+pub mod probes;
 mod process;
 mod read_only;
 pub mod release;

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use hive_builder::oci::{Blob, Descriptor, Digest, Image, MANIFEST_TYPES, Manifest};
 use hive_inventory::architecture::Architecture;
 use hive_system::Program;
@@ -64,6 +64,23 @@ impl From<Image> for Pulled {
     }
 }
 
+/// An image without its layers.
+#[derive(Debug)]
+pub struct Inspected {
+    /// Digest of its multi-platform index, or of its manifest if it has no index.
+    pub digest: Digest,
+    /// Digest of the manifest for the requested architecture.
+    pub manifest: Digest,
+    /// Its configuration.
+    pub config: Vec<u8>,
+}
+
+fn is_absent(error: &OciDistributionError) -> bool {
+    let codes = [OciErrorCode::ManifestUnknown, OciErrorCode::NameUnknown];
+    matches!(error, OciDistributionError::RegistryError { envelope, .. }
+        if envelope.errors.iter().any(|error| codes.contains(&error.code)))
+}
+
 impl Registry {
     /// Connects through the standard streams of `relay`, trusting only `authority` (PEM).
     pub fn through(relay: Program, address: &str, authority: &str, login: Login) -> Result<Self> {
@@ -85,17 +102,33 @@ impl Registry {
             Some("localhost" | "127.0.0.1") => ClientProtocol::Http,
             _ => ClientProtocol::Https,
         };
-        let read_timeout = Some(Duration::from_secs(120));
-        Self::new(
-            address,
-            ClientConfig {
-                protocol,
-                read_timeout,
-                ..ClientConfig::default()
-            },
-            login,
-            None,
-        )
+        Self::outside(address, protocol, login, None)
+    }
+
+    /// Connects to a mirror of the default registry, without a login.
+    pub fn mirror(url: &str) -> Result<Self> {
+        let (protocol, address) = match url.trim_end_matches('/').split_once("://") {
+            Some(("http", address)) => (ClientProtocol::Http, address),
+            Some(("https", address)) => (ClientProtocol::Https, address),
+            _ => bail!("the registry mirror is not an HTTP or HTTPS URL"),
+        };
+        // It may be reachable only from the hosts.
+        Self::outside(address, protocol, None, Some(Duration::from_secs(3)))
+    }
+
+    fn outside(
+        address: &str,
+        protocol: ClientProtocol,
+        login: Option<Login>,
+        connect_timeout: Option<Duration>,
+    ) -> Result<Self> {
+        let config = ClientConfig {
+            protocol,
+            connect_timeout,
+            read_timeout: Some(Duration::from_secs(120)),
+            ..ClientConfig::default()
+        };
+        Self::new(address, config, login, None)
     }
 
     fn new(
@@ -107,7 +140,9 @@ impl Registry {
         // Fails only if a provider is already installed.
         drop(rustls::crypto::ring::default_provider().install_default());
         config.use_monolithic_push = true;
-        config.connect_timeout = Some(Duration::from_secs(60));
+        config
+            .connect_timeout
+            .get_or_insert(Duration::from_secs(60));
         Ok(Self {
             address: address.into(),
             client: Client::try_from(config).context("creating the registry client")?,
@@ -133,22 +168,26 @@ impl Registry {
     }
 
     fn manifest(&self, reference: &Reference) -> Result<Option<Blob>> {
-        let absent = [OciErrorCode::ManifestUnknown, OciErrorCode::NameUnknown];
         match self.runtime.block_on(self.client.pull_manifest_raw(
             reference,
             &self.auth,
             &MANIFEST_TYPES,
         )) {
             Ok((bytes, _)) => Ok(Some(Blob::from_bytes(&bytes))),
-            Err(OciDistributionError::RegistryError { envelope, .. })
-                if envelope
-                    .errors
-                    .iter()
-                    .any(|error| absent.contains(&error.code)) =>
-            {
-                Ok(None)
-            }
+            Err(error) if is_absent(&error) => Ok(None),
             Err(error) => Err(error).with_context(|| format!("querying {reference}")),
+        }
+    }
+
+    /// The digest that a name stands for. A tag costs a HEAD request, which registries do not count as a pull.
+    pub fn resolve(&self, name: &Name) -> Result<String> {
+        if let Some(digest) = name.0.digest() {
+            return Ok(digest.to_owned());
+        }
+        let request = self.client.fetch_manifest_digest(&name.0, &self.auth);
+        match self.runtime.block_on(request) {
+            Err(error) if is_absent(&error) => bail!("image {} does not exist", name.0),
+            result => result.with_context(|| format!("querying {}", name.0)),
         }
     }
 
@@ -233,12 +272,19 @@ impl Registry {
         self.pull_for(Architecture::Amd64, name, dir)
     }
 
-    /// [`Self::pull`] for hosts of any architecture.
+    /// [`Self::pull`] for hosts of any architecture. Each blob and manifest becomes a file that is named by its hash, so
+    /// repeating the pull of a digest sends no request.
     pub fn pull_for(&self, architecture: Architecture, name: &Name, dir: &Path) -> Result<Pulled> {
         let reference = &name.0;
         let manifest = |reference: &Reference| {
-            self.manifest(reference)?
-                .with_context(|| format!("image {reference} does not exist"))
+            let hash = reference.digest().and_then(|it| it.strip_prefix("sha256:"));
+            if let Some(path) = hash.map(|hash| dir.join(hash)).filter(|it| it.exists()) {
+                return Blob::from_file(&path);
+            }
+            let blob = self.manifest(reference)?;
+            let blob = blob.with_context(|| format!("image {reference} does not exist"))?;
+            std::fs::write(dir.join(blob.digest.hex()), blob.bytes()?)?;
+            Ok(blob)
         };
         let fetch = |entry: &Descriptor| {
             if MANIFEST_TYPES.contains(&entry.media_type.as_str()) {
@@ -265,8 +311,8 @@ impl Registry {
         })
     }
 
-    /// The digest by which services pin an image, and its configuration. No layer is downloaded.
-    pub fn inspect(&self, architecture: Architecture, name: &Name) -> Result<(Digest, Vec<u8>)> {
+    /// Downloads no layer.
+    pub fn inspect(&self, architecture: Architecture, name: &Name) -> Result<Inspected> {
         let reference = &name.0;
         let manifest = |reference: &Reference| {
             self.manifest(reference)?
@@ -289,9 +335,13 @@ impl Registry {
         };
         let first = manifest(reference)?;
         let digest = first.digest.clone();
-        Image::resolve(architecture, first, &fetch)
+        let image = Image::resolve(architecture, first, &fetch)
             .with_context(|| format!("inspecting {reference}"))?;
-        Ok((digest, config.take().unwrap_or_default()))
+        Ok(Inspected {
+            digest,
+            manifest: image.manifest.digest,
+            config: config.take().unwrap_or_default(),
+        })
     }
 
     /// Lists all tagged images, sorted by reference.

@@ -8,6 +8,6 @@ mod name;
 pub mod preload;
 mod tunnel;
 
-pub use client::{Listed, Pulled, Registry};
+pub use client::{Inspected, Listed, Pulled, Registry};
 pub use login::Login;
 pub use name::Name;

@@ -1,9 +1,8 @@
 //! Image references.
 
 use anyhow::{Context, Result};
+use hive_inventory::image_name::DEFAULT_REGISTRY as HUB;
 use oci_client::Reference;
-
-const HUB: &str = "docker.io";
 
 /// A parsed image reference, with Docker's defaults applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +18,26 @@ impl Name {
     /// Host and port of the registry.
     pub fn registry(&self) -> &str {
         self.0.registry()
+    }
+
+    /// The repository in its registry, such as `library/postgres`.
+    pub fn repository(&self) -> &str {
+        self.0.repository()
+    }
+
+    /// The same repository with a digest.
+    pub fn with_digest(&self, digest: &str) -> Result<Self> {
+        // Parsing validates the digest, which may come from a registry.
+        let name = Self::parse(&format!("image@{digest}"))?;
+        let digest = name.0.digest().unwrap_or_default();
+        Ok(Self(self.0.clone_with_digest(digest.to_owned())))
+    }
+
+    /// The same image at the address of a mirror.
+    pub fn at(&self, mirror: &str) -> Self {
+        let mut reference = self.0.clone();
+        reference.set_mirror_registry(mirror.to_owned());
+        Self(reference)
     }
 
     /// `NAME:TAG` without the registry. A digest becomes a tag, since only one platform is copied.

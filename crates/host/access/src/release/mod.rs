@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::checkpoints::Update;
 use crate::engine::{Engine, Error, Result};
 use crate::jobs::{Execution, Service};
-use crate::local_data;
 use crate::sequence::{self, Decision, Safeguard, Steps};
+use crate::{local_data, probes};
 pub use target::{Target, repository};
 
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
@@ -251,7 +251,16 @@ fn update(engine: &Engine, target: &Target) -> Result<Released> {
             return Ok(change.released);
         }
         change.keep_local_data(&local_data::Swarm::read(engine)?)?;
-        let Change { released, service } = change;
+        let Change {
+            released,
+            mut service,
+        } = change;
+        let container = &mut service.spec["TaskTemplate"]["ContainerSpec"];
+        probes::remove(container);
+        if let Ok(image) = engine.call::<Value>(&format!("GET /images/{}/json", released.image), "")
+        {
+            probes::add(container, &image["Config"]["Healthcheck"]);
+        }
         // Without new credentials, Docker keeps those that the service has.
         let request = format!(
             "POST /services/{}/update?version={}",

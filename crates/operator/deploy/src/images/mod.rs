@@ -51,6 +51,9 @@ pub struct Pull {
     pub image: String,
     /// How far it is.
     pub state: PullState,
+    /// The digest that the registry has just given for the reference.
+    #[serde(skip)]
+    pub digest: Option<String>,
 }
 
 /// How far a pull is.
@@ -110,6 +113,7 @@ async fn pull_one(
         host: host.to_owned(),
         image: image.to_owned(),
         state,
+        digest: None,
     };
     // Without tag docker would pull all of them.
     let reference = match split_image(image) {
@@ -126,10 +130,13 @@ async fn pull_one(
         ..Default::default()
     };
     let mut layers: HashMap<String, (u64, u64)> = HashMap::new();
+    let mut digest = None;
     let mut stream = docker.create_image(Some(options), None, credentials);
     while let Some(told_now) = stream.next().await {
         match told_now {
             Ok(info) => {
+                let status = info.status.as_deref().unwrap_or_default();
+                digest = digest.or(status.strip_prefix("Digest: ").map(str::to_owned));
                 if let (Some(layer), Some(progress)) = (info.id, info.progress_detail)
                     && let (Some(done), Some(total)) = (progress.current, progress.total)
                 {
@@ -150,7 +157,10 @@ async fn pull_one(
             }
         }
     }
-    at(PullState::Pulled)
+    Pull {
+        digest,
+        ..at(PullState::Pulled)
+    }
 }
 
 /// What a host has and runs, from two requests.
@@ -160,6 +170,8 @@ struct Stock {
     ids: BTreeMap<String, String>,
     /// Digests by name with tag.
     digests: BTreeMap<String, String>,
+    /// All digests of the image, by name with tag.
+    equivalent: BTreeMap<String, BTreeSet<String>>,
     /// Containers of services.
     running: Vec<Running>,
     /// Images by `REPOSITORY@DIGEST`.
@@ -290,12 +302,14 @@ async fn stock(host: &str, docker: &Docker, current: &BTreeSet<String>) -> Resul
             let repository = name
                 .rsplit_once(':')
                 .map_or(name.as_str(), |(bare, _)| bare);
-            let digest = image.repo_digests.iter().find_map(|digest| {
+            let digests = image.repo_digests.iter().filter_map(|digest| {
                 let (of, digest) = digest.split_once('@')?;
                 let (of, _) = split_image(of);
                 (of.rsplit_once(':')?.0 == repository).then(|| digest.to_owned())
             });
-            stock.digests.extend(digest.map(|digest| (name, digest)));
+            let digests = BTreeSet::from_iter(digests);
+            (stock.digests).extend(digests.first().map(|digest| (name.clone(), digest.clone())));
+            stock.equivalent.insert(name, digests);
         }
     }
     let containers = containers.map_err(Error::doing(format!("listing containers of {host}")))?;
@@ -332,13 +346,18 @@ fn judge(stocks: &BTreeMap<String, Stock>, services: &[DesiredService], pulls: &
         let pulled: BTreeSet<&String> = pulled.map(|pull| &pull.host).collect();
         let counts = |host: &String| pulled.is_empty() || pulled.contains(host);
         let counting = || stocks.iter().filter(|(host, _)| counts(host));
-        let digests = counting().filter_map(|(_, stock)| stock.digests.get(&name));
+        // An image may have several digests, and only a pull tells which one the tag has.
+        let just_pulled = |host: &String| pulls().find(|pull| pull.host == *host)?.digest.as_ref();
+        let digests =
+            counting().filter_map(|(host, stock)| just_pulled(host).or(stock.digests.get(&name)));
         let digests: BTreeSet<&String> = digests.collect();
         if digests.len() > 1 {
             // On some hosts the reference is behind, and nobody can tell on which.
             continue;
         }
         let digest = digests.first().copied();
+        let equivalent = counting().filter_map(|(_, stock)| stock.equivalent.get(&name));
+        let equivalent = BTreeSet::from_iter(equivalent.flatten().cloned());
         // `docker load` keeps an image's ID but not its digest.
         let with_digest = counting().find(|(_, stock)| stock.digests.contains_key(&name));
         let id = with_digest.and_then(|(_, stock)| stock.ids.get(&name));
@@ -351,7 +370,9 @@ fn judge(stocks: &BTreeMap<String, Stock>, services: &[DesiredService], pulls: &
                     .running
                     .iter()
                     .any(|it| references.get(&it.service) == Some(&reference));
-                runs && stock.digests.get(&name) != digest && !is_loaded(stock)
+                let own = stock.digests.get(&name);
+                let has_it = own == digest || own.is_some_and(|it| equivalent.contains(it));
+                runs && !has_it && !is_loaded(stock)
             })
         };
         let kept = pulls().filter(|pull| matches!(pull.state, PullState::Kept { .. }));
@@ -368,6 +389,7 @@ fn judge(stocks: &BTreeMap<String, Stock>, services: &[DesiredService], pulls: &
             images.digests.insert(reference.to_owned(), String::new());
         } else if let Some(digest) = digest {
             images.digests.insert(reference.to_owned(), digest.clone());
+            images.equivalent.insert(reference.to_owned(), equivalent);
         }
         for (host, stock) in counting() {
             let Some(fresh) = stock.ids.get(&name) else {
@@ -448,6 +470,7 @@ mod tests {
             host: host.into(),
             image: "b:1".into(),
             state,
+            digest: None,
         };
         let images = judge(&stocks, &services, &[pull("h2", PullState::Pulled)]);
         assert_eq!(images.digests["b:1"], "sha256:b2");
@@ -528,6 +551,7 @@ mod tests {
             host: host.into(),
             image: "web:1".into(),
             state,
+            digest: None,
         });
         let with_loaded = |id| {
             let stocks = [

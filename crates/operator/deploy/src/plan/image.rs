@@ -1,6 +1,6 @@
 //! Which image a service gets: tasks start anew only when what is behind the tag is another image.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::shape::split_image;
 
@@ -15,6 +15,10 @@ pub struct Images {
     pub outdated: BTreeMap<String, Outdated>,
     /// Services that keep their image, although there is a newer one: a host that runs them could not pull it.
     pub held_back: BTreeMap<String, String>,
+    /// By reference, all digests of its image. An index changes whenever the image for another platform does.
+    pub equivalent: BTreeMap<String, BTreeSet<String>>,
+    /// By service, the health check of its image, which is null if it has none.
+    pub health_checks: BTreeMap<String, serde_json::Value>,
 }
 
 /// A container that runs an older image.
@@ -54,7 +58,11 @@ pub fn settle(
         return (fresh, None);
     }
     let outdated = images.outdated.get(service);
+    let equivalent = images.equivalent.get(wanted);
     match (running, digest, outdated) {
+        (Some(running), Some(_), None) if equivalent.is_some_and(|all| all.contains(&running)) => {
+            (actual.to_owned(), None)
+        }
         (Some(running), Some(digest), _) if running != *digest => (fresh, None),
         // Only the way of naming it would change: no reason to start tasks anew.
         (None, Some(_), Some(_)) | (Some(_), None, Some(_)) => (fresh, None),

@@ -193,6 +193,7 @@ fn exact_change(
     let Some(found) = found else {
         let changes = differences(&Shape::new(), &shape::service(&spec, names));
         let action = Action::Create { changes };
+        probe_early(&mut spec, images);
         return Step::new(Kind::Service, &service.name, action).with(spec);
     };
     if service.keep_replicas
@@ -231,7 +232,9 @@ fn exact_change(
         let step = Step::new(Kind::Service, &service.name, Action::Unchanged);
         return step.at(&found.id, found.version);
     }
-    keep_equivalent_template(&mut spec, &found.spec, names);
+    if !keep_equivalent_template(&mut spec, &found.spec, names) {
+        probe_early(&mut spec, images);
+    }
     // The counter has to stay where it is, or tasks would start anew.
     let task = found.spec.task_template.as_ref();
     let counter = task.and_then(|task| task.force_update).unwrap_or_default();
@@ -243,14 +246,32 @@ fn exact_change(
     step.with(spec).at(&found.id, found.version)
 }
 
+/// Speeds up the first health check of tasks that start anyway.
+fn probe_early(spec: &mut ServiceSpec, images: &Images) {
+    let check = spec
+        .name
+        .as_ref()
+        .and_then(|name| images.health_checks.get(name));
+    let task = spec.task_template.as_mut();
+    if let Some((check, container)) = check.zip(task.and_then(|task| task.container_spec.as_mut()))
+    {
+        let mut value = serde_json::json!(container);
+        hive_access::probes::add(&mut value, check);
+        if let Ok(probed) = serde_json::from_value(value) {
+            *container = probed;
+        }
+    }
+}
+
 /// Swarm replaces the tasks for any difference in their template, even one in the order of a list, which no plan shows.
+/// Returns whether the template was kept.
 fn keep_equivalent_template(
     spec: &mut ServiceSpec,
     found: &ServiceSpec,
     networks: &BTreeMap<String, String>,
-) {
+) -> bool {
     let (Some(wanted), Some(mut kept)) = (&spec.task_template, found.task_template.clone()) else {
-        return;
+        return false;
     };
     kept.placement.clone_from(&wanted.placement);
     let shape = |task: &TaskSpec| {
@@ -260,9 +281,11 @@ fn keep_equivalent_template(
         };
         shape::service(&spec, networks)
     };
-    if shape(&kept) == shape(wanted) {
+    let is_equivalent = shape(&kept) == shape(wanted);
+    if is_equivalent {
         spec.task_template = Some(kept);
     }
+    is_equivalent
 }
 
 /// What keeps a service from becoming what is wanted, and what to do about it.

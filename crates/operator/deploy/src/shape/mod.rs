@@ -58,6 +58,7 @@ pub fn service(spec: &ServiceSpec, networks: &BTreeMap<String, String>) -> Shape
     lists::strings(&mut shape, "labels", take(&mut whole, "Labels"));
     let mut task = take(&mut whole, "TaskTemplate").unwrap_or_default();
     let mut container = take(&mut task, "ContainerSpec").unwrap_or_default();
+    hive_access::probes::remove(&mut container);
     // Counted up to start tasks anew; plans handle it apart.
     take(&mut task, "ForceUpdate");
     lists::mode(&mut shape, take(&mut whole, "Mode"));

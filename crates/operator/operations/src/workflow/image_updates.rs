@@ -114,13 +114,13 @@ impl<'a> ImageUpdates<'a> {
 
     /// Resolves each tag once, so that all stages get the same image. Hosts are asked for those that this machine cannot reach.
     fn resolve(&self, keys: &[(&Stage, Vec<Key>)], pulls: bool) -> Result<Found> {
-        let mut found = Found::new();
+        let (mut found, lock) = (Found::new(), ImageLock::load(&self.folder.root)?);
         let tags = |keys: &[Key]| BTreeSet::from_iter(keys.iter().map(|key| key.reference.clone()));
         for (stage, keys) in keys {
             let mut open = tags(keys);
             open.retain(|tag| !found.contains_key(tag));
             let context = images::context(self.global, self.folder, stage)?;
-            found.extend(lookup::from_here(&context, &open));
+            found.extend(lookup::from_here(&context, &lock, &open));
         }
         for (stage, keys) in keys {
             let mut open = tags(keys);

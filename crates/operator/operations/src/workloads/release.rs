@@ -91,7 +91,7 @@ impl release::Operator for Administrator<'_> {
             Connected::to_all(self.cluster, "it pulls the images when a task starts").await;
         let logins = stack::deploy::logins(self.context).unwrap_or_default();
         let images = changes.iter().map(|it| it.image.clone()).collect();
-        let mut pulled = pulls::attempt(&connected.service_engines(), images, &logins).await;
+        let mut pulled = pulls::attempt(self.context, &connected, images, &logins).await?;
         pulled.retain(|pull| !pulls::is_unauthorized(pull));
         pulls::judge(&pulled)
     }

@@ -56,14 +56,21 @@ pub fn compare(plan: &mut Plan, context: &Context<'_>, options: Options) -> Resu
         let running = pins::running(&actual);
         let selection = Selection::read(context, &mut connected, &mut wanted, running).await?;
         let rebuilt = selection.sharing(&plan.rebuilt());
-        let images = selection.preview(&mut wanted.desired.services, &rebuilt);
+        let mut images = selection.preview(&mut wanted.desired.services, &rebuilt);
         plan.facts.unrecorded.extend(selection.unrecorded());
         let Wanted {
             desired, services, ..
         } = &mut wanted;
         let swarm = (&cluster, &mut connected);
-        let mut obstacles =
-            Obstacles::find(swarm, context.stage, desired, services, &actual, &images).await?;
+        let mut obstacles = Obstacles::find(
+            swarm,
+            context.stage,
+            desired,
+            services,
+            &actual,
+            &mut images,
+        )
+        .await?;
         obstacles.postpone(&rebuilt);
         let state = State {
             actual: &actual,

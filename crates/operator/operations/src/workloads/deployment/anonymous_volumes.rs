@@ -7,23 +7,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bollard::Docker;
-use bollard::models::{ServiceSpec, TaskState};
+use bollard::models::{ImageConfig, ServiceSpec, TaskState};
 use futures_util::future::join_all;
 use hive_access::local_data::Service;
 use serde::Serialize;
 
 use crate::swarm::cluster::tasks::{self, Running};
 
-/// The `VOLUME` paths of those images that an engine has.
-pub(super) async fn declared(
+/// The configurations of those images that an engine has.
+pub(super) async fn configurations(
     engines: &BTreeMap<String, Docker>,
     images: impl IntoIterator<Item = String>,
-) -> BTreeMap<String, Vec<String>> {
+) -> BTreeMap<String, ImageConfig> {
     let inspect = async |image: String| {
         for engine in engines.values() {
             if let Ok(found) = engine.inspect_image(&image).await {
-                let paths = found.config.and_then(|config| config.volumes);
-                return Some((image, paths.unwrap_or_default()));
+                return Some((image, found.config.unwrap_or_default()));
             }
         }
         None
@@ -41,8 +40,11 @@ pub(super) async fn paths(
         .task_template
         .iter()
         .flat_map(|task| &task.container_spec);
-    let declared = declared(engines, containers.filter_map(|it| it.image.clone())).await;
-    Service::of(spec).anonymous(&Vec::from_iter(declared.into_values().flatten()))
+    let images = configurations(engines, containers.filter_map(|it| it.image.clone())).await;
+    let declared = images
+        .into_values()
+        .flat_map(|it| it.volumes.unwrap_or_default());
+    Service::of(spec).anonymous(&Vec::from_iter(declared))
 }
 
 /// Data that a running task has in a volume without a name.

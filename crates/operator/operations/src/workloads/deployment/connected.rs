@@ -54,6 +54,13 @@ impl<'c> Connected<'c> {
         engines
     }
 
+    /// The output of a shell command on a reachable host.
+    pub(crate) async fn run(&self, host: &str, command: &str) -> anyhow::Result<String> {
+        self.cluster
+            .run(self.everyone.links[host].host(), command)
+            .await
+    }
+
     /// For each of these local volumes and directories, the reachable hosts on which it has content.
     ///
     /// Docker measures all volumes of a host at once, so only the hosts that have one of them are asked.
@@ -110,12 +117,7 @@ impl<'c> Connected<'c> {
         );
         let (mut filled, mut empty) = (BTreeSet::new(), None);
         for host in self.service_engines().into_keys() {
-            match self
-                .cluster
-                .run(self.everyone.links[&host].host(), &find)
-                .await?
-                .trim()
-            {
+            match self.run(&host, &find).await?.trim() {
                 "filled" => filled.extend([host]),
                 "empty" => empty = empty.or(Some(host)),
                 _ => {}

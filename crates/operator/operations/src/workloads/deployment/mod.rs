@@ -44,4 +44,5 @@ pub mod reveal;
 pub(crate) mod safeguards;
 pub mod sequence;
 pub mod services;
+mod transfer;
 pub mod waiting;

@@ -9,12 +9,17 @@ use futures_util::future::join_all;
 use hive_builder::progress::Progress;
 use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{self, Pull, PullState, TagConflict, registry_of};
+use hive_deploy::logins::Logins;
 use hive_deploy::plan::Images;
 
+use super::transfer::Transfer;
 use crate::error::{CommandError, Result};
 use crate::invocation::progress::Reporter;
 use crate::output;
+use crate::site::phase_context::Context;
 use crate::workloads::deployment::connected::{Connected, told};
+
+pub(super) type Engines = BTreeMap<String, Docker>;
 
 const STEP: &str = "images";
 /// Words of docker when a registry is not there at all.
@@ -31,42 +36,25 @@ const UNREACHABLE: [&str; 8] = [
 /// The error code of a registry's rate limit.
 const RATE_LIMIT: &str = "toomanyrequests";
 
-/// Pulls the images of services to all hosts; tells how each pull ended.
-///
-/// # Errors
-/// An image that no host has and none can get.
-pub async fn pull(
-    engines: &BTreeMap<String, Docker>,
-    services: &[&DesiredService],
-    credentials: &BTreeMap<String, DockerCredentials>,
-) -> Result<Vec<Pull>> {
-    let images = services.iter().map(|service| service.image().to_owned());
-    let pulls = attempt(engines, images.collect(), credentials).await;
-    judge(&pulls)?;
-    Ok(pulls)
-}
-
 /// Pulls images to all hosts, and leaves the failures to the caller.
 pub(crate) async fn attempt(
-    engines: &BTreeMap<String, Docker>,
+    context: &Context<'_>,
+    connected: &Connected<'_>,
     images: BTreeSet<String>,
-    credentials: &BTreeMap<String, DockerCredentials>,
-) -> Vec<Pull> {
-    let mut registries: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for image in images {
-        registries
-            .entry(registry_of(&image))
-            .or_default()
-            .insert(image);
-    }
-    let count: usize = registries.values().map(BTreeSet::len).sum();
-    let all = count * engines.len();
+    credentials: &Logins,
+) -> Result<Vec<Pull>> {
+    let engines = connected.service_engines();
+    let all = images.len() * engines.len();
     if all == 0 {
-        return Vec::new();
+        return Ok(Vec::new());
     }
+    let transfer = Transfer::new(context, connected, &images)?;
     let reporter = Reporter::new();
     let hosts = if engines.len() == 1 { "host" } else { "hosts" };
-    reporter.begin(STEP, &format!("{count} on {} {hosts}", engines.len()));
+    reporter.begin(
+        STEP,
+        &format!("{} on {} {hosts}", images.len(), engines.len()),
+    );
     let done = Mutex::new(BTreeSet::new());
     let report = |pull: &Pull| {
         let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
@@ -75,12 +63,39 @@ pub(crate) async fn attempt(
             reporter.advance(STEP, done.len() as u64, all as u64);
         }
     };
+    let (first, others): (Engines, Engines) = (engines.into_iter())
+        .partition(|(host, _)| transfer.as_ref().is_some_and(|it| it.is_source(host)));
+    let mut pulls = on_hosts(&first, &images, credentials, &report).await;
+    let transferred = match &transfer {
+        Some(transfer) => transfer.send(&pulls, &others).await,
+        None => Vec::new(),
+    };
+    pulls.extend(on_hosts(&others, &images, credentials, &report).await);
+    if let Some(transfer) = &transfer {
+        transfer.clean_up(transferred).await;
+    }
+    reporter.finish(STEP, &summary(&pulls));
+    Ok(pulls)
+}
+
+/// Pulls from all registries at once.
+async fn on_hosts(
+    engines: &Engines,
+    images: &BTreeSet<String>,
+    credentials: &Logins,
+    report: &(dyn Fn(&Pull) + Sync),
+) -> Vec<Pull> {
+    let mut registries: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for image in images {
+        registries
+            .entry(registry_of(image))
+            .or_default()
+            .insert(image.clone());
+    }
     let pulls = registries
         .values()
-        .map(|images| from_registry(engines, images, credentials, &report));
-    let pulls: Vec<Pull> = join_all(pulls).await.into_iter().flatten().collect();
-    reporter.finish(STEP, &summary(&pulls));
-    pulls
+        .map(|images| from_registry(engines, images, credentials, report));
+    join_all(pulls).await.into_iter().flatten().collect()
 }
 
 /// Pulls images on one host.
@@ -90,13 +105,8 @@ pub(crate) async fn on_host(
     images: &BTreeSet<String>,
     credentials: &BTreeMap<String, DockerCredentials>,
 ) -> Vec<Pull> {
-    let engines = BTreeMap::from([(host.to_owned(), docker.clone())]);
-    let mut pulls = Vec::new();
-    for registry in BTreeSet::from_iter(images.iter().map(|image| registry_of(image))) {
-        let own = images.iter().filter(|image| registry_of(image) == registry);
-        pulls.extend(from_registry(&engines, &own.cloned().collect(), credentials, &|_| ()).await);
-    }
-    pulls
+    let engines = Engines::from([(host.to_owned(), docker.clone())]);
+    on_hosts(&engines, images, credentials, &|_| ()).await
 }
 
 /// What is behind the references of services, after these pulls.
@@ -152,7 +162,12 @@ async fn from_registry(
                 Err(_) => PullState::Failed { why },
             };
             let (host, image) = (host.clone(), image.clone());
-            Pull { host, image, state }
+            Pull {
+                host,
+                image,
+                state,
+                digest: None,
+            }
         })
     });
     let looks: Vec<_> = looks.collect();
@@ -273,6 +288,7 @@ mod tests {
         Pull {
             host: host.into(),
             image: image.into(),
+            digest: None,
             state: match failed {
                 true => PullState::Failed { why },
                 false => PullState::Kept { why },

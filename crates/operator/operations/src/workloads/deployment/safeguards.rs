@@ -47,14 +47,15 @@ impl Obstacles {
         obstacles
     }
 
-    /// All of them. It pins the other services in `desired` to the hosts of their local volumes.
+    /// All of them. It pins the other services in `desired` to the hosts of their local volumes, and adds
+    /// the health checks to `images`.
     pub async fn find(
         (cluster, connected): (&Cluster, &mut Connected<'_>),
         stage: &Stage,
         desired: &mut Desired,
         inventory: &Services,
         actual: &Actual,
-        images: &Images,
+        images: &mut Images,
     ) -> Result<Self> {
         let mut data = LocalData::new(stage, desired, inventory, []);
         let mut hosts = Actual::default();
@@ -73,11 +74,18 @@ impl Obstacles {
             }
             _ => it.image().to_owned(),
         };
-        let declared =
-            anonymous_volumes::declared(&connected.engines, desired.services.iter().map(image))
-                .await;
+        let configurations = anonymous_volumes::configurations(
+            &connected.engines,
+            desired.services.iter().map(image),
+        )
+        .await;
         for (service, wanted) in data.services.iter().zip(&desired.services) {
-            let paths = service.anonymous(declared.get(&image(wanted)).map_or(&[], Vec::as_slice));
+            let configuration = configurations.get(&image(wanted));
+            let check =
+                configuration.map(|it| (wanted.name.clone(), serde_json::json!(it.healthcheck)));
+            images.health_checks.extend(check);
+            let declared = configuration.and_then(|it| it.volumes.as_deref());
+            let paths = service.anonymous(declared.unwrap_or_default());
             let mut undecided = service.undecided_anonymous(&paths);
             if let Some(it) = undecided
                 .as_mut()

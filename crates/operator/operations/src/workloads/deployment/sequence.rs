@@ -259,7 +259,7 @@ impl Run<'_> {
         .await
     }
 
-    async fn plan(&mut self, source: &mut impl Source, images: Images) -> Result<Planned> {
+    async fn plan(&mut self, source: &mut impl Source, mut images: Images) -> Result<Planned> {
         let removes = self.context.options.destroy;
         let (actual, request) = source.request(self).await?;
         let Wanted {
@@ -275,7 +275,7 @@ impl Run<'_> {
                     desired,
                     services,
                     &actual,
-                    &images,
+                    &mut images,
                 )
                 .await?
             }

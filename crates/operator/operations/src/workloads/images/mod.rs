@@ -1,6 +1,7 @@
 //! The container images of a stage: building them from the lock and getting them to the hosts.
 
 pub(crate) mod accounts;
+mod engine;
 pub mod garbage;
 mod publish;
 pub mod registry;
@@ -26,7 +27,14 @@ use crate::site::outside;
 use crate::site::phase_context::{Context, Options};
 use crate::site::site_folder::SiteFolder;
 use crate::workloads::hive_wide;
+pub(crate) use engine::{push, tag_options};
 pub use publish::publish;
+
+/// Runs the registry's client from asynchronous code. It blocks, which the runtime's thread does not allow.
+pub(crate) fn blocking<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let result = std::thread::scope(|scope| scope.spawn(work).join());
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
 
 /// The context of any stage, for commands that are not phases.
 pub fn context<'a>(

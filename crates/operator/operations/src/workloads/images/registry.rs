@@ -209,7 +209,7 @@ pub fn push(registry: &Registry, image: &Image, name: &str) -> Result<bool> {
 }
 
 /// Runs a subcommand of the script on the repository host.
-pub(super) fn manage(context: &Context<'_>, arguments: &str, input: String) -> Result<String> {
+pub(crate) fn manage(context: &Context<'_>, arguments: &str, input: String) -> Result<String> {
     let output = run(context, repository(context)?, arguments, input)?;
     Ok(output.context("the repository host has no registry")?)
 }

@@ -1,22 +1,26 @@
-//! Fetches a stage's images to this machine, for bundles and install media.
+//! Fetches a stage's images to this machine, for bundles, install media and test copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use hive_builder::cache::{Cache, Inputs};
 use hive_builder::lock::images::ImageLock;
 use hive_builder::oci::archive::Contents;
 use hive_builder::oci::{Image, ImageSpec};
 use hive_builder::progress::Progress;
 use hive_deploy::split_image;
+use hive_inventory::image_name::DEFAULT_REGISTRY;
 use hive_registry::{Login, Name, Pulled, Registry, archives};
 use hive_site::StageName;
 use hive_site::service::model::{Service, Services};
+use serde_json::Value;
 
 use super::{built_name, complete_spec, from_lock, imported, mirrored, registry};
-use crate::error::{Result, Usage};
+use crate::error::{CommandError, Result, Usage};
 use crate::invocation::progress::Reporter;
 use crate::site::credentials;
+use crate::site::hive_variables::Variables;
 use crate::site::outside;
 use crate::site::phase_context::Context;
 use crate::workloads::pins::{self, lookup, record};
@@ -175,26 +179,25 @@ impl Sources {
 
     /// Downloads an image from the site registry, or from another with the stage's login.
     pub fn pull(&self, context: &Context<'_>, reference: &str, scratch: &Path) -> Result<Pulled> {
-        let own = registry::address(context)?;
-        let (registry, name) = if let Some(name) = reference.strip_prefix(&format!("{own}/")) {
-            let stage = self.images_from.unwrap_or(context.stage.name);
-            let stage = context
-                .folder
-                .site
-                .stage(&stage)
-                .ok_or_else(|| Usage(format!("the site has no stage `{stage}`")))?;
-            let registry =
-                registry::connect(&super::context(context.global, context.folder, stage)?)?;
-            let name = registry.name(name)?;
-            (registry, name)
-        } else {
-            connect(context, reference)?
-        };
         let (reporter, step) = (Reporter::new(), format!("pull {reference}"));
-        reporter.begin(&step, "");
-        let pulled = registry.pull_for(context.stage.image.architecture, &name, scratch)?;
-        reporter.end(&step);
-        Ok(pulled)
+        let pull = |registry: &Registry, name: &Name| {
+            reporter.begin(&step, "");
+            let pulled = registry.pull_for(context.stage.image.architecture, name, scratch)?;
+            reporter.end(&step);
+            Ok(pulled)
+        };
+        let own = registry::address(context)?;
+        let Some(name) = reference.strip_prefix(&format!("{own}/")) else {
+            return request(context, reference, pull);
+        };
+        let stage = self.images_from.unwrap_or(context.stage.name);
+        let stage = context
+            .folder
+            .site
+            .stage(&stage)
+            .ok_or_else(|| Usage(format!("the site has no stage `{stage}`")))?;
+        let registry = registry::connect(&super::context(context.global, context.folder, stage)?)?;
+        Ok(pull(&registry, &registry.name(name)?)?)
     }
 }
 
@@ -214,10 +217,28 @@ pub(crate) fn locked<'s>(
     })
 }
 
-/// Connects to the registry of an image, with the stage's login.
-pub(crate) fn connect(context: &Context<'_>, reference: &str) -> Result<(Registry, Name)> {
+/// Runs `work` with the registry of an outside image and the stage's login. As in Docker, the mirrors come first for the
+/// default registry.
+pub(crate) fn request<T>(
+    context: &Context<'_>,
+    reference: &str,
+    work: impl Fn(&Registry, &Name) -> anyhow::Result<T>,
+) -> Result<T> {
     let name = Name::parse(reference)?;
     let evaluation = outside::evaluation(&context.folder.site, &context.variables)?;
+    let mirrors = match Variables::new(context, &evaluation).value("hive_registry_mirror")? {
+        _ if name.registry() != DEFAULT_REGISTRY => Vec::new(),
+        Some(Value::Array(mirrors)) => mirrors,
+        mirror => Vec::from_iter(mirror),
+    };
+    let mut mirror_error = None;
+    for url in mirrors.iter().filter_map(Value::as_str) {
+        let mirror = Registry::mirror(url)?;
+        match work(&mirror, &name.at(mirror.address())) {
+            Ok(result) => return Ok(result),
+            Err(error) => mirror_error = Some(CommandError::from(error)),
+        }
+    }
     let all = credentials::of(context, &evaluation, &registry::address(context)?)?;
     let login = hive_deploy::logins::for_image(&all, reference).cloned();
     let login = login.and_then(|login| {
@@ -226,7 +247,36 @@ pub(crate) fn connect(context: &Context<'_>, reference: &str) -> Result<(Registr
             password: login.password?,
         })
     });
-    Ok((Registry::remote(name.registry(), login)?, name))
+    let result = work(&Registry::remote(name.registry(), login)?, &name);
+    // A mirror that lacks one image may still have the next.
+    result.map_err(CommandError::from).map_err(|error| {
+        mirror_error
+            .filter(|_| is_unreachable(&error))
+            .unwrap_or(error)
+    })
+}
+
+/// Whether each further request to that registry would wait for the same timeout.
+pub(crate) fn is_unreachable(error: &CommandError) -> bool {
+    error.text().contains("error sending request")
+}
+
+/// Takes an outside image from the cache on this machine, or downloads it there. Returns it with its directory.
+pub(crate) fn cached(context: &Context<'_>, reference: &str) -> Result<(Pulled, PathBuf)> {
+    let (cache, architecture) = (
+        Cache::open(context.global.cache.as_deref())?,
+        context.stage.image.architecture,
+    );
+    request(context, reference, |registry, name| {
+        let digest = registry.resolve(name)?;
+        let name = name.with_digest(&digest)?;
+        let pull = |directory: &Path| registry.pull_for(architecture, &name, directory);
+        let inputs = Inputs::default()
+            .text("digest", digest)
+            .text("architecture", architecture.to_string());
+        let directory = cache.step("pull", &inputs, |directory| pull(directory).map(drop))?;
+        Ok((pull(&directory)?, directory))
+    })
 }
 
 /// The only image in a file, or the one named `reference`.

@@ -7,14 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, anyhow};
 use bollard::Docker;
-use bollard::query_parameters::{PushImageOptions, TagImageOptions};
-use futures_util::TryStreamExt as _;
 use hive_access::release::repository;
-use hive_builder::cache::Cache;
 use hive_builder::lock::images::{ImageLock, short};
 use hive_deploy::desired::DesiredService;
 use hive_deploy::images::{self, HostImages, Pull, PullState};
-use hive_deploy::logins::{self, Logins};
+use hive_deploy::logins::Logins;
 use hive_deploy::split_image;
 use hive_registry::Name;
 
@@ -23,8 +20,9 @@ use crate::error::{CommandError, Result};
 use crate::output;
 use crate::site::phase_context::Context;
 use crate::site::{credentials, outside};
-use crate::workloads::images::sources::Sources;
-use crate::workloads::images::{imported, mirrored, registry};
+use crate::workloads::images::{
+    blocking, imported, mirrored, push, registry, sources, tag_options,
+};
 
 /// What Docker says if a registry responds and lacks the image.
 const ABSENT: [&str; 5] = [
@@ -34,8 +32,6 @@ const ABSENT: [&str; 5] = [
     ": not found",
     "unknown: artifact ",
 ];
-/// A push responds only when it is complete.
-const PUSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3600);
 
 /// `NAME:TAG@DIGEST` of the original if `image` is a copy of a version of `name`, and otherwise `image`.
 pub(super) fn original(image: &str, name: &str) -> String {
@@ -116,20 +112,12 @@ pub(crate) async fn supply(
     for image in images.iter().filter(|it| !it.starts_with(&prefix)) {
         let copy = mirrored(image, &address)?;
         let transfer = || {
-            let scratch = Cache::open(context.global.cache.as_deref())?.scratch("images")?;
-            let pulled = Sources::default().pull(context, image, scratch.path())?;
+            let (pulled, _) = sources::cached(context, image)?;
             let name = copy.strip_prefix(&prefix).unwrap_or(&copy);
             registry::push(&registry::connect(context)?, &pulled.image, name)
         };
-        // The registry's client blocks, which the runtime's thread does not allow.
-        let transferred = std::thread::scope(|scope| scope.spawn(transfer).join());
-        (transferred.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).map_err(
-            |error| {
-                error.about(&format!(
-                    "fetching {image} for the copy, which has no route out"
-                ))
-            },
-        )?;
+        let doing = format!("fetching {image} for the copy, which has no route out");
+        blocking(transfer).map_err(|error| error.about(&doing))?;
         if !image.contains('@') {
             provide(engines, image, &copy, logins).await?;
             for docker in engines.values() {
@@ -138,14 +126,6 @@ pub(crate) async fn supply(
         }
     }
     Ok(())
-}
-
-fn tag_options(image: &str) -> TagImageOptions {
-    let name = repository(image);
-    TagImageOptions {
-        repo: Some(name.to_owned()),
-        tag: image[name.len()..].strip_prefix(':').map(str::to_owned),
-    }
 }
 
 /// Provides a copy of each pinned image that a host could not pull. Returns the copies by original.
@@ -220,31 +200,12 @@ async fn provide(
     for (host, docker) in engines {
         if docker.inspect_image(image).await.is_ok() {
             let pushed = push(docker, image, copy, logins).await;
-            let pushed = pushed.map_err(|error| anyhow!(hive_deploy::error::told(&error)));
             pushed.with_context(|| format!("copying it from {host} to the site registry"))?;
             anyhow::ensure!(pull().await, "no host could pull its copy {copy}");
             return Ok(());
         }
     }
     Err(anyhow!("neither a host nor the site registry has it"))
-}
-
-async fn push(
-    docker: &Docker,
-    image: &str,
-    copy: &str,
-    logins: &Logins,
-) -> Result<(), bollard::errors::Error> {
-    let (repository, tag) = copy.rsplit_once(':').unwrap_or_default();
-    docker.tag_image(image, Some(tag_options(copy))).await?;
-    let options = PushImageOptions {
-        tag: Some(tag.to_owned()),
-        ..PushImageOptions::default()
-    };
-    let docker = docker.clone().with_timeout(PUSH_TIMEOUT);
-    let login = logins::for_image(logins, copy).cloned();
-    let progress = docker.push_image(repository, Some(options), login);
-    progress.try_for_each(|_| async { Ok(()) }).await
 }
 
 #[cfg(test)]

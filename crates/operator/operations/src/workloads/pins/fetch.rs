@@ -49,7 +49,7 @@ impl Selection {
         let engines = connected.service_engines();
         let references = references.collect();
         copies::supply(context, &engines, logins, &references).await?;
-        let mut pulled = pulls::attempt(&engines, references, logins).await;
+        let mut pulled = pulls::attempt(context, connected, references, logins).await?;
         self.accept_tags(&resolved, &mut pulled);
 
         let mut digests = BTreeSet::from_iter(selected.iter().filter_map(|it| self.fixed(it)));
@@ -57,7 +57,7 @@ impl Selection {
         let present = digests.extract_if(.., |image| self.hosts.is_everywhere(image));
         let present = Vec::from_iter(present);
         copies::supply(context, &engines, logins, &digests).await?;
-        pulled.extend(pulls::attempt(&engines, digests, logins).await);
+        pulled.extend(pulls::attempt(context, connected, digests, logins).await?);
         let copied = copies::rescue(context, &engines, &self.lock, &pulled).await?;
         if !copied.is_empty() || !resolved.is_empty() {
             self.hosts = host_images(connected).await?;
@@ -71,6 +71,7 @@ impl Selection {
             host: host.clone(),
             image,
             state: PullState::Pulled,
+            digest: None,
         }));
         Ok(pulled)
     }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use anyhow::{Context as _, anyhow};
-use hive_builder::lock::images::Pin;
+use hive_builder::lock::images::{ImageLock, Pin};
 use hive_deploy::images::registry_of;
 use hive_deploy::logins;
+use hive_inventory::architecture::Architecture;
 use serde::Deserialize;
 
 use super::{describe, host_images};
@@ -32,17 +33,41 @@ struct Settings {
     labels: Option<HashMap<String, String>>,
 }
 
-fn inspect(context: &Context<'_>, tag: &str) -> Result<Pin> {
+/// The image that a tag points to. If the lock has the same image for the site's architectures, that pin is the result.
+fn inspect(context: &Context<'_>, lock: &ImageLock, tag: &str) -> Result<Pin> {
     if registry_of(tag) == registry::address(context)? {
         return Err(anyhow!("the site registry is reachable only through the hosts").into());
     }
-    let (registry, name) = sources::connect(context, tag)?;
-    let (digest, bytes) = registry.inspect(context.stage.image.architecture, &name)?;
-    pin_of(digest.as_str(), &bytes)
+    let entries = lock.entries().iter().filter(|it| it.key().reference == tag);
+    let known = BTreeMap::from_iter(entries.map(|it| (it.pin().digest, it.pin())));
+    let own = context.stage.image.architecture;
+    let stages = || context.folder.site.stages.values();
+    let is_used = |it: &Architecture| stages().any(|stage| stage.image.architecture == *it);
+    sources::request(context, tag, |registry, name| {
+        let digest = registry.resolve(name)?;
+        if let Some(pin) = known.get(&digest) {
+            return Ok(pin.clone());
+        }
+        let inspect =
+            |architecture, digest| registry.inspect(architecture, &name.with_digest(digest)?);
+        let new = inspect(own, &digest)?;
+        let manifest = |architecture, digest| Some(inspect(architecture, digest).ok()?.manifest);
+        let same = known.iter().find(|(old, _)| {
+            let mut others = Architecture::ALL
+                .into_iter()
+                .filter(|it| *it != own && is_used(it));
+            manifest(own, old).as_ref() == Some(&new.manifest)
+                && others.all(|it| manifest(it, old) == manifest(it, &digest))
+        });
+        match same {
+            Some((_, pin)) => Ok(pin.clone()),
+            None => pin_of(&digest, &new.config),
+        }
+    })
 }
 
 /// An image with this digest and configuration.
-pub(crate) fn pin_of(digest: &str, configuration: &[u8]) -> Result<Pin> {
+pub(crate) fn pin_of(digest: &str, configuration: &[u8]) -> anyhow::Result<Pin> {
     let parsed: Configuration =
         serde_json::from_slice(configuration).context("parsing the image configuration")?;
     let labels = parsed.config.and_then(|config| config.labels);
@@ -50,15 +75,14 @@ pub(crate) fn pin_of(digest: &str, configuration: &[u8]) -> Result<Pin> {
 }
 
 /// Queries the registries from this machine.
-pub(crate) fn from_here(context: &Context<'_>, tags: &BTreeSet<String>) -> Found {
-    // Each further attempt would wait for the same timeout.
+pub(crate) fn from_here(context: &Context<'_>, lock: &ImageLock, tags: &BTreeSet<String>) -> Found {
     let mut unreachable = BTreeMap::<String, String>::new();
     let mut find = |tag: &String| {
         if let Some(cause) = unreachable.get(&registry_of(tag)) {
             return Err(cause.clone());
         }
-        inspect(context, tag).map_err(|error| {
-            if error.text().contains("error sending request") {
+        inspect(context, lock, tag).map_err(|error| {
+            if sources::is_unreachable(&error) {
                 unreachable.insert(registry_of(tag), error.last_cause());
             }
             error.last_cause()

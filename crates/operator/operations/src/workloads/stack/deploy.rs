@@ -220,8 +220,9 @@ impl Source for Files<'_> {
         let mut pulled = Vec::new();
         if !self.deployment.plan {
             run.account.is(State::Pulling);
-            let (engines, services) = (connected.service_engines(), Vec::from_iter(&resolved));
-            pulled = pulls::pull(&engines, &services, &wanted.credentials).await?;
+            let images = resolved.iter().map(|it| it.image().to_owned()).collect();
+            pulled = pulls::attempt(run.context, connected, images, &wanted.credentials).await?;
+            pulls::judge(&pulled)?;
             let architecture = run.context.stage.image.architecture;
             platforms::check(&connected.engines, &pulled, architecture).await?;
             run.account.is(State::Looking);
