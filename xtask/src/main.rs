@@ -58,6 +58,7 @@ cargo xtask bench failover native  the same in namespaces without DRBD, beside 0
 cargo xtask bench import    importing 2 GB and 20 GB (or HIVE_GIGABYTES) into a volume, beside rsync over ssh
 cargo xtask bench join      power-on to one swarm of three managers, beside a script over ssh
 cargo xtask bench deploy    image pulls, a one-file edit and fifty unchanged services, beside plain Docker
+cargo xtask bench deploy native  releases in namespaces, beside plain Docker; each command on a small and a large site
 cargo xtask bench plan      planning time for 50 to 2,000 services, with and without templates
 cargo xtask bench proxy     requests per second through the HTTPS proxy, beside the same Caddy set up by hand
 cargo xtask bench publish   uploading an image to the cloud emulators, beside a sequential upload
@@ -103,6 +104,7 @@ fn main() -> ExitCode {
         ["bench", "bundle"] => bench::bundle::run(),
         ["bench", "cross"] => bench::cross::run(),
         ["bench", "failover"] => test::failover_benchmark(),
+        ["bench", "deploy", "native"] => test::run_selections(&[suites::NATIVE_DEPLOYMENT], ""),
         ["bench", "failover", "native"] => test::native_failover_benchmark(),
         ["bench", "import"] => bench::import::run(),
         ["bench", "join"] => bench::join::run(),

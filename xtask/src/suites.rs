@@ -86,6 +86,8 @@ pub const PROXY_BENCHMARK: &[Selection] = &[
 ];
 /// The measurement of `cargo xtask bench failover native`.
 pub const NATIVE_FAILOVER: Selection = all("appliance service_failover").only("benchmark::");
+/// The measurements of `cargo xtask bench deploy native`.
+pub const NATIVE_DEPLOYMENT: Selection = all("appliance cli_workflows").only("timing::");
 /// The program that needs a CLI with the node binaries of both architectures.
 pub const ARM64: Selection = all("tests arm64");
 const SMOKE: Selection = SERVICES.only("smoke_test");

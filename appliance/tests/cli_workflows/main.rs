@@ -21,5 +21,6 @@ mod safeguards;
 mod stacks;
 mod stage;
 mod team;
+mod timing;
 mod usage;
 mod zones;
