@@ -3,8 +3,9 @@
 //! Each command has its own directory of control sockets. When it ends, `sharing.sh` links them into the user's common
 //! directory, from which the next command links them into its own.
 
-use std::fs;
+use std::fs::{self, Metadata};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -42,7 +43,7 @@ impl SharedConnections {
         let program = Program::new("/bin/sh")
             .args(["-c", CLEANUP, "sh"])
             .arg(sockets.path())
-            .args(sockets.common());
+            .arg(sockets.common());
         let cleanup = remote::kept(&program)
             .spawn()
             .map_err(|error| program.start_error(error))?;
@@ -78,16 +79,25 @@ pub(crate) fn control_path(config: &Path, host: &str) -> Option<PathBuf> {
     };
     let name = format!("{kind}{:015x}", hasher.finish() >> 4);
     let path = sockets.path().join(&name);
-    let is_alive = |kept: &PathBuf| {
-        let touched = fs::metadata(kept).and_then(|it| it.modified());
-        touched.is_ok_and(|it| it.elapsed().is_ok_and(|silence| silence < MAX_SILENCE))
-    };
-    if let Some(kept) = sockets.common().map(|it| it.join(&name)).filter(is_alive) {
-        // This fails if the command has that connection already.
-        drop(fs::hard_link(kept, &path));
+    // The link is checked, since another user could have created the common directory.
+    let candidate = sockets.socket();
+    if fs::hard_link(sockets.common().join(&name), &candidate).is_ok() {
+        if fs::symlink_metadata(&candidate).is_ok_and(|it| is_usable(&it)) {
+            // This fails if the command has that connection already.
+            drop(fs::hard_link(&candidate, &path));
+        }
+        drop(fs::remove_file(candidate));
     }
     // A socket's path has 107 bytes, and ssh appends 17 while it creates one.
     (path.as_os_str().len() <= 90).then_some(path)
+}
+
+/// Whether a kept socket is this user's, and its host has just responded.
+fn is_usable(socket: &Metadata) -> bool {
+    let silence = socket.modified().ok().and_then(|time| time.elapsed().ok());
+    socket.file_type().is_socket()
+        && socket.uid() == rustix::process::geteuid().as_raw()
+        && silence.is_some_and(|silence| silence < MAX_SILENCE)
 }
 
 /// ssh for a session on `host`, whose name the caller adds.

@@ -1,5 +1,7 @@
 # Keeps or closes the connections whose control sockets are in $1, at the end of its input, so also if the command is killed.
-# $2 is the user's directory for kept connections, if there is one.
+# $2 is the user's directory for kept connections.
+
+common=$2
 
 # Runs on the host. It ends five minutes after the login, and once the host's keys have changed since then: a removed
 # operator's connection must not open further sessions. A host refuses it to viewers and deployers.
@@ -15,12 +17,18 @@ control() {
     ssh -F /dev/null -o ProxyCommand=false -S "$@"
 }
 
+enter_common() {
+    mkdir -m 700 "$common"
+    [ ! -L "$common" ] && cd "$common" && [ "$(stat -c %u:%a .)" = "$(id -u):700" ]
+}
+
 keep() {
     control "./$own" host "age=$age; $watch" | while read -r _; do touch -c "$own"; done
     # Sessions that another command has opened continue.
     control "./$own" -O stop host
     ! [ "$own" -ef "$name" ] || rm "$name"
     rm "$own"
+    rmdir "$common"
 }
 
 while read -r _; do :; done
@@ -29,7 +37,7 @@ for socket in "$1"/*; do
     own=$name.$$
     # A socket with further links belongs to an earlier command.
     [ -S "$socket" ] && [ "$(stat -c %h "$socket")" = 1 ] || continue
-    if [ "$name" != "${name#k}" ] && cd "${2:-/nonexistent}" && ln "$socket" "$own"; then
+    if [ "$name" != "${name#k}" ] && enter_common && ln "$socket" "$own"; then
         age=$(($(date +%s) - $(date -r "$own" +%s)))
         touch -c "$own"
         ln -f "$own" "$name"

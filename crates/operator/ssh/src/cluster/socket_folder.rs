@@ -66,13 +66,10 @@ impl SocketFolder {
         &self.path
     }
 
-    /// The user's private directory beside this one, which outlives it.
-    pub fn common(&self) -> Option<PathBuf> {
+    /// The path of the user's directory beside this one, which outlives it.
+    pub fn common(&self) -> PathBuf {
         let me = rustix::process::geteuid().as_raw();
-        let path = self.path.with_file_name(format!("hive-connections-{me}"));
-        drop(DirBuilder::new().mode(0o700).create(&path));
-        let found = fs::symlink_metadata(&path).ok()?;
-        (found.is_dir() && found.uid() == me && found.mode() & 0o777 == 0o700).then_some(path)
+        self.path.with_file_name(format!("hive-connections-{me}"))
     }
 
     /// A path for a socket, never given before.
