@@ -108,7 +108,7 @@ services:
     secrets: [{name}]
     environment: {{PASSWORD: \"{{{{ lookup('password', hive_context_dir ~ '/{name}') }}}}\"}}
     ports: [{{target_port: 8{}, mode: host}}]
-    volumes: [{{source: {name}, target: /data, type: volume, driver: local}}]",
+    volumes: [{{source: {name}, target: /{name}, type: volume, driver: local}}]",
             name.len()
         ));
         site.ok("hive apply --yes; hive plan");
