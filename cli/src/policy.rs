@@ -69,10 +69,7 @@ impl Subcommand {
                 | C::Stack(_)
         );
         deploys
-            || matches!(
-                command,
-                C::Forward(_) | C::Ps(_) | C::Logs(_) | C::Exec(_) | C::History(_)
-            )
+            || matches!(command, C::Forward(_) | C::Ps(_) | C::History(_))
             || matches!(command, C::Status(_)) && !self.has("watch")
     }
 
