@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hive_system::docker_http;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -45,11 +45,10 @@ impl Error {
 
 /// The query that filters a list.
 pub(crate) fn filter(key: &str, value: &str) -> String {
+    // A host finds the label in a viewer's query without decoding it.
+    const SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
     let filters = json!({key: [value]}).to_string();
-    format!(
-        "filters={}",
-        utf8_percent_encode(&filters, NON_ALPHANUMERIC)
-    )
+    format!("filters={}", utf8_percent_encode(&filters, SET))
 }
 
 /// The result of a request.

@@ -202,6 +202,10 @@ mod tests {
             Some(Route::Verbatim)
         );
         assert_eq!(routed("GET /images/json"), Some(Route::Redacted));
+        for label in [history::LABEL, failed_releases::LABEL] {
+            let request = format!("GET /configs?{}", crate::engine::filter("label", label));
+            assert_eq!(routed(&request), Some(Route::Configs(label)));
+        }
         assert_eq!(
             routed("GET /configs?filters=hive.volume-policy"),
             Some(Route::Configs(VOLUME_POLICY))
