@@ -111,6 +111,15 @@ fn a_host_gets_a_pinned_image_whatever_its_registry_responds() {
 
     site.ok("rm ../fault; hive apply --yes");
     remove_images(&site, 1);
+    site.ok("echo limit >../fault; hive deploy-services --locked");
+    assert_eq!(
+        site.team.stage.sh(1, "docker images -qa").lines().count(),
+        faults.len()
+    );
+
+    // If a transfer is impossible, the services run from copies.
+    remove_images(&site, 1);
+    site.team.stage.sh(1, "rm /run/containerd/containerd.sock");
     for fault in faults {
         site.ok(&format!(
             "echo {fault} >../fault; sed -i '/  {fault}:/s/p-hive0/p-hive1/' inventory/services.yml; hive deploy-services --locked -l {fault}"
