@@ -59,4 +59,7 @@ server = http.server.ThreadingHTTPServer((ADDRESS, 5002), Handler)
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain("../registry.pem", "../registry.key")
 server.socket = context.wrap_socket(server.socket, server_side=True)
-server.serve_forever()
+server.timeout = 1
+# The test deletes its directory when it ends.
+while pathlib.Path("../registry.pem").exists():
+    server.handle_request()
