@@ -83,7 +83,22 @@ fn a_stage_pulls_an_image_once_and_a_new_index_is_no_update() {
     site.ok("hive stack deploy app.yml app");
     assert_has(&site.team.inspect("app_new", "{{json .Spec}}"), &[&newest]);
 
-    // The repository host is down.
+    // Removing a copy spares the layers that other images share, and needs no free space.
+    site.publish("twin:1", 1);
+    site.ok(&format!("hive images push {PUBLIC}/twin:1 kept:1"));
+    let files = || stage.sh(2, "find /var/lib/docker-registry -type f | sort");
+    let before = files();
+    site.ok(&format!(
+        "hive images push {PUBLIC}/twin:1 hive-transfer:shared"
+    ));
+    site.publish("twin:2", 4);
+    site.ok(&format!(
+        "hive images push {PUBLIC}/twin:2 hive-transfer:own"
+    ));
+    stage.sh(2, "ulimit -f 0; /usr/lib/hive/registry clear-transfer");
+    assert_eq!(files(), before);
+
+    // The site registry is down.
     stage.sh(2, "systemctl stop hive-registry");
     site.publish("web:2", 3);
     assert_has(&site.ok("hive deploy web=2"), &["each host pulls"]);
