@@ -34,7 +34,7 @@ fn start() -> Option<Team> {
 }
 
 #[test]
-#[ignore = "cargo xtask bench deploy native"]
+#[ignore = "suite bench"]
 fn releases() {
     let Some(team) = start() else { return };
     let (site, stage) = (team.site("alice"), &team.stage);
@@ -133,7 +133,7 @@ const COMMANDS: [&str; 16] = [
 ];
 
 #[test]
-#[ignore = "cargo xtask bench deploy native"]
+#[ignore = "suite bench"]
 fn commands() {
     let Some(team) = start() else { return };
     let columns = [20, 200].map(|count| {
