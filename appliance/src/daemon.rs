@@ -93,7 +93,7 @@ async fn work(paths: Paths) -> io::Result<()> {
         questions.insert(reservations::PATH, reservations::answers(&paths));
         let peers = Questioner::of(&hive).map_err(io::Error::other)?;
         tokio::spawn(reservations::run(paths.clone(), peers));
-        let engine = hive_access::Engine(paths.docker.clone());
+        let engine = hive_docker::Engine::at(paths.docker.clone());
         std::thread::spawn(move || scheduler::run(&engine, |error| info!("{error}")));
         let voter = voter::Service::new(&paths);
         questions.insert(voter::PATH, voter.serve(&paths, hive.config.me)?);

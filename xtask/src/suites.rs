@@ -358,7 +358,7 @@ pub const SUITES: &[Suite] = &[
         .covers(&["crates/host/upgrade/src/client/fleet.rs", "crates/host/upgrade/tests/host/resync.rs"]),
     suite("snapshots", "one VM: snapshots of a placement set", &[all("tests services").only("one_host::snapshots::")])
         .covers(&["crates/operator/storage/src/snapshots.rs", "appliance/src/volumes/requests/operator.rs",
-            "crates/host/repository/src/backup/saving/freeze.rs", "tests/tests/services/volumes/one_host"]),
+            "crates/host/snapshots/src/freeze.rs", "tests/tests/services/volumes/one_host"]),
     suite("single", "one VM: a volume with one replica is created, grown and removed; invalid input; a pool with leaked blocks", &[all("tests services").only("one_host::lifecycle::")])
         .covers(&["appliance/src/volumes/drbd", "appliance/src/volumes/reconcile", "tests/tests/services/volumes/one_host"]),
     suite("conversion", "one VM of release 0.4.0: upgrade through 0.5.0, `hive volumes convert`, rollback", &[all("tests repository").only("growth::local_volumes")]).needs(debian::FOR_REPOSITORY)
@@ -366,9 +366,13 @@ pub const SUITES: &[Suite] = &[
     suite("growth", "one VM with PostgreSQL grows to three under a writer, and loses power", &[all("tests repository").only("growth::one_host").cluster()]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/operator/seeds/src/growth.rs", "tests/tests/repository/growth.rs"]),
     suite("updates", "two VMs: Trac's destructive migration is rehearsed, applied and rolled back; a major upgrade of PostgreSQL; a full pool", &[all("tests repository").only("updates::a_destructive")]).needs(debian::FOR_REPOSITORY)
-        .covers(&["crates/host/access/src/checkpoints", "crates/host/repository/src/backup/checkpoint", "cli/src/commands/test",
+        .covers(&["crates/host/snapshots", "crates/host/repository/src/backup/snapshots", "cli/src/commands/test",
             "crates/operator/operations/src/workloads/checkpoints", "crates/operator/operations/src/repository/kit", "tests/tests/repository/updates"]),
-    suite("rollback", "three VMs: `hive rollback --data` of volumes on different hosts, after a failover", &[all("tests repository").only("updates::failover::").cluster()]).needs(debian::FOR_REPOSITORY)
+    suite("rollback", "`hive rollback --data` on one VM that is upgraded from 0.5.0, then on three with power failures", &[
+        all("tests repository").only("updates::released::"),
+        all("tests repository").only("updates::switch::").cluster(),
+        all("tests repository").only("updates::failover::").cluster(),
+    ]).needs(debian::FOR_REPOSITORY)
         .covers(&["crates/host/repository/src/backup/checkpoint", "tests/tests/repository/updates/failover.rs"]),
     suite("calendar", "one VM after a day, a week, 91 days and 400 days, with a package archive and a tag that move", &[all("tests calendar").only("year::")])
         .covers(&["crates/host/repository/src/alerts", "builder/src/lock", "builder/src/oci", "examples/weekly-update.sh", "tests/tests/calendar"]),

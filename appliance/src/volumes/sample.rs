@@ -52,6 +52,7 @@ fn record(name: &str, id: u8, module: Module, parts: &[PartKind], lease: Lease) 
             birth: Birth::Formatted,
             lease,
             removal: None,
+            origin: None,
         },
         config: "c1".into(),
         version: 7,

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bollard::models::ServiceUpdateStatusStateEnum as State;
 use bollard::query_parameters::InspectServiceOptions;
-use hive_access::{Engine, local_data};
+use hive_access::local_data;
 use hive_builder::progress::Progress;
+use hive_docker::Engine;
 use hive_operations::invocation::args::Global;
 use hive_operations::invocation::progress::Reporter;
 use hive_operations::swarm::cluster::tasks::{Running, service_name};
@@ -78,7 +79,7 @@ impl Rebalance {
             return Ok(ExitCode::SUCCESS);
         }
         let names: Vec<&str> = uneven.iter().map(|f| f.service.as_str()).collect();
-        let engine = Engine(link.socket().to_owned());
+        let engine = Engine::at(link.socket().to_owned());
         let swarm = local_data::Swarm::read(&engine)?;
         (names.iter()).try_for_each(|name| swarm.check(name, None).map(drop))?;
         if self.plan {

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use hive_access::checkpoints::Wanted;
 use hive_access::local_data;
 use hive_deploy::convergence::Goal;
 use hive_deploy::rollback::rollback;
@@ -19,6 +18,7 @@ use hive_operations::workloads::deployment::connected::{Connected, told};
 use hive_operations::workloads::deployment::failure;
 use hive_operations::workloads::deployment::waiting::{self, Waiting};
 use hive_site::service::https::CADDYFILE_LABEL;
+use hive_snapshots::checkpoints::Wanted;
 use serde_json::Value;
 
 use crate::error::{CommandError, Result, Usage};
@@ -45,9 +45,12 @@ pub struct Rollback {
     /// Return to the state before the last rollback with --data
     #[arg(long, requires = "data", conflicts_with = "snapshot")]
     undo: bool,
-    /// Take no snapshot of the present data, which lets the thin pool fill to 95% instead of 90%
+    /// Take no snapshot of the present data
     #[arg(long, requires = "data")]
     no_undo: bool,
+    /// End an unfinished rollback, and start the services with the data as it is
+    #[arg(long, requires = "data", conflicts_with_all = ["snapshot", "undo", "no_undo"])]
+    abort: bool,
     /// Do not ask for confirmation
     #[arg(short, long, requires = "data")]
     yes: bool,
@@ -78,6 +81,10 @@ impl Rollback {
             "interrupted; a rollback that has started continues, and the same command completes it",
         )?;
         let folder = SiteFolder::open(global)?;
+        let context = Context::outside_phase(global, &folder)?;
+        if self.abort {
+            return with_data::abort(&context, &self.service, self.yes);
+        }
         let options = with_data::Options {
             name: &self.service,
             wanted: match &self.snapshot {
@@ -88,7 +95,7 @@ impl Rollback {
             no_undo: self.no_undo,
             yes: self.yes,
         };
-        let services = with_data::run(&Context::outside_phase(global, &folder)?, options)?;
+        let services = with_data::run(&context, options)?;
         let record = async {
             let cluster = cluster::of_stage(global).await?;
             for name in &services {

@@ -67,8 +67,8 @@ async fn service_images(socket: &Path) -> Option<BTreeSet<String>> {
     let services: Vec<Service> = spawn_blocking(list).await.ok()?.ok()?;
     let specs = services.into_iter().flat_map(|s| [s.spec, s.previous_spec]);
     let images = specs.filter_map(|spec| spec?.task_template.container_spec?.image);
-    let engine = hive_access::Engine(socket.to_owned());
-    let kept = spawn_blocking(move || hive_access::checkpoints::images(&engine));
+    let engine = hive_docker::Engine::at(socket.to_owned());
+    let kept = spawn_blocking(move || hive_snapshots::checkpoints::images(&engine));
     Some(images.chain(kept.await.ok()?.ok()?).collect())
 }
 

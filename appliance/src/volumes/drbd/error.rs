@@ -8,6 +8,8 @@ pub(super) type Result<T> = std::result::Result<T, Error>;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Error {
+    #[error("writing the metadata to a temporary file: {0}")]
+    Dump(std::io::ErrorKind),
     #[error(transparent)]
     Executor(#[from] executor::Error),
     #[error(

@@ -11,7 +11,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -19,6 +19,7 @@ use hive_system::Program;
 use hive_system::drbd::{self, MetaData};
 use hive_volumes::seen::history::History;
 use hive_volumes::seen::{DiskState, Resource};
+use hive_volumes::switch::Metadata;
 use hive_volumes::{Identity, Module, PartKind, Record, replicas};
 use tokio::time::Instant;
 use tracing::info;
@@ -46,6 +47,8 @@ pub(super) struct Drbd {
     me: String,
     executor: Executor,
     pub files: ResourceFiles,
+    /// The directory for temporary files.
+    runtime: PathBuf,
     status: Coalesced<Status, Error>,
     histories: Mutex<BTreeMap<String, History>>,
     devices: Mutex<Devices>,
@@ -59,6 +62,7 @@ impl Drbd {
             me: me.to_owned(),
             executor,
             files: ResourceFiles(paths.resources.clone()),
+            runtime: paths.volumes_now.clone(),
             status: Coalesced::default(),
             histories: Mutex::default(),
             devices: Mutex::default(),
@@ -152,6 +156,29 @@ impl Drbd {
             uuid,
         ))
         .await
+    }
+
+    /// Replaces the metadata that a clone has inherited from its snapshot.
+    pub async fn initialize_clone(&self, record: &Record, metadata: Metadata) -> Result<()> {
+        let identity = &record.identity;
+        self.create_metadata(record).await?;
+        let (shared, is_ahead) = match metadata {
+            Metadata::Unrelated => return self.declare_up_to_date(identity).await,
+            Metadata::Ahead(shared) => (shared, true),
+            Metadata::Behind(shared) => (shared, false),
+        };
+        let path = self.runtime.join(format!("{}.metadata", identity.name));
+        let text = drbd::shared_metadata(shared.uuid, shared.bytes, is_ahead);
+        fs::write(&path, text).map_err(|error| Error::Dump(error.kind()))?;
+        let result = self
+            .run(drbd::restore_metadata(
+                identity.id,
+                &identity.backing(),
+                &path,
+            ))
+            .await;
+        drop(fs::remove_file(path));
+        result
     }
 
     /// Attaches the disk of a DRBD 8.4 replica unless it is attached, without connecting.

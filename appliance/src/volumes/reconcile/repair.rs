@@ -1,11 +1,11 @@
 //! Executes the actions of [`hive_volumes::repair`].
 
 use hive_system::{drbd, lvm};
-use hive_volumes::Record;
 use hive_volumes::health::findings::DIVERGED_TAG;
 use hive_volumes::repair::Action;
 use hive_volumes::storage::{self, Kind, SnapshotName};
 use hive_volumes::upkeep::{BLANK, Seen};
+use hive_volumes::{Part, Record};
 
 use super::{observe, steps};
 use crate::calendar;
@@ -44,13 +44,38 @@ pub async fn execute(host: &Host, record: &Record, action: &Action) -> Result<()
         Action::Delete(snapshot) => {
             change(lvm::remove(group, &snapshot.logical_volume(name))).await?;
         }
+        Action::Retire(snapshot) => {
+            change(lvm::rename(group, name, &snapshot.logical_volume(name))).await?;
+        }
         Action::Clone(snapshot) => {
-            let (origin, tag) = (snapshot.logical_volume(name), identity.tag());
-            change(lvm::snapshot(group, &origin, name, &[&tag, BLANK], true)).await?;
+            let generation = storage::generation_tag(membership(host, record)?.back);
+            let (origin, tags) = (
+                snapshot.logical_volume(name),
+                [&identity.tag(), BLANK, &generation],
+            );
+            change(lvm::snapshot(group, &origin, name, &tags, true)).await?;
+        }
+        Action::TagSnapshot(snapshot, tag) => {
+            change(lvm::tag(group, &snapshot.logical_volume(name), tag)).await?;
+        }
+        Action::Initialize(metadata) => {
+            let tag = membership(host, record)?.tag().unwrap_or_default();
             change(lvm::activate(group, name)).await?;
+            host.drbd
+                .files
+                .write(&identity.name, &observe::resource_file(host, record)?)?;
+            host.drbd.initialize_clone(record, *metadata).await?;
+            change(lvm::exchange_tag(group, name, BLANK, &tag)).await?;
         }
         Action::Declare => host.drbd.declare_up_to_date(identity).await?,
         other => return Err(Error::Unsupported(other.to_string())),
     }
     Ok(())
+}
+
+fn membership(host: &Host, record: &Record) -> Result<Part> {
+    record.state.part(host.me()).ok_or_else(|| Error::Down {
+        volume: record.identity.name.clone(),
+        host: host.me().to_owned(),
+    })
 }

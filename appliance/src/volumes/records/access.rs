@@ -187,6 +187,7 @@ impl Access {
         let request = Request::Write {
             record: Box::new(EncodedRecord::new(record)?),
             state: Box::new(state.clone()),
+            origin: state.origin.clone(),
         };
         match self.forward(&managers, request).await? {
             Response::Written(true) => Ok(Written::Done),

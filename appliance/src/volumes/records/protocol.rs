@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hive_volumes::inspection::Inspection;
 use hive_volumes::peers::Replication;
+use hive_volumes::record::Origin;
 use hive_volumes::relocation::Policy;
 use hive_volumes::{Record, State};
 use hyper::body::Bytes;
@@ -24,6 +25,9 @@ pub enum Request {
     Write {
         record: Box<EncodedRecord>,
         state: Box<State>,
+        /// That of `state`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        origin: Option<Origin>,
     },
     #[serde(rename = "forget")]
     Remove { record: Box<EncodedRecord> },

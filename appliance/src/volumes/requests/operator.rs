@@ -3,27 +3,32 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hive_snapshots::freeze;
 use hive_system::{Program, lvm};
 use hive_volumes::inspection::{Inspection, Request};
-use hive_volumes::repair::{self, Action};
+use hive_volumes::repair::{self, Action, Refusal};
 use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{self, INCONSISTENT_TAG, Kind, MAX_POOL_USAGE, SnapshotName};
+use hive_volumes::switch::{self, Replaced};
 use hive_volumes::upkeep::Step;
-use hive_volumes::{Record, VolumeName};
+use hive_volumes::{Module, Record, VolumeName};
 use tokio::sync::Mutex;
-use tokio::time::timeout;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::calendar;
 use crate::logging::notice;
 use crate::swarm::Written;
 use crate::volumes::error::Error;
 use crate::volumes::host::Host;
-use crate::volumes::reconcile::{self, observe};
+use crate::volumes::reconcile::{self, observe, role};
 use crate::volumes::records;
 use crate::volumes::storage::Error as StorageError;
+use crate::volumes::storage::overwrite::overwrite;
 
 /// How long to wait for the volume's lock.
 const TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Held while snapshots are created, so that a failed request deletes only its own.
 static CREATING: Mutex<()> = Mutex::const_new(());
@@ -32,7 +37,7 @@ static CREATING: Mutex<()> = Mutex::const_new(());
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
     #[error(transparent)]
-    Refused(#[from] repair::Refusal),
+    Refused(#[from] Refusal),
     #[error("the swarm has no mirrored volume {0}")]
     NoVolume(VolumeName),
     #[error("this host has no snapshot {0} of the volume")]
@@ -52,7 +57,11 @@ pub(crate) enum RequestError {
         "the volumes could not be snapshotted at one instant: {}; run the command again",
         .0.to_string().trim_end().lines().next_back().unwrap_or_default().trim()
     )]
-    NotAtomic(StorageError),
+    NotAtomic(#[from] hive_snapshots::Error),
+    #[error("writing the snapshot to the volume: {0}")]
+    Overwrite(#[from] std::io::Error),
+    #[error(transparent)]
+    Thread(#[from] tokio::task::JoinError),
     #[error("{action}: {cause}")]
     Action { action: String, cause: Error },
     #[error(transparent)]
@@ -68,9 +77,14 @@ pub(crate) async fn serve(host: Arc<Host>, request: Request) -> Result<Inspectio
     match &request {
         Request::Inspect => {}
         Request::Accept { volume, snapshot } => {
-            let accepted = accept(&host, volume, snapshot.as_ref()).await;
+            let accepted = accept(&host, volume, snapshot.as_ref(), Replaced::Keep).await;
             host.look_again(volume.as_str());
             accepted?;
+        }
+        Request::Switch { volume, snapshot } => {
+            let switched = switch_to(&host, volume, snapshot).await;
+            host.look_again(volume.as_str());
+            switched?;
         }
         Request::CreateSnapshot { volume, snapshot } => {
             create_snapshot(&host, volume, snapshot).await?;
@@ -99,7 +113,10 @@ async fn accept(
     host: &Host,
     volume: &VolumeName,
     snapshot: Option<&SnapshotName>,
+    replaced: Replaced,
 ) -> Result<(), RequestError> {
+    // The agent creates snapshots, so an earlier listing may lack them.
+    let started = Instant::now();
     let before = observe::quick(host, &required(host, volume).await?).await?;
     // The holder of a primary's lock may be waiting for the I/O that this request unfreezes.
     let held = match before.resource.is_some_and(|resource| resource.primary) {
@@ -112,11 +129,15 @@ async fn accept(
     let mut record = required(host, volume).await?;
     let epoch = host.access().epoch()?;
     let seen = observe::full(host, &record).await?;
-    let group = host.lvm.group(&record).await?;
+    let group = host.lvm.group_since(&record, started).await?;
     if held.is_none() && !seen.resource.as_ref().is_some_and(|r| r.primary) {
         return Err(RequestError::Concurrent);
     }
-    for action in repair::accept(&record, host.me(), epoch, &seen, &group, snapshot)? {
+    let actions = match snapshot {
+        None => repair::accept(&record, host.me(), epoch, &seen)?,
+        Some(name) => switch::start(&record, host.me(), epoch, &seen, &group, name, replaced)?,
+    };
+    for action in actions {
         if let Some(held) = &held {
             held.says(action.to_string());
         }
@@ -139,6 +160,63 @@ async fn accept(
         "volume {volume}: the operator accepted this host's {source}."
     );
     Ok(())
+}
+
+/// The services have just stopped, so this waits for the volume to be demoted and its lease to be released.
+async fn switch_to(
+    host: &Host,
+    volume: &VolumeName,
+    snapshot: &SnapshotName,
+) -> Result<(), RequestError> {
+    let (module, deadline) = (
+        required(host, volume).await?.identity.module,
+        Instant::now() + TIMEOUT,
+    );
+    loop {
+        let result = match module {
+            Module::Drbd84 => accept(host, volume, Some(snapshot), Replaced::Delete).await,
+            Module::Drbd9 => overwrite_with(host, volume, snapshot).await,
+        };
+        match result {
+            Err(RequestError::Concurrent | RequestError::Refused(Refusal::InUse(_)))
+                if Instant::now() < deadline =>
+            {
+                sleep(RETRY_INTERVAL).await
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Reconciliation demotes the volume afterwards.
+async fn overwrite_with(
+    host: &Host,
+    volume: &VolumeName,
+    snapshot: &SnapshotName,
+) -> Result<(), RequestError> {
+    let held = timeout(TIMEOUT, host.lock(volume.as_str())).await;
+    let held = held.map_err(|_| RequestError::Concurrent)?;
+    let record = required(host, volume).await?;
+    let (identity, seen) = (&record.identity, observe::quick(host, &record).await?);
+    let peer = seen.resource.as_ref().and_then(|resource| resource.user());
+    if let Some(user) = peer.or(seen.mount.map(|_| host.me())) {
+        return Err(Refusal::InUse(user.to_owned()).into());
+    }
+    let group = host.lvm.group_since(&record, Instant::now()).await?;
+    if !group
+        .snapshots(identity)
+        .iter()
+        .any(|it| it.name == *snapshot)
+    {
+        return Err(RequestError::NoSnapshot(snapshot.clone()));
+    }
+    let name = snapshot.logical_volume(volume.as_str());
+    let activate = lvm::activate(&identity.group, &name).arg("--ignoreactivationskip");
+    host.lvm.change(volume.as_str(), activate).await?;
+    role::promote(host, &record, &seen).await?;
+    held.says(format!("restoring snapshot {snapshot}"));
+    let (device, source) = (identity.device(), format!("/dev/{}/{name}", identity.group));
+    Ok(spawn_blocking(move || overwrite(device.as_ref(), source.as_ref())).await??)
 }
 
 /// Checks that the snapshot can be taken, and flushes the file system.
@@ -224,17 +302,14 @@ async fn snapshot_frozen(
     let commands = Vec::from_iter(
         records
             .iter()
-            .map(|record| snapshot_command(record, snapshot, &tags).to_string()),
+            .map(|it| snapshot_command(it, snapshot, &tags)),
     );
-    let freeze = Program::new("hived")
-        .args(["repository", "freeze"])
-        .args(records.iter().map(|record| record.identity.name.as_str()))
-        .args(["--", "sh", "-c", &commands.join(" && ")]);
-    let before = mounted(host, records).await?;
-    (host.lvm.change(volume, freeze).await).map_err(RequestError::NotAtomic)?;
-    if mounted(host, records).await? != before {
-        return Err(RequestError::Concurrent);
-    }
+    require_no_remote_primary(host, records).await?;
+    let mounts =
+        Vec::from_iter((records.iter()).map(|it| host.file_systems.mount_point(&it.identity.name)));
+    let take = move || freeze::take(&mounts, commands, &mut |_| Ok(()));
+    spawn_blocking(take).await??;
+    require_no_remote_primary(host, records).await?;
     for Record { identity, .. } in records {
         let name = identity.name.as_str();
         let untag = lvm::untag(
@@ -247,20 +322,15 @@ async fn snapshot_frozen(
     Ok(())
 }
 
-/// Whether each volume is mounted here. Fails if a peer uses one, since a freeze does not stop its writes.
-async fn mounted(host: &Host, records: &[Record]) -> Result<Vec<bool>, RequestError> {
-    let mut mounted = Vec::new();
+/// A freeze does not stop the writes of a peer.
+async fn require_no_remote_primary(host: &Host, records: &[Record]) -> Result<(), RequestError> {
     for record in records {
-        let seen = observe::quick(host, record).await?;
-        if seen
-            .resource
-            .is_none_or(|resource| resource.user().is_some())
-        {
+        let resource = observe::quick(host, record).await?.resource;
+        if resource.is_none_or(|resource| resource.user().is_some()) {
             return Err(RequestError::Concurrent);
         }
-        mounted.push(seen.mount.is_some());
     }
-    Ok(mounted)
+    Ok(())
 }
 
 /// Works without a record, since a snapshot can outlive its volume on a host that was off.

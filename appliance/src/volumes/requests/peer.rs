@@ -42,7 +42,12 @@ async fn respond(host: &Host, caller: &str, epoch: u64, request: Request) -> Res
                 live: snapshot.live,
             }
         }
-        Request::Write { record, state } => {
+        Request::Write {
+            record,
+            mut state,
+            origin,
+        } => {
+            state.origin = origin;
             let written = raft()?.write(&record.decode()?, &state).await?;
             Response::Written(written == Written::Done)
         }

@@ -10,6 +10,7 @@ mod file_system;
 mod growth;
 pub(super) mod lvm;
 pub(super) mod mounts;
+pub(super) mod overwrite;
 mod users;
 
 pub(super) use checksums::{Checksum, Checksums};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hive_access::Engine;
+use hive_docker::Engine;
 use hive_testkit::wait;
 
 use crate::team::desk::Team;
@@ -125,7 +125,7 @@ impl Case<'_> {
     }
 
     pub fn engine(&self) -> Engine {
-        Engine(
+        Engine::at(
             format!(
                 "/proc/{}/root/run/docker.sock",
                 self.team.stage.hosts[0].pid()

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use hive_system::{Failure, Program};
 
-use crate::checkpoints::{self, Update};
 use crate::client::Client;
-use crate::engine::{Engine, Error, Result};
 use crate::failed_releases;
 use crate::history::{self, Entry, Outcome};
 use crate::jobs::{self, Execution, Progress, puller::Pull};
 use crate::lock::{Attempt, EXPIRY, Holder, Lock, POLL, RENEWAL};
 use crate::operators::Operator;
 use crate::release::{self, Released, Request, Target};
+use hive_docker::{Engine, Error, Result};
+use hive_snapshots::checkpoints::{self, Update};
 
 pub(crate) const REPOSITORY: &str = "sudo -n hived repository request";
 /// A deployer cannot keep the administrators waiting for longer.
@@ -134,7 +134,7 @@ impl release::Operator for Deployer<'_> {
                 Err(error) => Err(Error::Refused(error.to_string())),
             }
         };
-        for checkpoint in checkpoints::plan(self.engine, &updates)? {
+        for checkpoint in checkpoints::plan(self.engine, &updates, jobs::needed_by_migration)? {
             let line = (checkpoint.take(self.engine, false, send))
                 .map_err(|error| Error::Refused(format!("{error}; {}", checkpoints::WAIVE)))?;
             writeln!(io::stderr(), "  {line}")?;

@@ -1,7 +1,7 @@
 //! Keeps a drain from starting services elsewhere without their local volumes.
 
-use crate::engine::{Engine, Result};
 use crate::local_data::Swarm;
+use hive_docker::{Engine, Result};
 
 /// The services whose data is on the hosts that are about to be drained.
 #[derive(Debug, Default)]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::engine::{Engine, Result, Version};
 use crate::jobs::labels;
+use hive_docker::{Engine, Result, Version};
 
 /// The config's name, and the label that marks it.
 pub const LABEL: &str = "hive.failed-releases";

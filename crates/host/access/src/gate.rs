@@ -13,9 +13,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::deployer::REPOSITORY;
-use crate::engine::{Engine, Error, Result};
 use crate::operators::{Operator, Role, authorized_keys_file};
 use crate::{deployer, host_key_proof, key_list, read_only};
+use hive_docker::{Engine, Error, Result};
 
 /// Succeeds on a host that has the gate.
 pub const SUPPORTED: &str = "hived access supported";
@@ -77,7 +77,7 @@ fn serve(root: &Path, key: &str, operator: Operator) -> Result<ExitCode> {
             .ok_or_else(|| Error::Refused(removed.clone()))
     };
     check()?;
-    let engine = Engine(root.join("run/docker.sock"));
+    let engine = Engine::at(root.join("run/docker.sock"));
     let ((sender, result), keys) = (mpsc::channel(), file.clone());
     thread::spawn(move || sender.send(dispatch(&engine, &operator, &keys)));
     loop {

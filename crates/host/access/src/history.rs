@@ -4,8 +4,8 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::{Config, Engine, Error, Result};
 use crate::lock::Holder;
+use hive_docker::{Config, Engine, Error, Result};
 
 /// The label of the config, and the start of its name.
 pub(crate) const LABEL: &str = "hive.history";

@@ -1,16 +1,14 @@
 //! Who may change a stage, one at a time, and the record of it.
 //!
 //! Seeds list the [`operators`] in a [`key_list`]. sshd runs the [`gate`] for those who are not administrators, which offers a filtered
-//! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs, reached through an [`Engine`].
-//! [`jobs`] run before a release, on a schedule or on request, and [`checkpoints`] record the state before an update.
+//! Docker API and [`release`]. The [`lock`] and the [`history`] are Docker configs.
+//! [`jobs`] run before a release, on a schedule or on request.
 //! Every change of a service follows the [`sequence`].
 //! [`local_data`] keeps a service with its volumes, and [`failed_releases`] remembers an update until it is resolved.
 
-pub mod checkpoints;
 mod client;
 mod deployer;
 pub mod drain;
-mod engine;
 pub mod failed_releases;
 pub mod gate;
 pub mod history;
@@ -25,5 +23,3 @@ mod process;
 mod read_only;
 pub mod release;
 pub mod sequence;
-
-pub use engine::{Engine, Error, Result};

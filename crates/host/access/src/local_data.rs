@@ -9,8 +9,8 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::engine::{Engine, Error, Result, filter};
 use crate::jobs;
+use hive_docker::{Engine, Error, Result, filter};
 
 /// The label that marks data as disposable: `true`, or paths in the container, separated by commas.
 pub const DISPOSABLE_LABEL: &str = "hive.local-data";
@@ -348,7 +348,7 @@ struct Volume {
 /// The swarm as it runs, for the commands that replace tasks without reading their definitions.
 pub struct Swarm<'e> {
     engine: &'e Engine,
-    services: Vec<(jobs::Service, Service)>,
+    services: Vec<(hive_docker::Service, Service)>,
     /// Host names by node ID.
     nodes: BTreeMap<String, String>,
     remote: BTreeSet<String>,
@@ -357,7 +357,7 @@ pub struct Swarm<'e> {
 impl<'e> Swarm<'e> {
     /// Reads it through a manager.
     pub fn read(engine: &'e Engine) -> Result<Self> {
-        let services: Vec<jobs::Service> = engine.call("GET /services", "")?;
+        let services: Vec<hive_docker::Service> = engine.call("GET /services", "")?;
         let services = Vec::from_iter(services.into_iter().map(|it| {
             let own = Service::of(&it.spec);
             (it, own)
@@ -483,9 +483,9 @@ impl<'e> Swarm<'e> {
 
     /// Pins a running service. No task restarts.
     pub fn pin(&self, name: &str, host: &str) -> Result<()> {
-        let mut spec = jobs::Service::named(self.engine, name)?.spec;
+        let mut spec = hive_docker::Service::named(self.engine, name)?.spec;
         pin(&mut spec, host);
-        crate::checkpoints::define(self.engine, name, Some(&spec))
+        hive_docker::Service::define(self.engine, name, Some(&spec))
     }
 }
 

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant, SystemTime};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::engine::{Config, Engine, Result};
 use crate::history::{self, Entry, Outcome};
 use crate::process::Process;
+use hive_docker::{Config, Engine, Result};
 
 /// The name and the label of the config.
 const NAME: &str = "hive.stage-lock";

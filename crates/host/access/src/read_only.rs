@@ -5,11 +5,11 @@ use std::io::{self, BufRead, BufReader, Write};
 use hive_inventory::jobs::RUNNER_LABEL;
 use serde_json::{Value, json};
 
-use crate::engine::{Engine, Error, Result};
 use crate::failed_releases;
 use crate::history;
 use crate::jobs::SETTINGS_PREFIX;
 use crate::operators::is_name;
+use hive_docker::{Engine, Error, Result};
 
 const MAX_HEAD: u64 = 16 << 10;
 /// The label of a mirrored volume's record. The config with DRBD's secret lacks it.
@@ -203,7 +203,7 @@ mod tests {
         );
         assert_eq!(routed("GET /images/json"), Some(Route::Redacted));
         for label in [history::LABEL, failed_releases::LABEL] {
-            let request = format!("GET /configs?{}", crate::engine::filter("label", label));
+            let request = format!("GET /configs?{}", hive_docker::filter("label", label));
             assert_eq!(routed(&request), Some(Route::Configs(label)));
         }
         assert_eq!(

@@ -17,8 +17,6 @@ const USAGE: &str = "hived repository COMMAND
   registry         serve the container registry (hive-registry.service)
   check-peers      test the keys of this host and the named ones
   backup           back up or restore (hive-backup.sh)
-  freeze           run a program while mirrored volumes are frozen
-  clones           keep the blocks that files share during an undo
   metrics          print the stage's metrics
   dexec, dsh, dcp  access the container of a service
   receive          write the data of `hive volumes import` from standard input
@@ -50,16 +48,14 @@ fn dispatch(root: &Path, args: &[&str]) -> Result {
         ["agent"] => agent::serve(host()?),
         ["logs"] => logs::serve(&host()?),
         ["backup", "--scheduled"] => backup::run_scheduled(&host()?),
-        ["freeze", args @ ..] => backup::saving::freeze::command(&host()?, args),
         ["backup", args @ ..] => backup_script(&host()?, args),
-        ["clones", args @ ..] => backup::restoring::clones::command(args),
         ["registry"] => crate::registry::serve(root),
         ["check-peers", names @ ..] => agent::client::check_peers(&host()?, names),
         ["metrics"] => Ok(io::stdout().write_all(metrics::collect(&host()?).as_bytes())?),
         ["dexec", args @ ..] => task_tools::dexec(&host()?, args),
         ["dsh", args @ ..] => task_tools::dsh(&host()?, args),
         ["dcp", args @ ..] => task_tools::dcp(&host()?, args),
-        ["receive", id, args @ ..] => backup::transfer::receiver::exec(&host()?, id, args),
+        ["receive", id, args @ ..] => backup::restoring::receiver::exec(&host()?, id, args),
         ["packages"] => {
             backup::storage::rebuild::receive_packages(&host()?, &mut io::stdin().lock())
         }

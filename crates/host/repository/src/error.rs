@@ -19,6 +19,12 @@ pub enum Error {
     /// An external program failed.
     #[error(transparent)]
     Program(#[from] hive_system::Failure),
+    /// A snapshot or a rollback failed.
+    #[error(transparent)]
+    Snapshot(#[from] hive_snapshots::Error),
+    /// A request to Docker failed.
+    #[error(transparent)]
+    Docker(#[from] hive_docker::Error),
     /// Reading or writing failed.
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -13,6 +13,8 @@ use crate::https::{Certificate, Problem};
 use crate::machine::{Machine, max_image_age};
 use crate::report::Stage;
 
+/// A rollback that takes longer counts as unfinished.
+const ROLLBACK_SECONDS: i64 = 900;
 /// How long a kill is counted, and so how long its alert lasts.
 const KILL_WINDOW_SECONDS: u64 = 3600;
 
@@ -332,7 +334,14 @@ pub fn samples(stage: &Stage, now: jiff::Timestamp) -> Samples {
                 *samples.at(IMAGE_OUTDATED, &[host]) = (age > max_image_age(stage)).into();
             }
         }
-        for target in &report.restores {
+        let rollback = report
+            .rollback
+            .iter()
+            .filter(|it| now.as_second() - it.time > ROLLBACK_SECONDS);
+        let volumes = rollback
+            .flat_map(|it| &it.volumes)
+            .map(|it| format!("volume:{it}"));
+        for target in &Vec::from_iter(report.restores.iter().cloned().chain(volumes)) {
             *samples.at(RESTORE_UNFINISHED, &[target]) = 1.0;
         }
         let addresses = status

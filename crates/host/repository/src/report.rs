@@ -5,13 +5,16 @@ mod ages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hive_access::{Engine, jobs};
+use hive_access::jobs;
+use hive_docker::Engine;
 use hive_inventory::disk::RUN_STATUS;
 use hive_inventory::jobs::RUNNER_LABEL;
 use hive_inventory::node::NodeStatus;
 use hive_inventory::seed::Peer;
 use hive_inventory::usage::{self, HostUsage};
 use hive_inventory::volumes::PoolReport;
+use hive_snapshots::instant::Reports;
+use hive_snapshots::rollback::{Journal, Scope};
 use hive_system::{docker_http, heartbeat};
 use hive_volumes::health::findings::{self, Findings};
 use hive_volumes::record::document::CONFIG_PREFIX;
@@ -62,10 +65,13 @@ pub struct Report {
     pub usage: Option<HostUsage>,
     /// Those of the host's HTTPS proxy.
     pub certificates: Vec<https::Certificate>,
-    /// These three are always true. Hosts of release 0.5.0 use fewer features of an agent that omits them.
+    /// These two are always true. Hosts of release 0.5.0 use fewer features of an agent that omits them.
     pub sessions: bool,
-    pub clones: bool,
     pub checkpoints: bool,
+    /// Whether it can switch a volume to a snapshot, which release 0.5.0 cannot.
+    pub switches: bool,
+    /// `None` unless the host is a manager with quorum.
+    pub rollback: Option<Scope>,
     /// `None` unless the host is a manager with quorum.
     pub volume_records: Option<Vec<declared::Spec>>,
     /// By service, the Unix time of the oldest image that it runs on the host.
@@ -104,9 +110,9 @@ impl Report {
         let mut report = Self {
             status: status(host),
             usage: usage(host),
-            accepts_imports: backup::transfer::receiver::is_available(host),
+            accepts_imports: backup::restoring::receiver::is_available(host),
             sessions: true,
-            clones: true,
+            switches: true,
             checkpoints: true,
             ..Self::default()
         };
@@ -127,8 +133,9 @@ impl Report {
             report.services = services(host, &mut report.service_ages).ok();
             if report.services.is_some() {
                 report.volume_records = volume_records(host).ok();
-                report.jobs =
-                    jobs::overview(&Engine(host.path(DOCKER_SOCKET)), Timestamp::now()).ok();
+                let engine = Engine::at(host.path(DOCKER_SOCKET));
+                report.jobs = jobs::overview(&engine, Timestamp::now()).ok();
+                report.rollback = Journal::read(&engine).ok().flatten().map(|it| it.scope());
             }
             report.images = images.map(references);
             report.certificates = https::certificates(&host.path(DOCKER_SOCKET), Timestamp::now())
@@ -140,9 +147,9 @@ impl Report {
         }
         if is_repository(&host.me) {
             report.backups = backup::health(&host.root);
-            let restores = backup::restoring::journal::unfinished(&host.root).unwrap_or_default();
+            let restores = backup::journal::unfinished(&host.root).unwrap_or_default();
             report.restores = restores.into_iter().map(|e| e.step.target).collect();
-            report.restoring = backup::restoring::journal::volumes(&host.root).unwrap_or_default();
+            report.restoring = backup::journal::volumes(&host.root).unwrap_or_default();
             report.log_port = host.stored_config().ok().map(|config| config.logs.port);
             report.log_errors = logs::history::recent_errors(host).unwrap_or_default();
         }
@@ -154,6 +161,14 @@ pub fn status(host: &Host) -> Option<NodeStatus> {
     let path = host.path(RUN_STATUS);
     let status: NodeStatus = files::read_json(&path).ok()??;
     Some(status.with_age(heartbeat::age(&path)))
+}
+
+/// What hived reports of this host's mirrored volumes.
+pub fn volumes(host: &Host) -> Reports {
+    status(host)
+        .and_then(|it| it.volumes)
+        .map(|it| it.volumes)
+        .unwrap_or_default()
 }
 
 pub fn other_pools(host: &Host) -> Vec<PoolReport> {
@@ -206,6 +221,38 @@ impl Stage {
         self.reports()
             .filter(|(peer, _)| agent::may_control(peer))
             .find_map(|(_, report)| report.services.as_ref())
+    }
+
+    /// The rollback that is running or unfinished.
+    pub fn rollback(&self) -> Option<&Scope> {
+        let mut trusted = self.reports().filter(|(peer, _)| agent::may_control(peer));
+        trusted.find_map(|(_, report)| report.rollback.as_ref())
+    }
+
+    /// Fails if that rollback concerns one of these volumes or services.
+    pub fn require_no_rollback<'a>(
+        &self,
+        volumes: impl IntoIterator<Item = &'a String>,
+        services: impl IntoIterator<Item = &'a String>,
+    ) -> Result {
+        match self.rollback() {
+            Some(scope)
+                if volumes.into_iter().any(|it| scope.volumes.contains(it))
+                    || services.into_iter().any(|it| scope.services.contains(it)) =>
+            {
+                fail!("{}", scope.message)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a restore or a rollback of the volume is running or unfinished.
+    pub fn is_restoring(&self, volume: &str) -> bool {
+        let mut trusted = self.reports().filter(|(peer, _)| agent::may_control(peer));
+        trusted.any(|(_, report)| report.restoring.contains(volume))
+            || self
+                .rollback()
+                .is_some_and(|it| it.volumes.contains(volume))
     }
 
     /// `None` without a manager that reports it.

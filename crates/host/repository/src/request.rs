@@ -1,20 +1,22 @@
 //! Requests from the CLI. They arrive as JSON on standard input, so no shell interprets user text.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hive_access::checkpoints;
+use hive_snapshots::checkpoints;
+use hive_snapshots::rollback::Rollback;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::checkpoint::{instant, rollback};
-use crate::backup::restoring::journal::Journal;
-use crate::backup::restoring::{apply, beside, extract, restore, retrieve};
+use crate::backup::restoring::{abort, apply, beside, download, extract, restore, retrieve};
 use crate::backup::sets::Scope;
+use crate::backup::snapshots::rollback::Agents;
+use crate::backup::snapshots::{self, Space};
 use crate::backup::storage::offsite;
 use crate::backup::{RestoreOptions, declared};
 use crate::config::{Config, Policy};
-use crate::error::{Context as _, Result};
+use crate::error::{Context as _, Result, fail};
 use crate::host::{CONFIG, Host};
 use crate::{alerts, backup, files, logs, zabbix};
 
@@ -97,12 +99,14 @@ pub enum Request {
     Alerts(()),
     /// Take the snapshots before an update, and print a [`checkpoints::Response`]. Managers accept this request.
     Snapshot(checkpoints::Request),
-    /// Print the unfinished [`backup::Rollback`], or `null`.
+    /// Print the unfinished [`Rollback`], or `null`. Managers accept this request and the next three.
     PendingRollback(()),
     /// Succeed if the rollback is possible.
-    CheckRollback(Box<backup::Rollback>),
+    CheckRollback(Box<Rollback>),
     /// Start this rollback, or else resume the unfinished one.
-    RollBack(Option<Box<backup::Rollback>>),
+    RollBack(Option<Box<Rollback>>),
+    /// End the unfinished rollback of this stack or service.
+    AbortRollback(String),
     /// Like [`Self::Configure`]. Releases up to 0.5 refuse it, where they would ignore the dumps.
     ConfigureDumps(Box<Config>),
     /// Restore a database of the only dump among these steps under a new name.
@@ -149,6 +153,10 @@ impl Request {
                 | Self::ConfigureAlerts(_)
                 | Self::Alerts(())
                 | Self::Snapshot(_)
+                | Self::PendingRollback(())
+                | Self::CheckRollback(_)
+                | Self::RollBack(_)
+                | Self::AbortRollback(_)
                 | Self::TestAlerts
         ) {
             host.require_repository()?;
@@ -163,7 +171,7 @@ impl Request {
             Self::Only(request) => request.serve_with(host, Scope::Only),
             Self::Backup(targets) => backup::run(host, &targets),
             Self::List(targets) => print(&backup::list(host, &targets)?),
-            Self::Fetch(file) => backup::send(host, &file, &mut io::stdout().lock()),
+            Self::Fetch(file) => download::send(host, &file, &mut io::stdout().lock()),
             Self::FetchPath(file, path) => {
                 extract::send(host, &file, &path, &mut io::stdout().lock())
             }
@@ -206,18 +214,28 @@ impl Request {
             }
             Self::ListOffsite(targets) => print(&backup::list_offsite(host, &targets)?),
             Self::PlanUndo(targets) => print(&restore::plan_undo(host, &targets, scope)?),
-            Self::AbortRestore(targets) => apply::abort(host, &targets),
+            Self::AbortRestore(targets) => abort::abort(host, &targets),
             Self::Accept(targets) => backup::accept(host, &targets),
             Self::AcceptOffsite => offsite::accept(host),
             Self::ConfigureAlerts(settings) => alerts::configure(host, settings.map(|s| *s)),
             Self::Alerts(()) => print(&alerts::open(host)),
             Self::Snapshot(request) => {
-                print(&instant::take(host, &declared::gather(host), &request)?)
+                let (stage, space) = (declared::gather(host), Space::For(&BTreeMap::new()));
+                print(&checkpoints::Response::Taken(snapshots::take(
+                    host, &stage, &request, space,
+                )?))
             }
-            Self::PendingRollback(()) => print(&rollback::pending(&Journal::load(&host.root)?)),
-            Self::CheckRollback(it) => rollback::check(host, &declared::gather(host), &it),
-            Self::RollBack(Some(it)) => rollback::start(host, *it),
-            Self::RollBack(None) => rollback::resume(host),
+            Self::PendingRollback(()) => {
+                print(&Agents::connect(host)?.pending()?.map(|it| it.rollback))
+            }
+            Self::CheckRollback(it) => Agents::connect(host)?.check(*it).map(drop),
+            Self::RollBack(it) => Agents::connect(host)?.run(it.map(|it| *it)),
+            Self::AbortRollback(name) => {
+                match Agents::connect(host)?.abort(|it| it.covers(&name))? {
+                    true => Ok(()),
+                    false => fail!("{name} has no unfinished rollback"),
+                }
+            }
             Self::TestAlerts => alerts::test(host),
             Self::Transfer(transfer) => transfer.serve(host),
         }

@@ -146,5 +146,8 @@ fn volumes_beside_plain_restic() {
             serde_json::from_str(&stdout(stage.request(request))).unwrap();
         let hive = measure(worker, || stdout(stage.request(json!({"restore": steps}))));
         print("restore", (hive, plain));
+        generate(100);
+        let hive = measure(worker, || stdout(stage.request(json!({"restore": steps}))));
+        print("restore after 1% has changed", (hive, plain));
     }
 }

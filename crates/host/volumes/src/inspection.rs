@@ -24,6 +24,13 @@ pub enum Request {
         /// The snapshot to use instead of the replica.
         snapshot: Option<SnapshotName>,
     },
+    /// Makes a snapshot the content of the volume, and deletes the present replicas.
+    Switch {
+        /// The volume.
+        volume: VolumeName,
+        /// The snapshot.
+        snapshot: SnapshotName,
+    },
     /// Takes a snapshot of this host's replica.
     CreateSnapshot {
         /// The volume.

@@ -37,7 +37,9 @@ pub mod room;
 mod sample;
 pub mod seen;
 pub mod sets;
+mod snapshot_name;
 pub mod storage;
+pub mod switch;
 pub mod upkeep;
 pub mod verify;
 

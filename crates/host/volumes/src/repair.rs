@@ -9,6 +9,7 @@ use crate::record::{Module, Record};
 use crate::replicas;
 use crate::seen::DiskState;
 use crate::storage::{self, Group, Kind, SnapshotName};
+use crate::switch::{self, Metadata};
 use crate::upkeep::{self, BLANK, Seen, Step, is_made};
 
 /// In hundredths of a percent. Beyond this a resync continues without its snapshot, since a full pool fails all volumes.
@@ -28,8 +29,14 @@ pub enum Action {
     Tag(String),
     /// Deletes a snapshot.
     Delete(SnapshotName),
-    /// Creates the logical volume from a snapshot, tagged [`BLANK`].
+    /// Renames the logical volume, whose resource is down, to this snapshot.
+    Retire(SnapshotName),
+    /// Creates the logical volume from a snapshot, tagged [`BLANK`] and with the generation of the host's membership.
     Clone(SnapshotName),
+    /// Adds a tag to a snapshot.
+    TagSnapshot(SnapshotName, String),
+    /// Writes the resource file and this metadata, then exchanges [`BLANK`] for the tag of the host's membership.
+    Initialize(Metadata),
     /// Marks the DRBD metadata as up to date, with a new UUID that is unrelated to that of any other replica.
     Declare,
 }
@@ -43,6 +50,9 @@ impl fmt::Display for Action {
             Self::Tag(_) => f.write_str("tagging the logical volume"),
             Self::Delete(name) => write!(f, "deleting snapshot {name}"),
             Self::Clone(name) => write!(f, "restoring snapshot {name}"),
+            Self::Retire(_) => f.write_str("retiring the replaced replica"),
+            Self::TagSnapshot(name, _) => write!(f, "tagging snapshot {name}"),
+            Self::Initialize(_) => f.write_str("writing the clone's DRBD metadata"),
             Self::Declare => f.write_str("marking the replica up to date"),
         }
     }
@@ -77,11 +87,18 @@ pub fn next(record: &Record, me: &str, epoch: u64, seen: &Seen, group: &Group) -
         let why = "the swarm returned an outdated record".to_owned();
         return Some(Next::Instead(upkeep::Next::Wait(why)));
     }
+    let switch = || {
+        switch::remaining(record, me, epoch, seen, group)
+            .into_iter()
+            .next()
+    };
     superseded_snapshot(record, me, seen, group)
+        .or_else(|| switch().map(Next::Do))
         .or_else(|| former_replica(record, me, seen))
         .or_else(|| no_space(record, me, seen, group))
         .or_else(|| untagged(record, me, seen))
         .or_else(|| resync_snapshot(record, seen, group))
+        .or_else(|| switch::cleanup(record, me, seen, group).map(Next::Do))
 }
 
 /// If other data was accepted before a resync ended, its snapshot is all that is left of the former replica.
@@ -182,78 +199,41 @@ pub enum Refusal {
     Foreign(String),
 }
 
-/// The actions that make the replica on `me`, or one of its snapshots, the content of the volume. They run in order
-/// under the volume's lock; each after the [`Step::Write`] uses the new record. If they are interrupted, the volume is
-/// as before, accepted, or unusable until this is repeated.
-///
-/// # Errors
-/// The volume is in use, or the data is not there.
-pub fn accept(
-    record: &Record,
+/// The peer that uses the volume, or is about to.
+pub(crate) fn peer_user<'a>(
+    record: &'a Record,
     me: &str,
     epoch: u64,
-    seen: &Seen,
-    group: &Group,
-    snapshot: Option<&SnapshotName>,
-) -> Result<Vec<Action>, Refusal> {
-    let identity = &record.identity;
-    let mut state = replicas::accept(record, me, epoch)?;
-    let generation = replicas::generation(&state);
-    if let Some(own) = state.hosts.get_mut(me).filter(|_| snapshot.is_some()) {
-        // After an interruption, the replica that the snapshot replaces must not pass for the accepted one.
-        own.back = generation;
+    seen: &'a Seen,
+) -> Option<&'a str> {
+    let (resource, lease) = (seen.resource.as_ref()?, &record.state.lease);
+    let is_connected = resource.peers.values().any(|peer| peer.connection.is_up());
+    // A connected holder is about to promote, unless the record is from an earlier epoch.
+    let holder = lease.holder.as_deref();
+    let holder = holder.filter(|host| *host != me && lease.epoch == epoch && is_connected);
+    resource.user().or(holder)
+}
+
+/// The actions that make the replica on `me` the content of the volume. They run in order under the volume's lock; each
+/// after the [`Step::Write`] uses the new record. If they are interrupted, the volume is as before, accepted, or
+/// unusable until this is repeated.
+pub fn accept(record: &Record, me: &str, epoch: u64, seen: &Seen) -> Result<Vec<Action>, Refusal> {
+    let state = replicas::accept(record, me, epoch)?;
+    if let Some(user) = peer_user(record, me, epoch, seen) {
+        return Err(Refusal::InUse(user.to_owned()));
     }
-    let resource = seen.resource.as_ref();
-    if let Some(resource) = resource {
-        let is_connected = resource.peers.values().any(|peer| peer.connection.is_up());
-        let holder = record.state.lease.holder.as_deref();
-        // A connected holder is about to promote, unless the record is from an earlier epoch.
-        let holder = holder.filter(|host| *host != me && record.state.lease.epoch == epoch);
-        if let Some(user) = resource.user().or(holder.filter(|_| is_connected)) {
-            return Err(Refusal::InUse(user.to_owned()));
-        }
-    }
-    let is_primary = resource.is_some_and(|resource| resource.primary);
-    let tag = Action::Tag(storage::generation_tag(generation));
+    let is_own = record.state.part(me).is_some()
+        && (seen.backing.as_ref()).is_some_and(|backing| is_made(record, me, backing));
+    let replica = seen.resource.as_ref().map(crate::inspection::Replica::from);
+    let Some(replica) = replica.filter(|replica| is_own && replica.is_consistent()) else {
+        return Err(Refusal::Inconsistent(me.to_owned()));
+    };
+    let tag = Action::Tag(storage::generation_tag(replicas::generation(&state)));
     let write = Action::Step(Step::Write(Box::new(state)));
-    let down = resource.map(|_| Action::Step(Step::Down));
-    let Some(name) = snapshot else {
-        let is_own = record.state.part(me).is_some()
-            && (seen.backing.as_ref()).is_some_and(|backing| is_made(record, me, backing));
-        let replica = resource.map(crate::inspection::Replica::from);
-        if !is_own || !replica.is_some_and(|replica| replica.is_consistent()) {
-            return Err(Refusal::Inconsistent(me.to_owned()));
-        }
-        if is_primary {
-            // It cannot become the target of a resync, and the fence gives it a new UUID.
-            return Ok(vec![write, tag]);
-        }
-        let up = [Step::WriteFile, Step::Adjust].map(Action::Step);
-        let declare = [write, tag, Action::Declare];
-        return Ok(down.into_iter().chain(declare).chain(up).collect());
-    };
-    let mut snapshots = group.snapshots(identity).into_iter();
-    let source = snapshots.find(|snapshot| snapshot.name == *name && snapshot.is_consistent());
-    let source = source.ok_or_else(|| Refusal::NoSnapshot(name.clone()))?;
-    if is_primary {
-        return Err(Refusal::InUse(me.to_owned()));
+    if replica.primary {
+        // It cannot become the target of a resync, and the fence gives it a new UUID.
+        return Ok(vec![write, tag]);
     }
-    let clear = match &seen.backing {
-        None => None,
-        Some(backing) if !backing.tags.contains(&identity.tag()) => {
-            return Err(Refusal::Foreign(identity.backing()));
-        }
-        Some(backing) if backing.tags.iter().any(|tag| tag == BLANK) => {
-            Some(Action::Step(Step::RemoveBacking))
-        }
-        Some(_) => Some(Action::SetAside),
-    };
-    let bytes = identity.backing_size(record.state.size);
-    let extend = (source.storage.bytes < bytes).then_some(Step::ExtendBacking { bytes });
-    let mut actions: Vec<Action> = down.into_iter().chain([write]).chain(clear).collect();
-    actions.push(Action::Clone(name.clone()));
-    let create = [Step::WriteFile, Step::CreateMetaData];
-    actions.extend(extend.into_iter().chain(create).map(Action::Step));
-    actions.extend([tag, Action::Declare, Action::Step(Step::Adjust)]);
-    Ok(actions)
+    let [down, file, adjust] = [Step::Down, Step::WriteFile, Step::Adjust].map(Action::Step);
+    Ok(vec![down, write, tag, Action::Declare, file, adjust])
 }

@@ -43,6 +43,7 @@ fn record(identity: Identity, parts: &[PartKind], lease: Lease) -> Record {
             birth: Birth::Formatted,
             lease,
             removal: None,
+            origin: None,
         },
         config: "c1".into(),
         version: 7,

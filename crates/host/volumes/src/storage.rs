@@ -1,22 +1,21 @@
 //! A host's volume group: replicas, their snapshots, and free space.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use crate::record::Identity;
+use crate::record::{Identity, Twin};
+use crate::snapshot_name::SEPARATOR;
+pub use crate::snapshot_name::{InvalidSnapshotName, Kind, SnapshotName};
 
-/// Separates a volume's name from the name of its snapshot. No volume has a `+` in its name.
-const SEPARATOR: &str = "+snap.";
 const CREATED_TAG: &str = "hive.created.";
 const SET_TAG: &str = "hive.snapshot-set.";
+const TWIN_TAG: &str = "hive.twin.";
+const BACK_TAG: &str = "hive.back.";
 const GENERATION_TAG: &str = "hive.generation.";
 /// On a former replica that was set aside during its resync, and has no usable file system. Also on the snapshots of
 /// a set until all are taken.
 pub const INCONSISTENT_TAG: &str = "hive.inconsistent";
 /// In hundredths of a percent. No new replica or snapshot may take a pool beyond this, as for backups.
 pub const MAX_POOL_USAGE: u32 = 9000;
-const MAX_NAME_LENGTH: usize = 40;
 
 /// A logical volume or thin pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,19 +54,33 @@ impl LogicalVolume {
 
     /// The [`Part::back`](crate::Part::back) number that it was created for.
     pub fn back(&self) -> u64 {
-        self.number("hive.back.").unwrap_or(0)
+        number(&self.tags, BACK_TAG).unwrap_or(0)
     }
 
     /// The newest [generation](crate::replicas) in which it was a replica.
     pub fn generation(&self) -> u64 {
-        let back = Some(self.back()).filter(|n| crate::replicas::is_generation(*n));
-        self.number(GENERATION_TAG).max(back).unwrap_or(0)
+        generation_of(&self.tags)
     }
+}
 
-    fn number(&self, prefix: &str) -> Option<u64> {
-        let numbers = self.tags.iter().filter_map(|tag| tag.strip_prefix(prefix));
-        numbers.filter_map(|text| text.parse().ok()).max()
-    }
+fn number(tags: &[String], prefix: &str) -> Option<u64> {
+    let numbers = tags.iter().filter_map(|tag| tag.strip_prefix(prefix));
+    numbers.filter_map(|text| text.parse().ok()).max()
+}
+
+pub(crate) fn generation_of(tags: &[String]) -> u64 {
+    let back = number(tags, BACK_TAG).filter(|n| crate::replicas::is_generation(*n));
+    number(tags, GENERATION_TAG).max(back).unwrap_or(0)
+}
+
+/// The tag of a snapshot that has been cloned for a generation.
+pub fn cloned_tag(generation: u64) -> String {
+    format!("hive.cloned.{generation}")
+}
+
+/// The tag of the snapshots that have the same data.
+pub fn twin_tag(Twin { id, bytes }: Twin) -> String {
+    format!("{TWIN_TAG}{id}.{bytes}")
 }
 
 /// The tag that records a generation.
@@ -85,98 +98,6 @@ pub fn set_tag(volume: &str) -> String {
     format!("{SET_TAG}{volume}")
 }
 
-/// Why a snapshot exists.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum Kind {
-    /// The operator created it.
-    Manual,
-    /// It is a whole replica that was set aside, and is kept until the operator deletes it.
-    Former,
-    /// It protects the target of a resync, and is deleted afterwards.
-    Resync,
-}
-
-/// The name of a snapshot, unique for one volume on one host.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct SnapshotName(String);
-
-/// A text that cannot name a snapshot.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{0:?} cannot name a snapshot; use 1 to {MAX_NAME_LENGTH} ASCII letters, digits, `-` and `.`, starting with a letter or digit"
-)]
-pub struct InvalidSnapshotName(String);
-
-impl SnapshotName {
-    /// The name of a snapshot that hive takes at a Unix time.
-    pub fn generated(kind: Kind, seconds: u64) -> Self {
-        Self(match kind {
-            Kind::Manual => format!("manual-{seconds}"),
-            Kind::Former => format!("former-{seconds}"),
-            Kind::Resync => format!("resync-{seconds}"),
-        })
-    }
-
-    /// The kind that the name stands for.
-    pub fn kind(&self) -> Kind {
-        match self.0.split_once('-') {
-            Some(("former", _)) => Kind::Former,
-            Some(("resync", _)) => Kind::Resync,
-            _ => Kind::Manual,
-        }
-    }
-
-    /// The name of a [`Kind::Resync`] snapshot once it is kept as a former replica.
-    pub fn to_former(&self) -> Self {
-        // A diverged replica is kept in the same second in which its resync starts, so the time alone may be taken.
-        Self(format!("former-{}", self.0))
-    }
-
-    /// The name of its logical volume.
-    pub fn logical_volume(&self, volume: &str) -> String {
-        format!("{volume}{SEPARATOR}{}", self.0)
-    }
-}
-
-impl std::str::FromStr for SnapshotName {
-    type Err = InvalidSnapshotName;
-
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        // Without `_`, none of the suffixes that LVM reserves can occur.
-        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-.".contains(&c);
-        let is_valid = name.len() <= MAX_NAME_LENGTH
-            && name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && name.bytes().all(is_allowed);
-        match is_valid {
-            true => Ok(Self(name.to_owned())),
-            false => Err(InvalidSnapshotName(name.to_owned())),
-        }
-    }
-}
-
-impl TryFrom<String> for SnapshotName {
-    type Error = InvalidSnapshotName;
-
-    fn try_from(name: String) -> Result<Self, Self::Error> {
-        name.parse()
-    }
-}
-
-impl From<SnapshotName> for String {
-    fn from(name: SnapshotName) -> Self {
-        name.0
-    }
-}
-
-impl fmt::Display for SnapshotName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 /// A snapshot in a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot<'a> {
@@ -191,13 +112,25 @@ pub struct Snapshot<'a> {
 impl Snapshot<'_> {
     /// When it was taken, in Unix time.
     pub fn created(&self) -> u64 {
-        self.storage.number(CREATED_TAG).unwrap_or(0)
+        number(&self.storage.tags, CREATED_TAG).unwrap_or(0)
     }
 
     /// The volume in its [`set_tag`], if it was taken together with others.
     pub fn set(&self) -> Option<&str> {
         let mut tags = self.storage.tags.iter();
         tags.find_map(|tag| tag.strip_prefix(SET_TAG))
+    }
+
+    /// Its [`twin_tag`].
+    pub fn twin(&self) -> Option<Twin> {
+        let mut tags = self.storage.tags.iter();
+        let (id, bytes) = tags
+            .find_map(|tag| tag.strip_prefix(TWIN_TAG))?
+            .split_once('.')?;
+        Some(Twin {
+            id: id.parse().ok()?,
+            bytes: bytes.parse().ok()?,
+        })
     }
 
     /// Whether it holds a whole file system.
@@ -308,16 +241,6 @@ mod tests {
         group.0.push(volume("log+snap.resync-1", None));
         assert!(!group.has_space_for_resync("db", 300_000));
         assert!(!group.has_space_for_resync("missing", 0));
-    }
-
-    #[test]
-    fn snapshot_names_are_safe_for_lvm_and_a_shell() {
-        for name in ["a", "before-2.1", "former-17"] {
-            assert_eq!(name.parse::<SnapshotName>().unwrap().to_string(), name);
-        }
-        for name in ["", "-a", "a b", "a'b", "a/b", "x_tdata", &"x".repeat(41)] {
-            assert!(name.parse::<SnapshotName>().is_err(), "{name}");
-        }
     }
 
     #[test]

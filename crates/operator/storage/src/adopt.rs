@@ -178,6 +178,7 @@ fn adopt(
             epoch: UNCONFIRMED,
         },
         removal: None,
+        origin: None,
     };
     let summary = if let [a, b] = members[..] {
         format!(

@@ -46,7 +46,7 @@ pub fn who(record: &Record, reports: &Reports) -> Result<(String, Vec<String>), 
         let Some(resource) = volume.and_then(|volume| volume.resource.as_ref()) else {
             return Err(format!("volume {name} is not up on {host}"));
         };
-        if resource.disk != "UpToDate" {
+        if !resource.is_up_to_date() {
             return Err(format!(
                 "the replica of volume {name} on {host} is {}, so it would differ anyway",
                 resource.disk

@@ -11,7 +11,7 @@ pub const PAUSED_LABEL: &str = "hive.jobs-paused";
 /// Why a service with [`PAUSED_LABEL`] cannot be changed.
 pub const RESTORING: &str = "it is stopped for a restore";
 /// The next step for [`RESTORING`].
-pub const FINISH_RESTORE: &str = "wait for the restore; if it was interrupted, run `hive backup restore` again, or `hive backup restore --abort`";
+pub const FINISH_RESTORE: &str = "wait for the restore; if it was interrupted, run its command again, or `hive backup restore --abort`";
 
 /// Whether these are the labels of a service that a restore has stopped.
 pub fn is_restoring(labels: &Option<HashMap<String, String>>) -> bool {

@@ -87,7 +87,7 @@ impl Target {
 
 fn is_up_to_date(report: &VolumesReport, volume: &str) -> bool {
     let resource = (report.volumes.get(volume)).and_then(|volume| volume.resource.as_ref());
-    resource.is_some_and(|resource| resource.disk == "UpToDate")
+    resource.is_some_and(|resource| resource.is_up_to_date())
 }
 
 /// The bytes that each resync to the reporting host has left.

@@ -89,6 +89,23 @@ pub struct ResourceReport {
     pub peers: BTreeMap<String, VolumePeerReport>,
 }
 
+/// DRBD's name for a replica that has all writes.
+const UP_TO_DATE: &str = "UpToDate";
+
+impl ResourceReport {
+    /// Whether this host's replica has all writes.
+    pub fn is_up_to_date(&self) -> bool {
+        self.disk == UP_TO_DATE
+    }
+}
+
+impl VolumePeerReport {
+    /// Whether the peer's replica has all writes.
+    pub fn is_up_to_date(&self) -> bool {
+        self.disk == UP_TO_DATE
+    }
+}
+
 /// Another host, as DRBD sees it from here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumePeerReport {

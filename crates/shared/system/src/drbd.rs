@@ -221,10 +221,43 @@ pub fn own_generation(identifiers: &str) -> Option<u64> {
     (bitmap != 0).then_some(current)
 }
 
+/// The lowest bit means primary, and small numbers mean a new replica.
+fn valid_uuid(number: u64) -> u64 {
+    (number | 1 << 62) & !1
+}
+
+/// DRBD 8.4's metadata for a device of `bytes` whose data has `uuid`, in the format of `drbdmeta dump-md`. A replica that
+/// `is_ahead` is up to date and tracks its writes since `uuid`; the other is outdated.
+///
+/// `set-gi` cannot write the size, and attaching a replica without one marks all of its blocks as out of sync.
+pub fn shared_metadata(uuid: u64, bytes: u64, is_ahead: bool) -> String {
+    const CONSISTENT_AND_CLEAN: u32 = 0x81;
+    const UP_TO_DATE_AND_PEER_OUTDATED: u32 = 0x30;
+    let (uuid, sectors) = (valid_uuid(uuid), bytes / 512);
+    let (current, bitmap, flags) = match is_ahead {
+        true => (
+            uuid ^ 0x5a5a_5a5a,
+            uuid,
+            CONSISTENT_AND_CLEAN | UP_TO_DATE_AND_PEER_OUTDATED,
+        ),
+        false => (uuid, 0, CONSISTENT_AND_CLEAN),
+    };
+    format!(
+        "version \"v08\";\nuuid {{ {current:#018X}; {bitmap:#018X}; {0:#018X}; {0:#018X}; flags {flags:#010X}; }}\n\
+         la-size-sect {sectors};\nbm-byte-per-bit 4096;\ndevice-uuid {0:#018X};\nla-peer-max-bio-size 1048576;\n\
+         al-stripes 1;\nal-stripe-size-4k 8;\nbm {{ }}\n",
+        0
+    )
+}
+
+/// Writes the [`shared_metadata`] in a regular file over new metadata. It does not clear the bitmap.
+pub fn restore_metadata(minor: u8, device: &str, file: &std::path::Path) -> Program {
+    drbdmeta_84(minor, device).arg("restore-md").arg(file)
+}
+
 /// Marks a detached DRBD 8.4 replica as up to date and its peer as outdated, with `uuid` and no history.
 pub fn declare_up_to_date(minor: u8, device: &str, uuid: u64) -> Program {
-    // The lowest bit means primary, and small numbers mean a new replica.
-    let uuid = (uuid | 1 << 62) & !1;
+    let uuid = valid_uuid(uuid);
     drbdmeta_84(minor, device)
         .arg("set-gi")
         .arg(format!("{uuid:016X}:0:0:0:1:1:0:0:0:1:0"))
@@ -363,6 +396,26 @@ mod tests {
         assert!(declared.starts_with("40000000000000AA:0000000000000000:"));
         let state = drbdmeta_84(251, device).arg("dstate").text().unwrap();
         assert!(state.starts_with("UpToDate"), "{state}");
+
+        let (dump, run) = (path.with_extension("dump"), |it| {
+            drbdmeta_84(251, device).arg(it).text().unwrap()
+        });
+        for (is_ahead, state, uuids) in [
+            (true, "UpToDate", "400000005A5A5AF0:40000000000000AA:"),
+            (false, "Outdated", "40000000000000AA:0000000000000000:"),
+        ] {
+            fs::write(&path, vec![0xff; 16 << 20]).unwrap();
+            fs::write(&dump, shared_metadata(0xab, 15 << 20, is_ahead)).unwrap();
+            run("create-md");
+            restore_metadata(251, device, &dump).output().unwrap();
+            assert!(identifiers().starts_with(uuids) && run("dstate").starts_with(state));
+            let written = run("dump-md");
+            assert!(
+                written.contains("la-size-sect 30720;") && written.contains("bits-set 0;"),
+                "{written}"
+            );
+        }
+        fs::remove_file(dump).unwrap();
         fs::remove_file(path).unwrap();
     }
 

@@ -12,6 +12,7 @@ pub mod heartbeat;
 mod lock_file;
 pub mod lvm;
 mod program;
+pub mod scope;
 pub mod text;
 
 pub use lock_file::LockFile;

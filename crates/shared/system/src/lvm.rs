@@ -92,6 +92,11 @@ pub fn tag(group: &str, name: &str, tag: &str) -> Program {
         .arg(format!("{group}/{name}"))
 }
 
+/// Adds one tag and removes another, atomically.
+pub fn exchange_tag(group: &str, name: &str, old: &str, new: &str) -> Program {
+    tag(group, name, new).args(["--deltag", old])
+}
+
 /// Takes a tag away.
 pub fn untag(group: &str, name: &str, tag: &str) -> Program {
     lvm("lvchange")
@@ -117,6 +122,18 @@ pub fn list(group: &str) -> Program {
     lvm("lvs")
         .args(["--reportformat", "json", "--units", "b", "--nosuffix"])
         .args(["--options", columns, group])
+}
+
+/// Prints the names of the snapshots of a logical volume.
+pub fn snapshots_of(group: &str, origin: &str) -> Program {
+    lvm("lvs").args([
+        "--noheadings",
+        "--options",
+        "lv_name",
+        "--select",
+        &format!("origin=\"{origin}\""),
+        group,
+    ])
 }
 
 /// Lists the volume groups that are there: [`list`] fails for one that is not, as it does for other reasons.

@@ -4,11 +4,12 @@
 
 mod failover;
 mod rehearsal;
+mod released;
+mod switch;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
-use std::time::Instant;
 
 use hive_tests::cluster::Cluster;
 use hive_tests::image::{Image, Images};
@@ -148,12 +149,10 @@ fn fail_and_roll_back(cluster: &Cluster) {
     let command = &format!("{command} --yes");
 
     let has_undo = "sh -c 'ls -t /var/lib/hive/checkpoints | head -n 1 | grep rollback'";
-    let is_writing = "sh -c 'test -e /var/lib/hive/volumes/trac_db/*/.hive-restoring'";
     for (text, ready) in [
         ("stopping the service", "true"),
         ("will be resumed", has_undo),
-        ("restoring the definitions", "true"),
-        ("volume:trac_data: restored", is_writing),
+        ("volume trac_db: switching", "true"),
     ] {
         kill_at(cluster, command, text, ready);
     }
@@ -263,19 +262,6 @@ fn release_as_deployer(cluster: &Cluster) {
     assert_eq!(cluster.sh(FIRST, content), "two after");
 }
 
-fn roll_back_a_gigabyte(cluster: &Cluster) {
-    let write = "head -c 8000000 /dev/urandom >/tmp/part; cd /var/lib/hive/volumes/bulk/*/; for n in $(seq 125); do cat /tmp/part; done >large; sync";
-    cluster.sh(FIRST, write);
-    let sum = "cksum /var/lib/hive/volumes/bulk/*/large";
-    let before = cluster.sh(FIRST, sum);
-    expect(cluster, "deploy bulk=1", 0, &["took snapshot"]);
-    cluster.sh(FIRST, "inside bulk rm /data/large");
-    let start = Instant::now();
-    expect(cluster, "rollback --data bulk --yes", 0, &[]);
-    println!("1 GB was rolled back in {:.0?}", start.elapsed());
-    assert_eq!(cluster.sh(FIRST, sum), before);
-}
-
 fn fill_the_pool(cluster: &Cluster) {
     let fill = |percent| {
         let script = format!(
@@ -285,11 +271,13 @@ fn fill_the_pool(cluster: &Cluster) {
         );
         cluster.sh(FIRST, &script);
     };
-    fill(85);
+    fill(91);
     // The last rollback has restored tag 2, and the inventory has tag 1.
     cluster.eventually("the pool's report", 120, || {
         let plan = said(&cli(cluster, &hive_program(), "plan").output().unwrap());
-        plan.contains("MiB to spare").then(String::new).ok_or(plan)
+        plan.contains("more than 90% full")
+            .then(String::new)
+            .ok_or(plan)
     });
     expect(
         cluster,
@@ -301,9 +289,9 @@ fn fill_the_pool(cluster: &Cluster) {
         cluster,
         "deploy bulk=1",
         1,
-        &["MiB to spare", "add --no-snapshot"],
+        &["more than 90% full", "add --no-snapshot"],
     );
-    assert!(as_deployer(cluster, "deploy bulk=1 || true").contains("MiB to spare"));
+    assert!(as_deployer(cluster, "deploy bulk=1 || true").contains("more than 90% full"));
     assert_eq!(cluster.sh(FIRST, "inside bulk cat /www/version"), "two");
     expect(cluster, "apply --yes --allow-revert --no-snapshot", 0, &[]);
     assert_eq!(cluster.sh(FIRST, "inside bulk cat /www/version"), "one");
@@ -332,8 +320,7 @@ fn a_destructive_migration_is_rehearsed_applied_and_rolled_back() {
             ("A4", &stay_on_the_old_version),
             ("A5", &upgrade_postgresql),
             ("A6", &release_as_deployer),
-            ("A7", &roll_back_a_gigabyte),
-            ("A8", &fill_the_pool),
+            ("A7", &fill_the_pool),
         ],
     );
 }

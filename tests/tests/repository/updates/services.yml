@@ -24,4 +24,4 @@ services:
     command: [sleep, 1d]
     stop_grace_period: 1s
     snapshot_before_update: true
-    volumes: [{source: bulk, target: /data, type: volume, drbd: {fstype: xfs, size: 1200M}}]
+    volumes: [{source: bulk, target: /data, type: volume, drbd: {fstype: xfs, size: 300M}}]

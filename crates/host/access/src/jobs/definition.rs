@@ -6,7 +6,7 @@ use hive_inventory::jobs::JOBS_LABEL;
 use serde::{Deserialize, Serialize};
 
 use super::Schedule;
-use crate::{Error, Result};
+use hive_docker::{Error, Result};
 
 /// The name of the job that runs before its service is updated.
 pub const PRE_DEPLOY: &str = "pre-deploy";
@@ -78,4 +78,10 @@ impl Job {
             .unwrap_or_default();
         Ok(Some(job))
     }
+}
+
+/// The services that the `pre_deploy` job in a service's specification needs.
+pub fn needed_by_migration(spec: &serde_json::Value) -> Result<Vec<String>> {
+    let job = Job::read(&super::labels(spec), PRE_DEPLOY)?;
+    Ok(job.into_iter().flat_map(|job| job.needs).collect())
 }

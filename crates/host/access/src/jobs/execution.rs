@@ -7,11 +7,12 @@ use std::{fmt, io, mem};
 use serde_json::Value;
 
 use super::logs::Cursor;
-use super::objects::{NodeState, Service, Swarm, Task, TaskState, labels};
+use super::objects::{NodeState, Swarm, Task, TaskState, labels};
 use super::runner::{self, Login, ONE_OFF_PREFIX, Runner};
 use super::state::Active;
 use super::{Job, Outcome, PRE_DEPLOY};
-use crate::{Engine, Error, Result};
+use hive_docker::Service;
+use hive_docker::{Engine, Error, Result};
 
 /// The pause between two calls of [`Execution::step`].
 pub const POLL: Duration = Duration::from_millis(500);
@@ -118,7 +119,7 @@ impl Execution {
     /// A single command for a deployed service.
     pub fn one_off(engine: &Engine, service: &str, job: Job) -> Result<Self> {
         let service = Service::named(engine, service)?;
-        service.require_not_restoring()?;
+        hive_snapshots::services::require_not_stopped(&service)?;
         Ok(Self::new(service.spec, None, job))
     }
 
@@ -266,7 +267,7 @@ impl Execution {
     fn obstacle(&self, engine: &Engine, swarm: &Swarm, runner: &Runner) -> Result<Option<String>> {
         for name in &self.job.needs {
             if !Service::named(engine, name)?
-                .tasks(engine)?
+                .tasks::<Task>(engine)?
                 .iter()
                 .any(|task| swarm.is_running(task))
             {
@@ -281,7 +282,7 @@ impl Execution {
     fn start(&mut self, engine: &Engine, swarm: &Swarm, mut runner: Runner) -> Result<()> {
         let service = Service::find(engine, self.service())?;
         if let Some(service) = &service {
-            service.require_not_restoring()?;
+            hive_snapshots::services::require_not_stopped(service)?;
         }
         if let Some(obstacle) = self.obstacle(engine, swarm, &runner)? {
             if self

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::objects::Task;
-use crate::Engine;
+use hive_docker::Engine;
 
 /// Swarm never completes the response if the task's host has just failed.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -66,7 +66,7 @@ fn messages(
         &format!("GET /tasks/{}/logs?timestamps=1&{query}", task.id),
         "",
     )?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_read_timeout(TIMEOUT)?;
     let (mut reader, mut head) = (BufReader::new(stream), String::new());
     while reader.read_line(&mut head)? > "\r\n".len() {}
     if head.split(' ').nth(1) != Some("200") {

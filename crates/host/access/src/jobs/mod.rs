@@ -21,10 +21,10 @@ pub mod scheduler;
 mod state;
 mod template;
 
-pub use definition::{COMMAND_PREFIX, Job, PRE_DEPLOY, SETTINGS_PREFIX};
+pub use definition::{COMMAND_PREFIX, Job, PRE_DEPLOY, SETTINGS_PREFIX, needed_by_migration};
 pub use execution::{Event, Execution, POLL, Progress};
 pub use overview::{Overview, overview};
 pub use schedule::{Schedule, ScheduleError};
 pub use state::{MissCause, Missed, Outcome, Run};
 
-pub(crate) use objects::{Service, labels};
+pub(crate) use objects::labels;

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::{Error, Result};
+use hive_docker::{Error, Result};
 
 /// Makes the mounts of `task` those of the service's task in `slot`, by default the first.
 pub(super) fn expand(task: &mut Value, service: &Value, slot: Option<u64>) -> Result<()> {

@@ -2,70 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use hive_inventory::jobs::{FINISH_RESTORE, JOBS_LABEL, PAUSED_LABEL, RESTORING};
+use hive_inventory::jobs::JOBS_LABEL;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::Outcome;
-use crate::engine::{Engine, Error, Result, Version, filter};
+use hive_docker::{Engine, Result, Service, filter};
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Service {
-    #[serde(rename = "ID")]
-    pub id: String,
-    pub version: Version,
-    pub updated_at: Timestamp,
-    pub spec: Value,
-}
-
-impl Service {
-    /// Inspecting it would also accept a prefix of another service's ID.
-    pub fn find(engine: &Engine, name: &str) -> Result<Option<Self>> {
-        let services: Vec<Self> =
-            engine.call(&format!("GET /services?{}", filter("name", name)), "")?;
-        Ok(services.into_iter().find(|service| service.name() == name))
-    }
-
-    pub fn named(engine: &Engine, name: &str) -> Result<Self> {
-        Self::find(engine, name)?.ok_or_else(|| {
-            Error::Refused(format!(
-                "the swarm has no service `{name}`; an administrator creates it with `hive apply`"
-            ))
-        })
-    }
-
-    /// The services that define jobs, and the runners.
-    pub(super) fn with_jobs(engine: &Engine) -> Result<Vec<Self>> {
-        engine.call(
-            &format!("GET /services?{}", filter("label", JOBS_LABEL)),
-            "",
-        )
-    }
-
-    pub fn name(&self) -> &str {
-        self.spec["Name"].as_str().unwrap_or_default()
-    }
-
-    pub(super) fn is_restoring(&self) -> bool {
-        self.spec["Labels"][PAUSED_LABEL].is_string()
-    }
-
-    /// Fails while a restore replaces its data.
-    pub fn require_not_restoring(&self) -> Result<()> {
-        match self.is_restoring() {
-            false => Ok(()),
-            true => Err(Error::Refused(format!(
-                "service {}: {RESTORING}; {FINISH_RESTORE}",
-                self.name()
-            ))),
-        }
-    }
-
-    pub(super) fn tasks(&self, engine: &Engine) -> Result<Vec<Task>> {
-        engine.call(&format!("GET /tasks?{}", filter("service", &self.id)), "")
-    }
+/// The services that define jobs, and the runners.
+pub(super) fn with_jobs(engine: &Engine) -> Result<Vec<Service>> {
+    engine.call(
+        &format!("GET /services?{}", filter("label", JOBS_LABEL)),
+        "",
+    )
 }
 
 pub(crate) fn labels(spec: &Value) -> BTreeMap<String, String> {

@@ -3,11 +3,12 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::objects::{Service, labels};
+use super::objects::labels;
 use super::runner::{self, Runner};
 use super::state::elapsed;
 use super::{Job, Missed, Outcome, Run, Schedule};
-use crate::{Engine, Error, Result};
+use hive_docker::Service;
+use hive_docker::{Engine, Error, Result};
 
 /// A missed run is reported for at least this many seconds, since the next one may succeed at once.
 const MISSED_WINDOW: u64 = 3600;
@@ -77,7 +78,7 @@ impl Overview {
 /// All jobs, by service and name. A viewer may call it.
 pub fn overview(engine: &Engine, now: Timestamp) -> Result<Vec<Overview>> {
     let defines_jobs = |service: &Service| Job::names(&labels(&service.spec)).next().is_some();
-    let (mut services, mut runners): (Vec<_>, Vec<_>) = Service::with_jobs(engine)?
+    let (mut services, mut runners): (Vec<_>, Vec<_>) = super::objects::with_jobs(engine)?
         .into_iter()
         .partition(defines_jobs);
     services.sort_by(|a, b| a.name().cmp(b.name()));

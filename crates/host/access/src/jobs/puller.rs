@@ -11,11 +11,13 @@ use std::time::{Duration, Instant};
 use hive_inventory::jobs::RUNNER_LABEL;
 use serde_json::{Value, json};
 
-use super::objects::{Service, Swarm, Task};
+use super::objects::{Swarm, Task};
 use super::runner::{LOGIN_LABEL, Login, post};
 use super::{Outcome, template};
-use crate::engine::filter;
-use crate::{Engine, Error, Result, local_data};
+use crate::local_data;
+use hive_docker::Service;
+use hive_docker::filter;
+use hive_docker::{Engine, Error, Result};
 
 /// Its value is the name of the service.
 const LABEL: &str = "hive.puller";
@@ -150,7 +152,10 @@ impl<'a> Pull<'a> {
     /// # Errors
     /// No node has it.
     pub fn poll(&mut self) -> Result<Poll<Option<String>>> {
-        let (swarm, mut tasks) = (Swarm::read(self.engine)?, self.puller.tasks(self.engine)?);
+        let (swarm, mut tasks) = (
+            Swarm::read(self.engine)?,
+            self.puller.tasks::<Task>(self.engine)?,
+        );
         tasks.retain(|task| template::is_of_run(&task.spec, &self.run) && swarm.is_reachable(task));
         let is_scheduled = tasks.len() >= swarm.available() || self.start.elapsed() > SCHEDULING;
         let is_pulling = tasks.iter().any(|task| task.outcome().is_none());

@@ -8,10 +8,11 @@ use hive_inventory::jobs::{JOBS_LABEL, RUNNER_LABEL};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::objects::{NodeState, Service, Swarm, Task, labels};
+use super::objects::{NodeState, Swarm, Task, labels};
 use super::state::{Active, State, elapsed};
 use super::{COMMAND_PREFIX, Job, Outcome, PRE_DEPLOY, Run, logs, mounts, template};
-use crate::{Engine, Error, Result};
+use hive_docker::Service;
+use hive_docker::{Engine, Error, Result};
 
 /// Starts the name of a runner for a single command.
 pub(super) const ONE_OFF_PREFIX: &str = "hive-run-";
@@ -58,7 +59,7 @@ pub fn prepare(engine: &Engine, spec: &Value, login: Option<&Login>) -> Result<V
 
 /// Removes the runners of jobs that neither the swarm's services nor `kept` name, which stops their runs.
 pub fn prune(engine: &Engine, kept: &BTreeSet<String>) -> Result<()> {
-    let (services, mut kept) = (Service::with_jobs(engine)?, kept.clone());
+    let (services, mut kept) = (super::objects::with_jobs(engine)?, kept.clone());
     for service in &services {
         kept.extend(Job::names(&labels(&service.spec)).map(|job| name(service.name(), job)));
     }
@@ -84,7 +85,7 @@ pub(super) fn neighbor(
     {
         return Ok(None);
     }
-    let tasks = service.tasks(engine)?.into_iter();
+    let tasks = service.tasks::<Task>(engine)?.into_iter();
     let placed = tasks.filter(|task| task.is_wanted() && task.node.is_some());
     Ok(placed.max_by_key(|task| {
         (
@@ -174,7 +175,7 @@ impl Runner {
                     .node_state(task)
                     .is_some_and(|node| node != NodeState::Down)
         };
-        Ok(self.service.tasks(engine)?.iter().any(is_alive))
+        Ok(self.service.tasks::<Task>(engine)?.iter().any(is_alive))
     }
 
     pub fn start(
@@ -199,7 +200,7 @@ impl Runner {
 
     /// The task of a run, once Swarm has created it.
     pub fn task(&self, engine: &Engine, run: &Active) -> Result<Option<Task>> {
-        let mut tasks = self.service.tasks(engine)?.into_iter();
+        let mut tasks = self.service.tasks::<Task>(engine)?.into_iter();
         Ok(tasks.find(|task| template::is_of_run(&task.spec, &run.id)))
     }
 

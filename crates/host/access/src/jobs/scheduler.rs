@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use hive_inventory::jobs::RUNNER_LABEL;
 
-use super::objects::{Service, Swarm, labels};
+use super::objects::{Swarm, labels};
 use super::runner::{self, ONE_OFF_PREFIX, Runner};
 use super::state::{Active, elapsed};
 use super::{Job, Outcome};
-use crate::{Engine, Error, Result};
+use hive_docker::Service;
+use hive_docker::{Engine, Error, Result};
 
 pub use hive_inventory::jobs::PAUSED_LABEL;
 
@@ -34,7 +35,7 @@ pub fn run(engine: &Engine, log: impl Fn(&str)) -> ! {
 
 /// Returns the errors of single jobs, which do not delay the others.
 fn pass(engine: &Engine) -> Result<Vec<String>> {
-    let (services, mut errors) = (Service::with_jobs(engine)?, Vec::new());
+    let (services, mut errors) = (super::objects::with_jobs(engine)?, Vec::new());
     if services.is_empty() {
         return Ok(errors);
     }
@@ -104,7 +105,7 @@ fn start_if_due(engine: &Engine, swarm: &Swarm, service: &Service, name: &str) -
         };
     };
     let neighbor = runner::neighbor(engine, swarm, service, &service.spec)?;
-    if service.is_restoring()
+    if hive_snapshots::services::is_stopped(&service.spec)
         || runner.is_stopping(engine, swarm)?
         || neighbor
             .as_ref()

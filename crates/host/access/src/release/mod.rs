@@ -5,11 +5,12 @@ mod target;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::checkpoints::Update;
-use crate::engine::{Engine, Error, Result};
-use crate::jobs::{Execution, Service};
+use crate::jobs::Execution;
 use crate::sequence::{self, Decision, Safeguard, Steps};
 use crate::{local_data, probes};
+use hive_docker::Service;
+use hive_docker::{Engine, Error, Result};
+use hive_snapshots::checkpoints::Update;
 pub use target::{Target, repository};
 
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
@@ -102,7 +103,7 @@ struct Change {
 impl Change {
     fn read(engine: &Engine, target: &Target) -> Result<Self> {
         let mut service = Service::named(engine, target.service())?;
-        service.require_not_restoring()?;
+        hive_snapshots::services::require_not_stopped(&service)?;
         let running = service
             .spec
             .pointer(IMAGE)

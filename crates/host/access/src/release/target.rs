@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::engine::{Error, Result};
 use crate::operators::is_name;
+use hive_docker::{Error, Result};
 
 /// `SERVICE=TAG`. The tag may end with `@sha256:DIGEST`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -30,8 +30,8 @@ enum Call {
     /// Starts a [`crate::backup::saving::session`].
     Snapshots(Vec<String>),
     Operation(operations::Operation),
-    /// See [`crate::backup::checkpoint::instant`].
-    Checkpoint(crate::backup::checkpoint::instant::Order),
+    /// See [`hive_snapshots::instant`].
+    Checkpoint(hive_snapshots::instant::Order),
 }
 
 /// Whether a host may use the engines and volumes of other hosts. Managers can already do so through the swarm.

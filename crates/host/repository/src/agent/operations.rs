@@ -9,9 +9,8 @@ use hive_inventory::seed::Peer;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, client, may_control};
-use crate::backup::checkpoint::{local, rollback};
-use crate::backup::restoring::undo::{self, Action};
 use crate::backup::saving::{coverage, schedule, snapshot};
+use crate::backup::snapshots::local::{self, Action, Undo};
 use crate::backup::storage::incremental;
 use crate::backup::{declared, volume};
 use crate::config::Policy;
@@ -21,7 +20,7 @@ use crate::report::Stage;
 use crate::{alerts, logs, machine};
 
 const ALERTS_TIMEOUT: Duration = Duration::from_secs(10);
-const UNDO_TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 const SCHEDULE_INTERVAL: Duration = Duration::from_secs(10);
 const SMART_INTERVAL: Duration = Duration::from_secs(1800);
@@ -32,27 +31,25 @@ const SURVEY_ROUNDS: u32 = 15;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// See [`undo::serve`].
-    Undo(String, Action),
+    /// For the snapshot from before a restore of this volume. The response is an error message or `null`.
+    Undo(String, Undo),
     /// The response is an [`alerts::Shared`].
     Alerts,
     /// The response is whether the host can read restic snapshots.
     HasRestic,
-    /// Reads a volume's snapshot of the checkpoint with this ID.
-    Checkpoint(String, String, Action),
-    /// The response is an error message or `null`.
-    Change(rollback::Change),
+    /// For a volume's snapshot with this name. The response is an error message or `null`.
+    Snapshot(String, String, Action),
 }
 
 impl Operation {
     pub fn serve(&self, host: &Host, out: &mut dyn Write) -> Result {
+        let mut respond = |result: Result| {
+            let error = result.err().map(|error| error.to_string());
+            Ok(writeln!(out, "{}", serde_json::to_string(&error)?)?)
+        };
         match self {
-            Self::Undo(volume, action) => undo::serve(host, volume, *action, out),
-            Self::Checkpoint(volume, id, action) => local::serve(host, volume, id, *action, out),
-            Self::Change(change) => {
-                let error = change.apply(host).err().map(|error| error.to_string());
-                Ok(writeln!(out, "{}", serde_json::to_string(&error)?)?)
-            }
+            Self::Undo(volume, action) => respond(local::undo(host, volume, *action)),
+            Self::Snapshot(volume, id, action) => respond(local::serve(host, volume, id, *action)),
             Self::HasRestic => Ok(writeln!(out, "{}", incremental::has_restic())?),
             Self::Alerts => {
                 let shared = serde_json::to_string(&alerts::Shared::load(&host.root))?;
@@ -62,39 +59,21 @@ impl Operation {
     }
 }
 
-/// For an operation whose response starts with an error message or `null`. `subject` precedes that message.
-fn call(host: &Host, peer: &Peer, operation: Operation, subject: &str) -> Result<client::Stream> {
-    let call = Call::Operation(operation);
-    let response = client::call::<Option<String>>(host, peer, &call, UNDO_TIMEOUT);
-    match response.context(format_args!("querying hive-agent on {}", peer.host))? {
-        (None, stream) => Ok(stream),
-        (Some(error), _) => fail!("{subject}on {}: {error}", peer.host),
+/// For an operation whose response is an error message or `null`.
+pub fn call(host: &Host, peer: &Peer, operation: Operation) -> Result {
+    let response = client::call::<Option<String>>(host, peer, &Call::Operation(operation), TIMEOUT);
+    match response
+        .context(format_args!("querying hive-agent on {}", peer.host))?
+        .0
+    {
+        None => Ok(()),
+        Some(error) => fail!("on {}: {error}", peer.host),
     }
-}
-
-pub fn undo(host: &Host, peer: &Peer, volume: &str, action: Action) -> Result<client::Stream> {
-    let subject = format!("the snapshot of volume {volume} ");
-    call(host, peer, Operation::Undo(volume.into(), action), &subject)
-}
-
-pub fn checkpoint(
-    host: &Host,
-    peer: &Peer,
-    volume: &str,
-    id: &str,
-    action: Action,
-) -> Result<client::Stream> {
-    let operation = Operation::Checkpoint(volume.into(), id.into(), action);
-    call(host, peer, operation, "")
-}
-
-pub fn change(host: &Host, peer: &Peer, change: rollback::Change) -> Result {
-    call(host, peer, Operation::Change(change), "").map(drop)
 }
 
 pub fn has_restic(host: &Host, peer: &Peer) -> Result<bool> {
     let call = Call::Operation(Operation::HasRestic);
-    let response = client::call(host, peer, &call, UNDO_TIMEOUT);
+    let response = client::call(host, peer, &call, TIMEOUT);
     Ok(response
         .context(format_args!("querying hive-agent on {}", peer.host))?
         .0)
@@ -116,7 +95,6 @@ pub fn start_background(host: &Arc<Host>) {
             }
         });
     };
-    repeat(SNAPSHOT_INTERVAL, Box::new(undo::expire));
     repeat(SNAPSHOT_INTERVAL, Box::new(local::expire));
     repeat(SNAPSHOT_INTERVAL, Box::new(snapshot::remove_unused));
     repeat(SMART_INTERVAL, Box::new(machine::check_disks));

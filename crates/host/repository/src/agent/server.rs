@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hive_snapshots::instant;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::runtime::{Builder, Handle};
@@ -15,13 +16,12 @@ use tokio_rustls::server::TlsStream;
 
 use super::exporter::Exporter;
 use super::{Call, METRICS_PORT, PORT, PROTOCOL, may_control, tls};
-use crate::backup::checkpoint::instant;
 use crate::backup::saving::session;
 use crate::backup::saving::snapshot::Snapshots;
 use crate::backup::storage::incremental::gateway;
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::{DOCKER_SOCKET, Host};
-use crate::report::Report;
+use crate::report::{self, Report};
 
 const MAX_CONNECTIONS: usize = 128;
 /// The largest calls have the definitions of a stack.
@@ -160,7 +160,12 @@ fn respond(host: &Host, call: &Call, out: &mut BlockingStream) -> Result {
         )?),
         Call::Operation(operation) => operation.serve(host, out),
         Call::Snapshot(volume) => Snapshots::serve_archive(host, volume, out),
-        Call::Checkpoint(order) => instant::serve(host, order, out),
+        Call::Checkpoint(order) => Ok(instant::serve(
+            &host.root,
+            &report::volumes(host),
+            order,
+            out,
+        )?),
         Call::Snapshots(volumes) => session::serve(host, volumes, out),
     }
 }

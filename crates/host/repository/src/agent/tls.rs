@@ -62,7 +62,8 @@ pub fn mutual(host: &Host, versions: &[&'static SupportedProtocolVersion]) -> Re
         .context("configuring TLS")
 }
 
-pub fn client(host: &Host) -> Result<Arc<ClientConfig>> {
+/// Without a `protocol`, the agent connects it to Docker.
+pub fn client(host: &Host, protocol: Option<&[u8]>) -> Result<Arc<ClientConfig>> {
     let ((chain, key), roots) = (identity(host)?, roots(host)?);
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[&TLS13])
@@ -72,7 +73,7 @@ pub fn client(host: &Host) -> Result<Arc<ClientConfig>> {
                 .with_client_auth_cert(chain, key)
         })
         .context("configuring TLS")?;
-    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.alpn_protocols = Vec::from_iter(protocol.map(<[u8]>::to_vec));
     Ok(Arc::new(config))
 }
 

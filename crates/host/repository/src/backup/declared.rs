@@ -29,7 +29,7 @@ pub struct Declared {
     pub pool: String,
     /// The short names of the hosts that may use it, and of those with a replica.
     members: BTreeSet<String>,
-    replicas: BTreeSet<String>,
+    pub replicas: BTreeSet<String>,
     /// `None` unless it was just read.
     #[serde(skip)]
     pub lease: Option<Lease>,

@@ -1,11 +1,12 @@
 //! Backups of services, mirrored volumes and the repository host's own data.
 //!
-//! Start reading at `saving`, `restoring`, `storage` or `checkpoint`. The other modules are shared.
+//! Start reading at `saving`, `restoring`, `storage` or `snapshots`. The other modules are shared.
 
-pub(crate) mod checkpoint;
 pub(crate) mod declared;
 pub mod dump;
 mod job;
+pub(crate) mod journal;
+mod place;
 pub(crate) mod restoring;
 pub(crate) mod saving;
 mod services;
@@ -13,22 +14,22 @@ pub(crate) mod sets;
 mod shell;
 #[cfg(test)]
 mod simulation;
+pub(crate) mod snapshots;
 pub(crate) mod stacks;
 mod state;
 pub(crate) mod storage;
 pub mod transfer;
 pub(crate) mod volume;
 
-pub use checkpoint::rollback::Rollback;
+pub use journal::step::{RestoreOptions, RestoreStep};
 pub use restoring::extract::{destination, receive_path};
-pub use restoring::restore::{RestoreOptions, Selection};
-pub use restoring::step::RestoreStep;
+pub use restoring::restore::Selection;
 pub(crate) use saving::create::{accept, follow_renames, run, run_scheduled};
 pub(crate) use state::health;
 pub use state::{Health, notices};
 pub use storage::copies::{OffsiteSnapshot, offsite_snapshots, volume_snapshots};
 pub use storage::listing::{BackupFile, Listing, Location, OffsiteFile, receive};
-pub(crate) use storage::listing::{list, list_offsite, send};
+pub(crate) use storage::listing::{list, list_offsite};
 pub use storage::offsite::{KIT_FILE, Kit};
 pub use storage::rebuild::{IMAGES_FILE, PACKAGES_DIRECTORY, Packages};
 pub use storage::retention::Retention;

@@ -1,26 +1,29 @@
 //! The swarm's services: what they mount, and stopping them for a restore.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use hive_access::jobs::scheduler::PAUSED_LABEL;
-use hive_inventory::jobs::RUNNER_LABEL;
+use hive_access::jobs::runner;
+use hive_docker::Engine;
 use hive_inventory::seed::Peer;
-use hive_system::Program;
-use serde::de::IgnoredAny;
+use hive_snapshots::services::Scale;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::agent::may_control;
+use crate::agent::{client, may_control};
+use crate::backup::volume;
 use crate::error::{Result, fail};
-use crate::host::{Host, short_name};
+use crate::host::Host;
 use crate::report::Stage;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+/// For services to stop, and to start.
+pub const TIMEOUT: Duration = Duration::from_secs(300);
+/// For the volume driver to release a volume after its last container.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STACK_LABEL: &str = "com.docker.stack.namespace";
-/// A global service cannot be scaled, so it is stopped with a constraint that no node meets.
-const NO_NODE: &str = "node.id==stopped-for-hive-backup-restore";
 
 /// A mount, as Docker's API describes it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,27 +74,6 @@ impl Mount {
     }
 }
 
-/// How many tasks a service wants.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Scale {
-    Replicas(u64),
-    Global,
-}
-
-/// Changes a specification as [`Swarm::stop`] and [`Swarm::mark`] would, and returns its scale.
-pub fn stop_specification(spec: &mut Value) -> Scale {
-    spec["Labels"][PAUSED_LABEL] = "".into();
-    if spec["Mode"]["Global"].is_object() {
-        let constraints = &mut spec["TaskTemplate"]["Placement"]["Constraints"];
-        let own = constraints.as_array().cloned().unwrap_or_default();
-        *constraints = own.into_iter().chain([NO_NODE.into()]).collect();
-        return Scale::Global;
-    }
-    let replicas = std::mem::replace(&mut spec["Mode"]["Replicated"]["Replicas"], 0.into());
-    Scale::Replicas(replicas.as_u64().unwrap_or(1))
-}
-
 pub struct Service {
     pub mounts: Vec<Mount>,
     /// `None` for a job.
@@ -101,35 +83,66 @@ pub struct Service {
 
 pub type Services = BTreeMap<String, Service>;
 
-/// A task that was assigned to a host which responds.
-pub struct Task<'a> {
-    pub peer: &'a Peer,
-    state: String,
+/// A task that was assigned to a node.
+struct Task {
+    node: String,
+    is_wanted: bool,
+    state: TaskState,
 }
 
-impl Task<'_> {
-    pub fn is_running(&self) -> bool {
-        self.state == "Running"
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum TaskState {
+    Running,
+    Complete,
+    #[serde(
+        alias = "failed",
+        alias = "rejected",
+        alias = "orphaned",
+        alias = "remove"
+    )]
+    Shutdown,
+    #[serde(other)]
+    Starting,
+}
+
+impl Task {
+    fn is_on(&self, name: &str) -> bool {
+        self.node == name || name.split('.').next() == Some(&self.node)
     }
 
-    pub fn has_ended(&self) -> bool {
-        ["Complete", "Shutdown", "Failed", "Rejected", "Orphaned"].contains(&self.state.as_str())
+    /// Its host, if that responds.
+    fn peer<'a>(&self, stage: &'a Stage) -> Option<&'a Peer> {
+        stage
+            .reports()
+            .map(|(peer, _)| peer)
+            .find(|peer| self.is_on(&peer.host))
     }
 }
 
-/// The Docker client, connected to a manager with quorum.
-pub struct Swarm(Program);
+/// Polls until `pending` names nothing more.
+pub fn wait(timeout: Duration, mut pending: impl FnMut() -> Result<Option<String>>) -> Result {
+    let start = Instant::now();
+    loop {
+        match pending().unwrap_or_else(|error| Some(error.to_string())) {
+            None => return Ok(()),
+            Some(reason) if start.elapsed() > timeout => fail!("{reason}"),
+            Some(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+/// The engine of a manager with quorum.
+pub struct Swarm(pub Engine);
 
 impl Swarm {
+    /// It prefers this host, which is the last to fail during an operation that it runs.
     pub fn connect(host: &Host, stage: &Stage) -> Result<Self> {
-        Ok(Self(Self::manager(host, stage)?.arg("service")))
-    }
-
-    /// The client without a subcommand.
-    pub fn manager(host: &Host, stage: &Stage) -> Result<Program> {
-        let mut trusted = stage.reports().filter(|(peer, _)| may_control(peer));
-        match trusted.find(|(_, report)| report.services.is_some()) {
-            Some((peer, _)) => Ok(host.docker(peer).within(TIMEOUT)),
+        let managers = stage
+            .reports()
+            .filter(|(peer, report)| may_control(peer) && report.services.is_some());
+        match managers.min_by_key(|(peer, _)| **peer != host.me) {
+            Some((peer, _)) => Ok(Self(client::engine(host, peer))),
             None => fail!(
                 "no manager has quorum (see `hive status`){}",
                 stage.unreachable()
@@ -137,124 +150,130 @@ impl Swarm {
         }
     }
 
-    fn run(&self, args: &[&str]) -> Result<String> {
-        Ok(self.0.clone().args(args).text()?)
-    }
-
     pub fn services(&self) -> Result<Services> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Spec {
-            name: String,
-            task_template: Template,
-            mode: Mode,
-            labels: Option<BTreeMap<String, String>>,
-        }
-        #[derive(Default, Deserialize)]
-        #[serde(default, rename_all = "PascalCase")]
-        struct Template {
-            container_spec: Container,
-        }
-        #[derive(Default, Deserialize)]
-        #[serde(default, rename_all = "PascalCase")]
-        struct Container {
-            mounts: Vec<Mount>,
-        }
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Mode {
-            replicated: Option<Replicated>,
-            global: Option<IgnoredAny>,
-        }
-        #[derive(Default, Deserialize)]
-        #[serde(default, rename_all = "PascalCase")]
-        struct Replicated {
-            replicas: u64,
-        }
-        let ids = self.run(&["ls", "--quiet"])?;
-        if ids.trim().is_empty() {
-            return Ok(Services::new());
-        }
-        let inspect = self.0.clone().args(["inspect", "--format={{json .Spec}}"]);
-        let specs = inspect.args(ids.lines()).text()?;
-        let service = |line| {
-            let spec: Spec = serde_json::from_str(line)?;
-            let replicas = spec.mode.replicated.map(|r| Scale::Replicas(r.replicas));
-            let labels = spec.labels.unwrap_or_default();
+        let service = |it: hive_docker::Service| {
+            let mounts = Option::deserialize(&it.spec["TaskTemplate"]["ContainerSpec"]["Mounts"])?;
             let service = Service {
-                mounts: spec.task_template.container_spec.mounts,
-                stack: labels.get(STACK_LABEL).cloned(),
-                scale: replicas
-                    .or(spec.mode.global.map(|_| Scale::Global))
-                    .filter(|_| !labels.contains_key(RUNNER_LABEL)),
+                mounts: mounts.unwrap_or_default(),
+                stack: it.spec["Labels"][STACK_LABEL].as_str().map(str::to_owned),
+                scale: Scale::of(&it.spec),
             };
-            Ok((spec.name, service))
+            Ok((it.name().to_owned(), service))
         };
-        specs.lines().map(service).collect()
+        hive_docker::Service::all(&self.0)?
+            .into_iter()
+            .map(service)
+            .collect()
     }
 
     /// The image of each service.
     pub fn images(&self) -> Result<BTreeMap<String, String>> {
-        let ids = self.run(&["ls", "--quiet"])?;
-        if ids.trim().is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let format =
-            "--format={{.Spec.Name}} {{with .Spec.TaskTemplate.ContainerSpec}}{{.Image}}{{end}}";
-        let text = (self.0.clone().args(["inspect", format]).args(ids.lines())).text()?;
-        let pairs = text.lines().filter_map(|line| line.trim().split_once(' '));
-        Ok(pairs
-            .map(|(name, image)| (name.into(), image.into()))
+        let image = |it: &hive_docker::Service| {
+            let image = it.spec["TaskTemplate"]["ContainerSpec"]["Image"].as_str()?;
+            Some((it.name().to_owned(), image.to_owned()))
+        };
+        Ok(hive_docker::Service::all(&self.0)?
+            .iter()
+            .filter_map(image)
             .collect())
     }
 
     /// The service's tasks by slot, the newest first.
-    pub fn tasks<'a>(&self, stage: &'a Stage, service: &str) -> Result<Vec<Task<'a>>> {
-        let text = self.run(&["ps", "--format={{.Node}} {{.CurrentState}}", service])?;
-        let task = |line: &str| {
-            let mut fields = line.split(' ');
-            let node = fields.next()?;
-            let (peer, _) = stage
-                .reports()
-                .find(|(peer, _)| node == peer.host || node == short_name(peer))?;
-            let state = fields.next()?.to_owned();
-            Some(Task { peer, state })
+    fn tasks(&self, service: &str) -> Result<Vec<Task>> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Listed {
+            #[serde(default, rename = "NodeID")]
+            node: String,
+            slot: Option<u64>,
+            created_at: Timestamp,
+            desired_state: TaskState,
+            status: Status,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Status {
+            state: TaskState,
+        }
+        let Some(service) = hive_docker::Service::find(&self.0, service)? else {
+            return Ok(Vec::new());
         };
-        Ok(text.lines().filter_map(task).collect())
+        let (mut tasks, nodes): (Vec<Listed>, Vec<Value>) =
+            (service.tasks(&self.0)?, self.0.call("GET /nodes", "")?);
+        tasks.sort_by_key(|it| (it.slot, std::cmp::Reverse(it.created_at)));
+        let task = |it: Listed| {
+            let node = nodes.iter().find(|node| node["ID"] == it.node)?;
+            Some(Task {
+                node: node["Description"]["Hostname"].as_str()?.to_owned(),
+                is_wanted: it.desired_state != TaskState::Shutdown,
+                state: it.status.state,
+            })
+        };
+        Ok(tasks.into_iter().filter_map(task).collect())
     }
 
-    fn update(&self, service: &str, options: &[&str]) -> Result {
-        let update = ["update", "--detach", "--no-resolve-image"];
-        self.run(&[&update, options, &[service]].concat()).map(drop)
+    /// The responding host that has, or last had, the service's first task.
+    pub fn last_host<'a>(&self, stage: &'a Stage, service: &str) -> Result<Option<&'a Peer>> {
+        Ok(self
+            .tasks(service)?
+            .iter()
+            .find_map(|task| task.peer(stage)))
     }
 
-    /// Keeps jobs and deployments away from the service until [`Self::start`].
-    pub fn mark(&self, service: &str) -> Result {
-        let pause = || self.update(service, &["--label-add", PAUSED_LABEL]);
-        // The swarm's own write may conflict once.
-        pause().or_else(|_| pause())
+    /// Returns once these services and their jobs have no tasks, and nothing uses the volumes.
+    pub fn wait_for_stop(
+        &self,
+        host: &Host,
+        services: &BTreeSet<String>,
+        volumes: &BTreeSet<String>,
+    ) -> Result {
+        // A job may have started since the operation was planned.
+        let is_runner =
+            |name: &str| (services.iter()).any(|it| name.starts_with(&runner::name(it, "")));
+        let mut names = Vec::from_iter(self.services()?.into_keys());
+        names.retain(|name| services.contains(name) || is_runner(name));
+        let mut stage = Stage::gather(host);
+        wait(TIMEOUT, || {
+            for name in &names {
+                let is_active = |task: &Task| {
+                    matches!(task.state, TaskState::Running | TaskState::Starting)
+                        && task.peer(&stage).is_some()
+                };
+                if stage.task(name, 0).is_ok() || self.tasks(name)?.iter().any(is_active) {
+                    stage = Stage::gather(host);
+                    return Ok(Some(format!(
+                        "service {name} has not stopped; see `hive ps {name}`"
+                    )));
+                }
+            }
+            Ok(None)
+        })?;
+        wait(RELEASE_TIMEOUT, || {
+            let stage = Stage::gather(host);
+            Ok(volumes.iter().find_map(|name| {
+                let peer = &volume::user(&stage, name)?.host;
+                Some(format!(
+                    "volume {name} is in use on {peer} by a container outside the swarm's services; stop it first"
+                ))
+            }))
+        })
     }
 
-    pub fn stop(&self, service: &str, scale: Scale) -> Result {
-        match scale {
-            Scale::Replicas(_) => self.update(service, &["--replicas=0"]),
-            Scale::Global => self.update(service, &["--constraint-add", NO_NODE]),
-        }
-    }
-
-    pub fn start(&self, service: &str, scale: Scale) -> Result {
-        match scale {
-            Scale::Replicas(count) => self.update(
-                service,
-                &[&format!("--replicas={count}"), "--label-rm", PAUSED_LABEL],
-            )?,
-            Scale::Global => self.update(
-                service,
-                &["--constraint-rm", NO_NODE, "--label-rm", PAUSED_LABEL],
-            )?,
-        }
-        // Otherwise `hive rollback` would return to the stopped definition. The swarm's own write may conflict once.
-        self.update(service, &[])
-            .or_else(|_| self.update(service, &[]))
+    /// Returns once the service has a task, which must be on the host `required`, if there is one.
+    pub fn wait_for_start(&self, service: &str, required: Option<&str>) -> Result {
+        wait(TIMEOUT, || {
+            let mut tasks = self.tasks(service)?;
+            // A task on a host that is down is still reported as running.
+            tasks.retain(|it| it.is_wanted && it.state == TaskState::Running);
+            Ok(match required {
+                _ if tasks.is_empty() => Some(format!(
+                    "the data is restored, but service {service} has not started; see `hive ps {service}`"
+                )),
+                Some(name) if !tasks.iter().any(|task| task.is_on(name)) => Some(format!(
+                    "the data is restored on {name}, but service {service} runs elsewhere; constrain it to that host with `placement`"
+                )),
+                _ => None,
+            })
+        })
     }
 }

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::job;
-use super::restoring::journal;
+use super::journal;
 use super::saving::coverage::{self, Survey};
 use super::saving::schedule;
 use super::storage::history::History;

@@ -44,9 +44,10 @@ pub fn names(stage: &Stage) -> BTreeSet<String> {
         .collect()
 }
 
-/// A host on which a container uses the volume.
+/// A host on which a container uses the volume, or that has not unmounted it yet.
 pub fn user<'a>(stage: &'a Stage, name: &'a str) -> Option<&'a Peer> {
-    reports(stage, name).find_map(|(peer, volume)| (volume.users > 0).then_some(peer))
+    reports(stage, name)
+        .find_map(|(peer, volume)| (volume.users > 0 || volume.mounted.is_some()).then_some(peer))
 }
 
 /// The used bytes of its file system, if that is mounted.
@@ -55,7 +56,7 @@ pub fn used_bytes(stage: &Stage, name: &str) -> Option<u64> {
 }
 
 /// The primary if it has current data, or else all hosts that have.
-fn current_replicas<'a>(stage: &'a Stage, name: &'a str) -> Vec<&'a Peer> {
+pub fn current_replicas<'a>(stage: &'a Stage, name: &'a str) -> Vec<&'a Peer> {
     let replicas =
         Replicas::from_iter(reports(stage, name).map(|(peer, own)| (short_name(peer), own)));
     let lease = stage.1.get(name).and_then(|record| record.lease.as_ref());
@@ -87,8 +88,8 @@ pub fn current_replica<'a>(stage: &'a Stage, name: &'a str) -> Result<&'a Peer> 
 /// The other hosts whose replica is up to date, and connected to one that is.
 pub fn standby_replicas<'a>(stage: &'a Stage, name: &'a str, source: &Peer) -> Vec<&'a Peer> {
     let is_standby = |(peer, volume): &(&Peer, &VolumeReport)| {
-        let mut own = volume.resource.iter().filter(|it| it.disk == "UpToDate");
-        *peer != source && own.any(|own| own.peers.values().any(|it| it.disk == "UpToDate"))
+        let mut own = volume.resource.iter().filter(|it| it.is_up_to_date());
+        *peer != source && own.any(|own| own.peers.values().any(|it| it.is_up_to_date()))
     };
     (reports(stage, name)
         .filter(is_standby)

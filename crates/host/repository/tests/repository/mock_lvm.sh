@@ -1,5 +1,5 @@
 #!/bin/sh
-# The commands that thin snapshots need, for the volume group `shm`. It refuses all other arguments.
+# The commands that thin snapshots need, for the volume group `shm`, and hived's switch. It refuses all other arguments.
 set -eu
 pool=/dev/shm/images
 activate() {
@@ -29,6 +29,14 @@ case "${0##*/} $*" in
     [ ! -e "$pool/$5" ]
     cp --reflink=always "$pool/${6#shm/}" "$pool/$5"
     [ "$3" = y ] || activate "$5"
+    ;;
+"lvm request switch volume "*" snapshot "*)
+    [ ! -e "/run/$4.cannot-switch" ] || { echo "the disk has failed" >&2 && exit 1; }
+    umount "/var/lib/hive/volumes/$4"
+    lvremove --yes "shm/$4"
+    cp --reflink=always "$pool/$4+snap.$6" "$pool/$4"
+    activate "$4"
+    mount -o nouuid "/dev/shm/$4" "/var/lib/hive/volumes/$4"
     ;;
 "lvchange --activate y shm/"*) activate "${3#shm/}" ;;
 "lvremove --yes shm/"*)

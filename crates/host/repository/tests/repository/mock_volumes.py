@@ -15,8 +15,6 @@ class Driver(BaseHTTPRequestHandler):
         reply = {"Implements": ["VolumeDriver"], "Mountpoint": str(directory), "Volume": {"Name": name}}
         if not directory.is_dir():
             reply = {"Err": "no such volume"}
-        elif self.path.endswith(".Mount") and name.startswith("restore+") and Path("/run/volume-is-full").exists():
-            reply = {"Err": "marking the volume for a restore: No space left on device"}
         elif self.path.endswith(".Mount") and name.startswith("restore+"):
             hold.touch()
         elif self.path.endswith(".Mount") and hold.exists():

@@ -125,12 +125,10 @@ fn a_restore_that_is_killed_at_any_step_resumes_with_the_original_data() {
     write(&worker.path("/run/kill"), "#!/bin/sh\nkill -KILL $PPID\n");
     for step in [
         "1 *container inspect*",
-        "1 *--replicas=0*",
-        "1 *service ps*",
+        "after: stopping the service",
         "1 *staged*",
         "between removing the old files and moving the new ones",
-        "1 *--replicas=1*",
-        "3 *service update*",
+        "after: starting the service",
         "1 *pg_restore*",
     ] {
         println!("{step}");
@@ -141,6 +139,8 @@ fn a_restore_that_is_killed_at_any_step_resumes_with_the_original_data() {
             worker.sh(&format!(
                 "umount /usr/bin/mv; {DATA}; test \"$(ls -A)\" = .hive-restore"
             ));
+        } else if let Some(line) = step.strip_prefix("after: ") {
+            host.kill_after("hive-backup.sh -r", line);
         } else {
             write(&host.path("/run/interrupt"), &format!("{step}\n"));
             host.output("export REAL_DOCKER=$(command -v docker) PATH=/run/shim:$PATH; echo $$ >/run/restore.pid; exec hive-backup.sh -r >/dev/null 2>&1");

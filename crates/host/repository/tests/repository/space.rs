@@ -51,7 +51,6 @@ fn a_restore_that_cannot_fit_changes_nothing_and_an_undo_keeps_clones() {
     assert_eq!(content(&stage, "a"), fitting);
     stdout(restore(&stage, undo()));
     assert_eq!(content(&stage, "a"), cloned);
-    worker.sh("! ls /dev/shm/images | grep scratch");
 
     // The record is ahead of the file system, so the check passes and the write fails.
     mock_volumes::declare(&stage, "a", 800 << 20);
@@ -126,7 +125,7 @@ fn an_undo_snapshot_is_limited_by_the_pool_of_its_own_volume() {
     report(9900, 100);
     stdout(restore(&stage, latest()));
     stdout(restore(&stage, undo()));
-    worker.sh("test -e /dev/shm/images/a+undo");
+    worker.sh("test -e /dev/shm/images/a+snap.hive-undo");
     report(100, 9600);
-    worker.wait_until("! test -e /dev/shm/images/a+undo");
+    worker.wait_until("! test -e /dev/shm/images/a+snap.hive-undo");
 }

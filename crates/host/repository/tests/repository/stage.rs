@@ -191,6 +191,14 @@ impl Host {
         self.output("hived repository request </run/request")
     }
 
+    /// Runs a command, and kills it once it has printed `line`.
+    #[track_caller]
+    pub fn kill_after(&self, command: &str, line: &str) {
+        self.sh(&format!(
+            "rm -f /run/lines; mkfifo /run/lines; {command} 2>/run/lines & exec 3</run/lines; grep -q '{line}' <&3; kill -KILL $!; ! wait $!"
+        ));
+    }
+
     pub fn address(&self) -> String {
         self.seed.me().unwrap().address.to_string()
     }

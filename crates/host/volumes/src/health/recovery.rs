@@ -93,6 +93,10 @@ enum Blocker<'a> {
     )]
     Inconsistent { peer: &'a str },
     #[error(
+        "the replica on {peer} has not been confirmed since `hive recover`, and may be in use; see `hive doctor volumes`"
+    )]
+    Unconfirmed { peer: &'a str },
+    #[error(
         "its replica may lack acknowledged writes, and waits for the one on {peer}. To continue without those \
          writes, run `hive volumes accept {volume} --on {me}`"
     )]
@@ -210,6 +214,8 @@ fn failed_disk(record: &Record, me: &str, epoch: u64, seen: &Seen, facts: &Facts
     }
     blocked(if !Replica::from(resource).is_consistent() {
         Blocker::Inconsistent { peer }
+    } else if state.lease.epoch != epoch {
+        Blocker::Unconfirmed { peer }
     } else if is_last_current(record, me, epoch) {
         Blocker::LastCurrent { volume, me, peer }
     } else {

@@ -98,6 +98,7 @@ pub(super) fn create(
         birth: Birth::Unborn,
         lease: Lease::default(),
         removal: None,
+        origin: None,
     };
     Ok((identity, state))
 }

@@ -18,6 +18,8 @@ pub const CONFIG_PREFIX: &str = "hive.volume.";
 pub const STATE_LABEL: &str = "hive.volume.state";
 /// The label that holds the state's version.
 pub const VERSION_LABEL: &str = "hive.volume.version";
+/// The label that holds [`State::origin`].
+const ORIGIN_LABEL: &str = "hive.volume.origin";
 
 /// Why a config is not the record of a volume.
 #[derive(Debug, thiserror::Error)]
@@ -70,10 +72,14 @@ pub fn data(identity: &Identity) -> serde_json::Result<Vec<u8>> {
 
 /// The labels of a volume's config.
 pub fn labels(state: &State) -> serde_json::Result<BTreeMap<String, String>> {
-    Ok(BTreeMap::from([
+    let mut labels = BTreeMap::from([
         (VERSION_LABEL.to_owned(), RECORD_VERSION.to_string()),
         (STATE_LABEL.to_owned(), serde_json::to_string(state)?),
-    ]))
+    ]);
+    if let Some(origin) = &state.origin {
+        labels.insert(ORIGIN_LABEL.to_owned(), serde_json::to_string(origin)?);
+    }
+    Ok(labels)
 }
 
 /// A config as docker tells it.
@@ -113,7 +119,7 @@ pub fn read(config: Config<'_>) -> Result<Record, DocumentError> {
         Some(found) if found == RECORD_VERSION.to_string() => {}
         found => return version(found.unwrap_or("none").to_owned()),
     }
-    let record = Record {
+    let mut record = Record {
         identity: json(config, "identity", config.data)?,
         state: json(
             config,
@@ -126,6 +132,9 @@ pub fn read(config: Config<'_>) -> Result<Record, DocumentError> {
         config: config.id.to_owned(),
         version: config.version,
     };
+    if let Some(text) = config.labels.get(ORIGIN_LABEL) {
+        record.state.origin = Some(json(config, "state", text.as_bytes())?);
+    }
     match nonsense(&record, config.name) {
         Some(what) => Err(DocumentError::Nonsense {
             config: name(),

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::file_system::FileSystem;
 use crate::lease::Lease;
 use crate::name::VolumeName;
+use crate::snapshot_name::SnapshotName;
 
 /// The DRBD version that replicates a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -69,6 +70,34 @@ pub struct State {
     /// Set while the volume is being removed: the hosts that have finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<BTreeSet<String>>,
+    /// It has a label of its own, because release 0.5.0 refuses unknown fields. That release drops the label, after
+    /// which a peer resyncs in full.
+    #[serde(skip)]
+    pub origin: Option<Origin>,
+}
+
+/// The snapshot from which a generation starts; see [`switch`](crate::switch).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The generation.
+    pub generation: u64,
+    /// The host that has the snapshot.
+    pub source: String,
+    /// Its name there.
+    pub snapshot: SnapshotName,
+    /// Set if the peer may use its own snapshot.
+    pub twin: Option<Twin>,
+    /// The oldest generation whose replicas are deleted instead of set aside.
+    pub replaces_since: Option<u64>,
+}
+
+/// Snapshots of both replicas that have the same data have the same twin, as an LVM tag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Twin {
+    /// Different for each attempt to take them.
+    pub id: u64,
+    /// The size of the DRBD device at that time.
+    pub bytes: u64,
 }
 
 /// What DRBD 9 does with I/O on a host without quorum (drbd.conf(5)).

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Connection, Peer, Resource, SeenError, connection, disk_state, primary};
+use super::{Connection, DiskState, Peer, Resource, SeenError, connection, disk_state, primary};
 use crate::{Record, replicas};
 
 /// The name of a peer that the record does not have.
@@ -94,6 +94,25 @@ pub fn activities(text: &str) -> BTreeMap<u8, Activity> {
         Some((minor.parse().ok()?, activity))
     });
     devices.collect()
+}
+
+/// The KiB that a device has written, if both replicas have all of them now and only this host can write more. If that
+/// is the same at two times, the replicas were identical in between.
+pub fn settled_writes(text: &str, minor: u8) -> Option<u64> {
+    let text = section(text, minor);
+    let resource = read(text, |_| String::new()).ok()?.remove(&minor)?;
+    let peer = resource.peers.values().next()?;
+    let counter = |key| {
+        let mut words = text.split_whitespace();
+        words.find_map(|word| word.strip_prefix(key)?.parse::<u64>().ok())
+    };
+    let is_settled = peer.connection.is_established()
+        && [resource.disk, peer.disk] == [DiskState::UpToDate; 2]
+        && !peer.primary
+        && peer.out_of_sync == 0
+        // The requests that DRBD has not completed yet.
+        && counter("ap:") == Some(0);
+    counter("dw:").filter(|_| is_settled)
 }
 
 /// The module's version and API: `8.4.11` and 1. DRBD 9 answers with API 2, and tells nothing else here.
@@ -245,5 +264,25 @@ mod tests {
         let cut = MANY.replace(" ds:UpToDate/UpToDate C r-----", "");
         let error = read(&cut, |_| String::new()).unwrap_err().to_string();
         assert!(error.contains("1: cs:Connected ro:"), "{error}");
+    }
+
+    #[test]
+    fn writes_are_settled_only_if_both_replicas_have_them_and_the_peer_cannot_write() {
+        let text = " 3: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----
+    ns:8 nr:0 dw:8 dr:1 al:1 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
+";
+        assert_eq!(settled_writes(text, 3), Some(8));
+        assert_eq!(settled_writes(text, 4), None);
+        for (from, to) in [
+            ("Connected", "WFConnection"),
+            ("Connected", "SyncSource"),
+            ("Primary/Secondary", "Secondary/Primary"),
+            ("/UpToDate", "/Diskless"),
+            (":UpToDate", ":Diskless"),
+            ("ap:0", "ap:1"),
+            ("oos:0", "oos:4"),
+        ] {
+            assert_eq!(settled_writes(&text.replace(from, to), 3), None, "{to}");
+        }
     }
 }

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bollard::models::{NodeState, Service, Task, TaskSpecRestartPolicyConditionEnum, TaskState};
-use hive_access::checkpoints::History;
-use hive_access::{Engine, failed_releases};
+use hive_access::failed_releases;
+use hive_docker::Engine;
 use hive_inventory::jobs::is_runner;
+use hive_snapshots::checkpoints::History;
+use hive_snapshots::rollback::Journal;
 use serde::Serialize;
 
 use super::{HostStatus, capacity, failover, has_quorum, usage};
@@ -52,10 +54,10 @@ pub struct FailedRelease {
 }
 
 impl FailedRelease {
-    fn read(engine: &Engine) -> hive_access::Result<Vec<Self>> {
+    fn read(engine: &Engine) -> hive_docker::Result<Vec<Self>> {
         let names = match failed_releases::list(engine) {
             // A viewer on a host of 0.5.0.
-            Err(hive_access::Error::Docker(403, _)) => Vec::new(),
+            Err(hive_docker::Error::Docker(403, _)) => Vec::new(),
             names => names?,
         };
         let history = names.first().and_then(|_| History::read(engine).ok());
@@ -90,6 +92,9 @@ pub struct Report {
     /// Those whose last update has failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_releases: Vec<FailedRelease>,
+    /// The ways to end a rollback that is running or was interrupted. Only an administrator can read them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<String>,
     /// Why the services could not be checked.
     pub error: Option<String>,
 }
@@ -142,7 +147,15 @@ impl Report {
             .iter()
             .map(|error| format!("services were not checked: {error}\n"));
         let failed = self.failed_releases.iter().map(ToString::to_string);
-        (self.problems.iter().map(line).chain(failed).chain(error)).collect()
+        let rollback = self.rollback.iter().map(|it| format!("problem: {it}\n"));
+        (self
+            .problems
+            .iter()
+            .map(line)
+            .chain(failed)
+            .chain(rollback)
+            .chain(error))
+        .collect()
     }
 }
 
@@ -160,8 +173,14 @@ fn read(
     let work = async {
         let link = Link::open(&config, manager, sockets.path().join("docker")).await?;
         let failover = failover::problems(&link, &config, sockets.path(), hosts);
-        let engine = Engine(link.socket().to_owned());
-        let failed = tokio::task::spawn_blocking(move || FailedRelease::read(&engine));
+        let engine = Engine::at(link.socket().to_owned());
+        let failed = tokio::task::spawn_blocking(move || {
+            let rollback = Journal::read(&engine)
+                .ok()
+                .flatten()
+                .map(|it| it.scope().message);
+            FailedRelease::read(&engine).map(|failed| (failed, rollback))
+        });
         let (running, failover, failed) = tokio::join!(Running::read(&link), failover, failed);
         let running = running?;
         let failover = failover::Report {
@@ -187,13 +206,14 @@ fn read(
         runtime.block_on(async { tokio::join!(tokio::time::timeout(TIMEOUT, work), usage) });
     // A request that timed out must not delay the report.
     runtime.shutdown_background();
-    let (running, mut failover, failed_releases) = read
+    let (running, mut failover, (failed_releases, rollback)) = read
         .ok()
         .with_context(|| format!("{manager} did not respond within {} s", TIMEOUT.as_secs()))??;
     failover.capacity = capacity::shortages(&running, &usage);
     let report = Report {
         problems: problems(&running),
         failed_releases,
+        rollback,
         error: None,
     };
     Ok((report, failover))

@@ -1,9 +1,9 @@
 //! Collects what the running command changes, and reads the stage's history.
 
-use hive_access::Engine;
 use hive_access::history::{self, Entry};
 use hive_deploy::apply::{Ended, Outcome};
 use hive_deploy::plan::Action;
+use hive_docker::Engine;
 
 use super::manager::Manager;
 use crate::error::Result;
@@ -54,7 +54,7 @@ pub(crate) fn note_step(global: &Global, ended: &Ended) {
 pub fn list(context: &Context<'_>) -> Result<Vec<Entry>> {
     // A viewer's socket is served by the runtime, which must not block.
     let history = Manager::new(&context.private, context.stage)?.block_on(async |link| {
-        let engine = Engine(link.socket().to_owned());
+        let engine = Engine::at(link.socket().to_owned());
         Ok(tokio::task::spawn_blocking(move || history::read(&engine)).await??)
     })?;
     Ok(history.entries.into_iter().rev().collect())

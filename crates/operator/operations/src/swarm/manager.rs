@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use hive_access::Engine;
+use hive_docker::Engine;
 use hive_site::Stage;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
@@ -58,13 +58,13 @@ impl Manager {
     /// Runs `request`. If it fails on an earlier connection, runs it again on a new one.
     pub fn call<T>(
         &mut self,
-        mut request: impl FnMut(&Engine) -> hive_access::Result<T>,
+        mut request: impl FnMut(&Engine) -> hive_docker::Result<T>,
     ) -> Result<T> {
         let mut may_retry = self.connection.is_some();
         loop {
-            let error = match request(&Engine(self.connect()?.socket().to_owned())) {
+            let error = match request(&Engine::at(self.connect()?.socket().to_owned())) {
                 Ok(response) => return Ok(response),
-                Err(error @ hive_access::Error::Refused(_)) => return Err(error.into()),
+                Err(error @ hive_docker::Error::Refused(_)) => return Err(error.into()),
                 Err(error) => error,
             };
             self.connection = None;

@@ -5,17 +5,18 @@ use std::io;
 
 use anyhow::{Context as _, anyhow};
 use bollard::models::ServiceSpec;
-use hive_access::checkpoints::Update;
+use hive_access::gate;
 use hive_access::history::Outcome;
 use hive_access::jobs::Execution;
 use hive_access::lock::RENEWAL;
 use hive_access::release::{self, Released, Request, Target, repository};
-use hive_access::{Engine, gate};
 use hive_context::terminal;
 use hive_deploy::convergence::{Goal, Phase};
 use hive_deploy::desired::DesiredService;
 use hive_deploy::managers::Swarm;
 use hive_deploy::split_image;
+use hive_docker::Engine;
+use hive_snapshots::checkpoints::Update;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{ChildStderr, ChildStdin, Command};
 
@@ -82,7 +83,7 @@ impl release::Operator for Administrator<'_> {
     type Error = CommandError;
 
     async fn engine(&self) -> Engine {
-        Engine(self.cluster.manager().await.socket().to_owned())
+        Engine::at(self.cluster.manager().await.socket().to_owned())
     }
 
     /// A refused login is left to the tasks, since a service may have one that the site does not know.

@@ -254,7 +254,7 @@ pub(crate) fn read(
     let mut needs = jobs::of_stack(&mut service, definition.place);
     needs.extend(jobs::read(&fields, &mut service, report));
     if let Some(wanted) = fields.flag("snapshot_before_update", report) {
-        let label = hive_access::checkpoints::SETTING_LABEL.to_owned();
+        let label = hive_snapshots::checkpoints::SETTING_LABEL.to_owned();
         service.labels.insert(label, wanted.to_string());
     }
     let has_image = image.is_some();

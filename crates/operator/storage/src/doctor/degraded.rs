@@ -1,6 +1,7 @@
 //! Replicas whose host is unreachable, and former replicas.
 
 use hive_volumes::Module;
+use hive_volumes::seen::DiskState;
 use hive_volumes::sets::moves::{self, Refusal};
 use hive_volumes::storage::Kind;
 
@@ -18,7 +19,9 @@ pub(super) fn unreachable(case: &Case<'_>) -> Option<Finding> {
     let total = hosts.len();
     let current = hosts
         .iter()
-        .filter(|host| seen_disk(host, &case.reports) == Some("UpToDate"))
+        .filter(|host| {
+            seen_disk(host, &case.reports).and_then(DiskState::named) == Some(DiskState::UpToDate)
+        })
         .count();
     let pair = case
         .record

@@ -37,7 +37,7 @@ pub(super) fn marked(case: &Case<'_>) -> Vec<Finding> {
 /// What a host counts towards a peer; `None`: it is no wonder, since they are not both whole, connected and at rest.
 fn counted((_, resource): (&str, &ResourceReport), peer: &str) -> Option<u64> {
     let seen = resource.peers.get(peer)?;
-    let whole = resource.disk == "UpToDate" && seen.disk == "UpToDate";
+    let whole = resource.is_up_to_date() && seen.is_up_to_date();
     (whole && seen.connection == "Connected").then_some(seen.out_of_sync)
 }
 

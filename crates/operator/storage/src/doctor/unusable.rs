@@ -130,7 +130,7 @@ pub(super) fn mesh(case: &Case<'_>) -> Option<Finding> {
     let has_data = |disk: &str| matches!(disk, "UpToDate" | "Consistent" | "Outdated");
     let is_usable = case.resources().any(|(_, resource)| {
         let mut peers = resource.peers.values();
-        resource.quorum && (resource.disk == "UpToDate" || peers.any(|p| p.disk == "UpToDate"))
+        resource.quorum && (resource.is_up_to_date() || peers.any(|p| p.is_up_to_date()))
     });
     if record.identity.module != Module::Drbd9 || !is_ready || absent.is_empty() || is_usable {
         return None;

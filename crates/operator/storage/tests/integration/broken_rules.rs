@@ -7,7 +7,7 @@ use crate::failure_table::{
 use crate::world::{A, B, C, Fault, World};
 
 #[track_caller]
-fn is_detected(fault: Fault, expected: &str, scenario: fn(&mut World)) {
+pub fn is_detected(fault: Fault, expected: &str, scenario: fn(&mut World)) {
     let run = |fault| {
         let mut world = World::new(3, fault);
         scenario(&mut world);

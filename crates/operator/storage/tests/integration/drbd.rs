@@ -273,8 +273,20 @@ impl World {
         {
             self.snapshot(target, &name);
         }
-        let uuids = self.hosts[source].replica_mut().uuids.clone();
+        let from = self.hosts[source].replica_mut();
+        // Any resync clears bits as it goes, and DRBD still accepts the shared UUID until it has ended.
+        let sent = from
+            .bitmap
+            .as_mut()
+            .map(|(uuid, writes)| (*uuid, std::mem::take(writes)));
+        let uuids = from.uuids.clone();
         let replica = self.hosts[target].replica_mut();
+        let sent =
+            sent.filter(|(uuid, _)| replica.is_partial || replica.uuids.last() == Some(uuid));
+        replica.is_partial = sent.is_some();
+        replica
+            .writes
+            .extend(sent.into_iter().flat_map(|(_, writes)| writes));
         (replica.disk, replica.uuids) = (DiskState::Inconsistent, uuids);
         self.drbd(target).link = Link::SyncTarget(source);
     }
@@ -298,12 +310,20 @@ impl World {
         let (Some(data), Some(_)) = (self.attached(source).cloned(), self.attached(target)) else {
             return;
         };
-        self.note(target, "has resynced");
+        let unsent = self.hosts[source].replica_mut().bitmap.take();
         let replica = self.hosts[target].replica_mut();
+        let (writes, how) = match unsent.filter(|_| replica.is_partial) {
+            Some((_, unsent)) => (&replica.writes | &unsent, "has resynced from its twin"),
+            None => (data.writes.clone(), "has resynced in full"),
+        };
         *replica = Volume {
             lvm: replica.lvm.clone(),
+            writes,
+            bitmap: None,
+            is_partial: false,
             ..data
         };
+        self.note(target, how);
         self.drbd(target).link = Link::Connected(source);
         self.drbd(target).is_only_consistent = false;
     }
@@ -345,7 +365,11 @@ impl World {
         let write = self.tick();
         self.note(disks[0], format!("writes {write} to {disks:?}"));
         for side in disks {
-            self.hosts[*side].replica_mut().writes.insert(write);
+            let replica = self.hosts[*side].replica_mut();
+            replica.writes.insert(write);
+            if let Some((_, unsent)) = &mut replica.bitmap {
+                unsent.insert(write);
+            }
         }
         self.kept.insert(write);
         if !self.hosts[disks[0]].replica_mut().is_superseded {

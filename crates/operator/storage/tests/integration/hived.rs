@@ -13,11 +13,12 @@ use hive_volumes::relocation::{self, Outage};
 use hive_volumes::repair::{self, Action};
 use hive_volumes::seen::DiskState;
 use hive_volumes::storage::{self, Group, Kind, LogicalVolume, SnapshotName};
+use hive_volumes::switch::{self, Metadata, Replaced};
 use hive_volumes::upkeep::{self, BLANK, Backing, DockerVolume, Here, Mount, Next, Seen, Step};
 use hive_volumes::{Birth, Part, Record, lease, replicas, resource};
 
 use crate::drbd::Link;
-use crate::world::{Fault, NAMES, VOLUME, Volume, World, index};
+use crate::world::{Fault, NAMES, VOLUME, Volume, World, Writes, index};
 
 pub fn file(record: &Record) -> String {
     let addresses =
@@ -34,7 +35,15 @@ impl World {
             used: Some(if host.is_pool_full { 10_000 } else { 1000 }),
             ..LogicalVolume::default()
         };
-        let volumes = host.volumes.iter().map(|volume| volume.lvm.clone());
+        let volumes = host.volumes.iter().map(|volume| {
+            let mut lvm = volume.lvm.clone();
+            let is_forgetful = self.fault == Some(Fault::RepeatedClone);
+            // The tag is still set once, or reconciliation would not end.
+            if is_forgetful && host.replica().is_none() {
+                lvm.tags.retain(|tag| !tag.starts_with("hive.cloned."));
+            }
+            lvm
+        });
         Group(
             volumes
                 .chain([pool])
@@ -172,7 +181,11 @@ impl World {
         let me = &mut self.hosts[host];
         let needs_down = matches!(
             action,
-            Action::SetAside | Action::Declare | Action::Step(Step::CreateMetaData)
+            Action::SetAside
+                | Action::Retire(_)
+                | Action::Initialize(_)
+                | Action::Declare
+                | Action::Step(Step::CreateMetaData)
         );
         assert!(
             !needs_down || me.drbd.is_none(),
@@ -213,12 +226,37 @@ impl World {
                     .find(|v| v.lvm.name == name.logical_volume(VOLUME));
                 let mut clone = Volume::blank(&record);
                 clone.writes = origin.unwrap().writes.clone();
-                clone.lvm.tags.push(BLANK.into());
+                let generation = storage::generation_tag(record.state.hosts[NAMES[host]].back);
+                clone.lvm.tags.extend([BLANK.into(), generation]);
                 me.volumes.push(clone);
+            }
+            Action::Retire(name) => me.replica_mut().lvm.name = name.logical_volume(VOLUME),
+            Action::TagSnapshot(name, tag) => {
+                let snapshot =
+                    (me.volumes.iter_mut()).find(|it| it.lvm.name == name.logical_volume(VOLUME));
+                snapshot.unwrap().lvm.tags.push(tag.clone());
+            }
+            Action::Initialize(metadata) => {
+                me.file = Some(file(&record));
+                let replica = me.replica_mut();
+                replica.lvm.tags.retain(|tag| tag != BLANK);
+                replica
+                    .lvm
+                    .tags
+                    .extend(record.state.hosts[NAMES[host]].tag());
+                (replica.disk, replica.uuids) = match metadata {
+                    Metadata::Unrelated => (DiskState::UpToDate, vec![now]),
+                    Metadata::Ahead(shared) => {
+                        replica.bitmap = Some((shared.uuid, Writes::new()));
+                        (DiskState::UpToDate, vec![shared.uuid, now])
+                    }
+                    Metadata::Behind(shared) => (DiskState::Outdated, vec![shared.uuid]),
+                };
             }
             Action::Declare => {
                 let replica = me.replica_mut();
-                (replica.disk, replica.uuids) = (DiskState::UpToDate, vec![now]);
+                (replica.disk, replica.uuids, replica.bitmap) =
+                    (DiskState::UpToDate, vec![now], None);
             }
             other => panic!("{other:?} is not simulated"),
         }
@@ -237,6 +275,7 @@ impl World {
             Step::CreateMetaData => {
                 let replica = me.replica_mut();
                 (replica.disk, replica.uuids) = (DiskState::Inconsistent, Vec::new());
+                (replica.bitmap, replica.is_partial) = (None, false);
                 replica.lvm.tags.retain(|tag| tag != BLANK);
                 replica
                     .lvm
@@ -417,27 +456,10 @@ impl World {
     pub fn request(&mut self, host: usize, request: &Request, limit: usize) -> Result<(), String> {
         match request {
             Request::Accept { snapshot, .. } => {
-                let record = self.read_record(host).ok_or("no swarm")?;
-                let (seen, group) = (self.seen(host, &record), self.group(host));
-                let actions = repair::accept(
-                    &record,
-                    NAMES[host],
-                    self.epoch,
-                    &seen,
-                    &group,
-                    snapshot.as_ref(),
-                );
-                let actions = actions.map_err(|refusal| refusal.to_string())?;
-                for action in actions.iter().take(limit) {
-                    if matches!(action, Action::Step(Step::Write(_))) {
-                        self.give_up_writes(host, snapshot.as_ref());
-                        self.hosts[host].is_flagged = false;
-                    }
-                    self.act(host, action)?;
-                }
-                if limit < actions.len() {
-                    return Err("interrupted".into());
-                }
+                self.accept(host, snapshot.as_ref(), Replaced::Keep, limit)?
+            }
+            Request::Switch { snapshot, .. } => {
+                self.accept(host, Some(snapshot), Replaced::Delete, limit)?
             }
             Request::CreateSnapshot { snapshot, .. } => self.snapshot(host, snapshot),
             Request::DeleteSnapshot { snapshot, .. } => {
@@ -448,6 +470,38 @@ impl World {
             other => panic!("{other:?} is not simulated"),
         }
         Ok(())
+    }
+
+    fn accept(
+        &mut self,
+        host: usize,
+        snapshot: Option<&SnapshotName>,
+        replaced: Replaced,
+        limit: usize,
+    ) -> Result<(), String> {
+        let record = self.read_record(host).ok_or("no swarm")?;
+        let (seen, group, me) = (self.seen(host, &record), self.group(host), NAMES[host]);
+        let actions = match snapshot {
+            None => repair::accept(&record, me, self.epoch, &seen),
+            Some(name) => switch::start(&record, me, self.epoch, &seen, &group, name, replaced),
+        };
+        let mut actions = actions.map_err(|refusal| refusal.to_string())?;
+        for action in actions.iter_mut().take(limit) {
+            if let Action::Step(Step::Write(state)) = action {
+                self.give_up_writes(host, snapshot);
+                self.hosts[host].is_flagged = false;
+                if let Some(origin) = &mut state.origin
+                    && self.fault == Some(Fault::UnboundedReplacement)
+                {
+                    origin.replaces_since = Some(0);
+                }
+            }
+            self.act(host, action)?;
+        }
+        match limit < actions.len() {
+            true => Err("interrupted".into()),
+            false => Ok(()),
+        }
     }
 
     /// The operator has agreed to lose what the accepted data lacks.

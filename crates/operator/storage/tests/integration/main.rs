@@ -16,4 +16,5 @@ mod operator;
 mod random;
 mod sets;
 mod sick;
+mod switch;
 mod world;

@@ -113,6 +113,29 @@ fn storage_step(world: &mut World, random: usize) {
     world.check_disks();
 }
 
+/// Updates and rollbacks, which may be interrupted, among all other events.
+fn rollback_step(world: &mut World, random: usize) {
+    let choice = random / 100;
+    match random % 100 {
+        0..5 => _ = world.take_twins(choice.is_multiple_of(4)),
+        5..11 => {
+            let entries = snapshots::list(&world.observe(), None);
+            let taken = Vec::from_iter(
+                entries
+                    .iter()
+                    .filter(|it| it.name.to_string().starts_with('s')),
+            );
+            if let Some(entry) = taken.get(choice % taken.len().max(1)) {
+                drop(world.roll_back(&entry.name, choice / 64 % 12));
+            }
+        }
+        11..18 => _ = world.serve(),
+        18..21 => world.settle(),
+        _ => step(world, choice),
+    }
+    world.check_disks();
+}
+
 /// A host whose disk may stay failed, because the other host has a consistent replica.
 fn dispensable_host(world: &World, choice: usize) -> Option<usize> {
     let record = world.record.as_ref()?;
@@ -125,7 +148,7 @@ fn dispensable_host(world: &World, choice: usize) -> Option<usize> {
 
 fn run(seed: u64, fault: Option<Fault>) -> World {
     let mut world = World::new(3 + seed as usize % 2, fault);
-    let step = if seed % 4 < 2 { step } else { storage_step };
+    let step = [step, storage_step, rollback_step][seed as usize / 2 % 3];
     for number in 0..STEPS {
         step(&mut world, hash((seed, number)));
         world.assert_sound();
@@ -152,7 +175,7 @@ pub fn seeds() -> std::ops::Range<u64> {
             .ok()
             .map(|text| text.parse::<u64>().unwrap())
     };
-    number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(60), |n| n..n + 1)
+    number("HIVE_SEED").map_or(0..number("HIVE_SEEDS").unwrap_or(90), |n| n..n + 1)
 }
 
 #[test]
@@ -168,6 +191,7 @@ fn no_write_is_lost_unless_accepted_and_every_state_has_a_way_out() {
         ("recreating the replica whose disk failed", 0),
         ("marking the replica up to date", 0),
         ("setting the former replica aside", 0),
+        ("has resynced from its twin", 0),
     ];
     let mut failed = Vec::new();
     for seed in seeds.clone() {

@@ -50,6 +50,14 @@ pub enum Fault {
     UnconfirmedGrowth,
     /// A volume counts as single because the inventory has one host.
     SingleByInventory,
+    /// Snapshots are twins although a write came between them.
+    UnverifiedTwin,
+    /// A snapshot is cloned again in the same generation.
+    RepeatedClone,
+    /// A switch deletes the replicas of all earlier generations.
+    UnboundedReplacement,
+    /// The snapshots of all attempts get the same twin.
+    ConstantTwin,
 }
 
 /// A logical volume with its content and DRBD metadata.
@@ -64,6 +72,10 @@ pub struct Volume {
     pub is_superseded: bool,
     /// It was initialized alone and has not met a peer, so its metadata calls the peer outdated.
     pub is_unmet: bool,
+    /// The UUID that it shares with a twin, and its writes that have not been sent since.
+    pub bitmap: Option<(u64, Writes)>,
+    /// Its resync gets only the writes in that bitmap.
+    pub is_partial: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -294,6 +306,18 @@ impl World {
     }
 
     pub fn check_disks(&mut self) {
+        for (host, peer) in Vec::from_iter(self.all().filter_map(|it| Some((it, self.peer(it)?)))) {
+            let [own, other] = [host, peer].map(|it| self.hosts[it].replica().map(|it| &it.writes));
+            let is_cloned = self.state().origin.is_some()
+                && !self.hosts[host].is_flagged
+                && !self.hosts[peer].is_flagged;
+            if is_cloned
+                && [self.disk(host), self.disk(peer)] == [DiskState::UpToDate; 2]
+                && own != other
+            {
+                self.violate("DRBD calls replicas equal that differ".into());
+            }
+        }
         if let Some(write) = (&self.kept - &self.on_disks()).first() {
             self.violate(format!("hive destroyed the last copy of write {write}"));
         }
@@ -405,6 +429,8 @@ impl Volume {
             uuids: Vec::new(),
             is_superseded: false,
             is_unmet: false,
+            bitmap: None,
+            is_partial: false,
         }
     }
 }

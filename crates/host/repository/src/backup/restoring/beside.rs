@@ -10,7 +10,7 @@ use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
 
-use super::journal::Journal;
+use crate::backup::journal::Journal;
 
 pub(crate) fn restore(host: &Host, steps: &[RestoreStep], beside: &Beside) -> Result {
     let (_lock, store) = (Lock::acquire(&host.root)?, Store::open(host)?);

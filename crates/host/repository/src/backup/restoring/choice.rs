@@ -5,8 +5,8 @@ use std::fmt;
 
 use jiff::civil::DateTime;
 
-use super::place;
 use crate::backup::job::{Job, Source};
+use crate::backup::place;
 use crate::backup::services::Services;
 use crate::backup::sets::Set;
 use crate::backup::storage::catalog::{Catalog, Dated};

@@ -1,20 +1,17 @@
 //! Reads a volume's snapshot back: into the volume, or as an archive.
 
-use std::fs::DirBuilder;
 use std::io::Write as _;
-use std::os::unix::fs::DirBuilderExt as _;
-use std::path::PathBuf;
 use std::process::Stdio;
 
 use hive_inventory::seed::Peer;
-use hive_system::{LockFile, Program};
+use hive_system::Program;
 
 use super::extract::Member;
 use super::fit;
-use super::place::{self, Place};
 use crate::agent::operations;
+use crate::backup::place::{self, Place};
 use crate::backup::shell::Shell;
-use crate::backup::shell::stream::Sink;
+use crate::backup::shell::stream::{END_MARKER, Sink};
 use crate::backup::shell::tools;
 use crate::backup::storage::incremental;
 use crate::backup::storage::incremental::Listed;
@@ -23,6 +20,7 @@ use crate::backup::storage::incremental::gateway::Permission;
 use crate::backup::storage::incremental::local::Repository;
 use crate::backup::storage::offsite;
 use crate::backup::storage::record::Snapshot;
+use crate::backup::storage::scratch::Scratch;
 use crate::backup::storage::store::Store;
 use crate::config::Restic;
 use crate::error::{Context as _, Result, fail, log};
@@ -36,9 +34,6 @@ const SCRIPT: &str = concat!(
 );
 /// What restic may need to reach a repository: certificates, and the settings of ssh and rclone.
 const HOST_FILES: [&str; 5] = ["/etc/hive", "/etc/passwd", "/etc/ssh", "/etc/ssl", "/root"];
-/// Where a snapshot is extracted to become an archive.
-const SCRATCH: &str = "/var/lib/hive/repository/extracted";
-const SCRATCH_LOCK: &str = "/run/hive/extracted.lock";
 
 /// A snapshot and the repository that has it.
 pub struct Stored<'a> {
@@ -90,54 +85,6 @@ pub fn verify(
         stored.pipe(">/dev/null", &mut |_| Ok(()))?;
     }
     Ok(bytes)
-}
-
-/// Removes what a killed download left, unless one is running.
-pub fn remove_scratch(host: &Host) -> Result {
-    let lock = LockFile::create(host.path(SCRATCH_LOCK))?;
-    match lock.try_lock() {
-        Ok(()) => files::remove_directory(&host.path(SCRATCH)),
-        Err(_) => Ok(()),
-    }
-}
-
-/// The empty directory into which a backup is extracted, until this is dropped.
-pub struct Scratch {
-    pub path: PathBuf,
-    _lock: LockFile,
-}
-
-impl Scratch {
-    pub fn create(host: &Host) -> Result<Self> {
-        let (path, lock) = (
-            host.path(SCRATCH),
-            LockFile::create(host.path(SCRATCH_LOCK))?,
-        );
-        lock.lock()?;
-        files::remove_directory(&path)?;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&path)?;
-        Ok(Self { path, _lock: lock })
-    }
-
-    pub fn require_space(&self, bytes: u64) -> Result {
-        let space = files::space(&self.path)?;
-        if space.free < space.total / 10 + bytes {
-            fail!(
-                "the repository host has no space in /var to extract {} MiB; choose less, or fetch the whole backup",
-                bytes.div_ceil(1 << 20)
-            );
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        files::remove_directory(&self.path).unwrap_or_else(log);
-    }
 }
 
 impl<'a> Stored<'a> {
@@ -325,4 +272,20 @@ impl<'a> Stored<'a> {
         restore.output()?;
         Ok(())
     }
+}
+
+/// Prints a backup file.
+pub(crate) fn send(host: &Host, file: &str, out: &mut impl std::io::Write) -> Result {
+    let store = Store::open(host)?;
+    if let Some(snapshot) = Stored::find(host, &store, file)? {
+        // restic verifies the data, and the size of the archive is not known in advance.
+        snapshot.archive(&mut |bytes| Ok(out.write_all(bytes)?))?;
+        out.write_all(END_MARKER.as_bytes())?;
+    } else {
+        std::io::copy(
+            &mut std::fs::File::open(store.path(file)?).context(file)?,
+            out,
+        )?;
+    }
+    Ok(out.flush()?)
 }

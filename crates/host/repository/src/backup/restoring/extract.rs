@@ -7,9 +7,10 @@ use std::process::Stdio;
 
 use hive_system::Program;
 
-use super::download::{Scratch, Stored};
+use super::download::Stored;
 use crate::backup::shell::stream::{END_MARKER, copy_until};
 use crate::backup::shell::{Shell, tools};
+use crate::backup::storage::scratch::Scratch;
 use crate::backup::storage::store::Store;
 use crate::error::{Context as _, Result, fail};
 use crate::files::{self, PARTIAL_SUFFIX};

@@ -1,15 +1,15 @@
 //! Restoring backups: choosing them, writing them, and undoing that.
 
+pub(crate) mod abort;
 pub(crate) mod apply;
 pub(crate) mod beside;
 pub(crate) mod choice;
-pub(crate) mod clones;
 pub(crate) mod download;
 pub(crate) mod extract;
 pub(crate) mod fit;
-pub(crate) mod journal;
-pub(crate) mod place;
+mod prepare;
+pub(crate) mod receiver;
 pub(crate) mod restore;
 pub(crate) mod retrieve;
-pub(crate) mod step;
-pub(crate) mod undo;
+mod undo;
+mod write;

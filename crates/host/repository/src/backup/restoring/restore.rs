@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::choice::{self, Candidates, Origin};
-use super::journal::{Journal, Undo};
-use super::step::{Kind, RestoreStep};
 use crate::backup::job::{self, Job, Source};
+use crate::backup::journal::step::{Kind, RestoreStep};
+use crate::backup::journal::{Journal, Undo};
 use crate::backup::saving::coverage::Survey;
 use crate::backup::services::Swarm;
 use crate::backup::sets::{self, Scope};
@@ -25,17 +25,6 @@ pub struct Selection {
     pub file: Option<String>,
 }
 
-/// How to restore.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct RestoreOptions {
-    /// Overwrite mirrored volumes without a snapshot.
-    pub no_undo: bool,
-    /// Make each restored file the latest backup.
-    pub make_latest: bool,
-}
-
 /// The unfinished restores of these targets, or of all.
 pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreStep>> {
     let entries = Journal::load(&host.root)?.entries;
@@ -49,7 +38,6 @@ pub(crate) fn unfinished(host: &Host, targets: &[String]) -> Result<Vec<RestoreS
 pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result<Vec<RestoreStep>> {
     let (store, journal) = (Store::open(host)?, Journal::load(&host.root)?);
     let key = |step: &RestoreStep| match step.kind() {
-        Kind::Rollback { .. } => Some(step.file.clone()),
         _ if scope == Scope::Only => None,
         Kind::Undo => journal
             .undo
@@ -57,7 +45,7 @@ pub(crate) fn to_resume(host: &Host, targets: &[String], scope: Scope) -> Result
             .set
             .clone(),
         Kind::Backup(file) => sets::key(&store, file),
-        Kind::Import(_) => None,
+        Kind::Import(_) | Kind::Rollback { .. } => None,
     };
     let (named, mut steps) = (unfinished(host, targets)?, unfinished(host, &[])?);
     let keys = Vec::from_iter(named.iter().filter_map(key));
@@ -169,6 +157,7 @@ pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result
     let journal = Journal::load(&host.root)?;
     let targets = &Targets::expand(host, &undo_targets(host, &journal, targets)?)?.all;
     let known = Vec::from_iter(journal.undo.keys().map(|name| format!("volume:{name}")));
+    let stage = crate::backup::declared::gather(host);
     let step = |job: &Job| {
         let undo = match &job.source {
             Source::Volume(name) => journal.undo.get(name),
@@ -182,7 +171,7 @@ pub(crate) fn plan_undo(host: &Host, targets: &[String], scope: Scope) -> Result
             );
         };
         let volume = job.target().replacen("volume:", "", 1);
-        super::undo::check_exists(host, &journal, &[volume].into())?;
+        super::undo::check_exists(host, &stage, &journal, &[volume].into())?;
         log(format_args!(
             "{}: the snapshot on {} is from {:.0}",
             job.target(),

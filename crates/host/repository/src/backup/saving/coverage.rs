@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::forecast;
 use crate::backup::job::{self, Source};
-use crate::backup::restoring::place;
+use crate::backup::place;
 use crate::backup::services::{Services, Swarm};
 use crate::backup::storage::offsite;
 use crate::backup::{declared, sets, stacks, volume};

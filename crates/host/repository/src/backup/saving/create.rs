@@ -8,8 +8,7 @@ use super::{coverage, schedule, set_backup};
 use crate::backup::declared;
 use crate::backup::dump;
 use crate::backup::job::{self, Job, Source};
-use crate::backup::restoring::download;
-use crate::backup::restoring::journal::{self, Journal};
+use crate::backup::journal::{self, Journal};
 use crate::backup::sets;
 use crate::backup::shell::stream::Sink;
 use crate::backup::shell::tools;
@@ -18,6 +17,7 @@ use crate::backup::stacks::Targets;
 use crate::backup::state::Lock;
 use crate::backup::storage::history::History;
 use crate::backup::storage::offsite;
+use crate::backup::storage::scratch;
 use crate::backup::storage::store::{Doubt, Expectation, Saved, Store};
 use crate::config::{Config, Policy};
 use crate::error::{Context as _, Error, Result, fail, log};
@@ -43,7 +43,7 @@ pub fn run_scheduled(host: &Host) -> Result {
 
 fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
     let mut lock = Lock::acquire(&host.root)?;
-    download::remove_scratch(host).unwrap_or_else(log);
+    scratch::remove_scratch(host).unwrap_or_else(log);
     let mut stage = declared::gather(host);
     coverage::refresh(host, &stage).unwrap_or_else(log);
     let config = host.config()?;
@@ -79,8 +79,17 @@ fn run_with(host: &Host, targets: &[String], skips_recent: bool) -> Result {
         let restore =
             (journal.entries.iter()).find(|entry| group.iter().any(|job| entry.blocks(job)));
         let is_incomplete = group.iter().any(|job| journal.is_incomplete(job));
-        let outcome = match (restore, &job.source) {
-            (Some(entry), _) => Err(Error::Failed(entry.message())),
+        let rollback = stage.rollback().filter(|scope| {
+            group.iter().any(|job| match &job.source {
+                Source::Volume(name) => scope.volumes.contains(name),
+                Source::Service(name) => scope.services.contains(name),
+                Source::Registry | Source::Zabbix => false,
+            })
+        });
+        let unfinished =
+            (restore.map(journal::Entry::message)).or(rollback.map(|it| it.message.clone()));
+        let outcome = match (unfinished, &job.source) {
+            (Some(message), _) => Err(Error::Failed(message)),
             (None, Source::Volume(_)) => back_up_set(host, &stage, group, is_incomplete, &mut lock),
             (None, _) => back_up(host, &stage, job, is_incomplete, &mut lock),
         };

@@ -4,7 +4,6 @@ pub(crate) mod coverage;
 pub(crate) mod create;
 pub(crate) mod destination;
 pub(crate) mod forecast;
-pub(crate) mod freeze;
 pub(crate) mod pool;
 pub(crate) mod schedule;
 pub(crate) mod scope;

@@ -1,13 +1,12 @@
-//! Runs work outside the caller's cgroup. Each program of such a command replaces itself with the next.
+//! Makes backups give way to services.
 
 use std::path::Path;
 
-use hive_system::Program;
+use hive_system::{Program, scope};
 
 use crate::error::{Context as _, Result};
 
 const BATCH_SLICE: &str = "containers-batch.slice";
-const SYSTEMD: &str = "/run/systemd/system";
 /// As in `hive-backup.service`.
 const NICENESS: i32 = 10;
 
@@ -21,7 +20,7 @@ fn batch_unit() -> String {
 
 /// Makes this process and its future children give way to services, as the scheduled backup does.
 pub fn join_batch(root: &Path) -> Result {
-    if root != "/" || !Path::new(SYSTEMD).exists() {
+    if root != "/" || !scope::has_systemd() {
         return Ok(());
     }
     rustix::process::setpriority_process(None, NICENESS).context("lowering the priority")?;
@@ -41,28 +40,11 @@ pub fn join_batch(root: &Path) -> Result {
         .context(format_args!("warning: cannot join {BATCH_SLICE}"))
 }
 
-/// Depending on its version, systemd-run expands variables in arguments, so the script is in the environment.
-fn scope(options: &[&str], wrappers: &[&str], script: &str) -> Program {
-    let program = match Path::new(SYSTEMD).exists() {
-        true => Program::new("systemd-run")
-            .args(["--scope", "--quiet", "--collect"])
-            .args(options),
-        false => Program::new("env"),
-    };
-    let bash = ["bash", "-c", r#"eval "`printenv HIVE_SCRIPT`""#, "bash"];
-    program.env("HIVE_SCRIPT", script).args(wrappers).args(bash)
-}
-
-/// A script that survives the caller's unit and process group.
-pub fn independent(script: &str) -> Program {
-    scope(&[], &["setsid"], script)
-}
-
 /// A script that gives way to services, ends with the calling thread, and has its own mounts. The host's unmounts
 /// must reach it: its copies of the mounted volumes would otherwise keep them from moving to another host.
 pub fn batch(script: &str) -> Program {
     let wrappers = "setpriv --pdeathsig=KILL nice unshare --mount --propagation=slave";
-    scope(
+    scope::script(
         &["--slice", BATCH_SLICE, "--unit", &batch_unit()],
         &Vec::from_iter(wrappers.split(' ')),
         script,

@@ -5,8 +5,10 @@ use std::process::Stdio;
 use hive_inventory::kills::BATCH_CPU_SHARES;
 use hive_inventory::seed::Peer;
 use hive_system::Program;
+use serde::de::IgnoredAny;
 
 use super::Shell;
+use crate::agent::client;
 use crate::error::Result;
 use crate::host::Host;
 
@@ -28,11 +30,13 @@ pub const UNCHANGED: &str = "the data is unchanged";
 /// Ends the container of a killed run, which may still be writing.
 pub fn remove_leftover(host: &Host, peer: &Peer) {
     // If it remains, the next container fails on its name.
-    drop(
-        host.docker(peer)
-            .args(["rm", "--force", CONTAINER])
-            .output(),
-    );
+    remove_container(host, peer, CONTAINER);
+}
+
+/// Removes a container that may not exist.
+pub fn remove_container(host: &Host, peer: &Peer, name: &str) {
+    let request = format!("DELETE /containers/{name}?force=true");
+    drop(client::engine(host, peer).call::<IgnoredAny>(&request, ""));
 }
 
 /// `docker run` on `peer`, to be followed by further options and [`IMAGE`].
@@ -42,7 +46,11 @@ pub fn container(host: &Host, peer: &Peer, name: &str) -> Result<Program> {
 
 fn container_on(host: &Host, peer: &Peer, name: &str, network: &str) -> Result<Program> {
     let docker = || host.docker(peer);
-    if docker().args(["image", "inspect", IMAGE]).output().is_err() {
+    let inspect = format!("GET /images/{IMAGE}/json");
+    if client::engine(host, peer)
+        .call::<IgnoredAny>(&inspect, "")
+        .is_err()
+    {
         let links = Program::new("tar")
             .args(["-cf", "-", "--no-recursion", "-C", "/"])
             .args(["bin", "lib", "lib64"])

@@ -1,6 +1,5 @@
 # Replaces the content of directory $2, below the root directory $1, with the archive on standard input.
-# $3 is `in-place`, or `staged` to remove the old content only after the whole archive has been extracted. `clones` is
-# in place too, and the archive follows the output of `hived repository clones split`.
+# $3 is `in-place`, or `staged` to remove the old content only after the whole archive has been extracted.
 # $4 is `first` unless an earlier attempt may have changed the data. The rest are the mount points of held volumes.
 set -e
 directory=$1$(resolve "$1" "$2")
@@ -24,16 +23,10 @@ remove_old_content() {
     done
 }
 
-if [ "$method" = clones ] && ! { read -r bytes && head -c "$bytes" >/clones; }; then
-    [ "$attempt" != first ] || release "$@"
-    echo "the data is unchanged; the snapshot cannot be read" >&2
-    exit 1
-fi
 if [ "$method" != staged ]; then
     remove_old_content ""
     copy_owner_and_mode "$directory" "$directory"
     extract "$directory"
-    [ "$method" != clones ] || hived repository clones join "$directory" </clones
 else
     new=$directory/$staging
     rm -rf "$new"

@@ -1,8 +1,8 @@
 //! Listing and downloading backup files.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::fs;
+use std::io::{Read, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,6 @@ use super::incremental::local::Repository;
 use super::store::Store;
 use super::{copies, offsite};
 use crate::backup::job::{self, Job};
-use crate::backup::restoring::download::Stored;
 use crate::backup::shell::stream;
 use crate::backup::shell::stream::END_MARKER;
 use crate::backup::stacks::Targets;
@@ -169,18 +168,6 @@ pub(crate) fn list(host: &Host, targets: &[String]) -> Result<Vec<Listing>> {
         });
     }
     Ok(listings)
-}
-
-pub(crate) fn send(host: &Host, file: &str, out: &mut impl Write) -> Result {
-    let store = Store::open(host)?;
-    if let Some(snapshot) = Stored::find(host, &store, file)? {
-        // restic verifies the data, and the size of the archive is not known in advance.
-        snapshot.archive(&mut |bytes| Ok(out.write_all(bytes)?))?;
-        out.write_all(END_MARKER.as_bytes())?;
-    } else {
-        io::copy(&mut File::open(store.path(file)?).context(file)?, out)?;
-    }
-    Ok(out.flush()?)
 }
 
 /// Saves a download in `directory`, with its checksum file.

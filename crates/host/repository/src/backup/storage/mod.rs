@@ -13,4 +13,5 @@ pub(crate) mod rebuild;
 pub(crate) mod record;
 pub(crate) mod restic_locks;
 pub(crate) mod retention;
+pub(crate) mod scratch;
 pub(crate) mod store;

@@ -15,7 +15,7 @@ use super::history::History;
 use super::record;
 use super::retention::Rule;
 use crate::backup::job::{self, Job};
-use crate::backup::restoring::journal::Journal;
+use crate::backup::journal::Journal;
 use crate::backup::shell::stream::{self, Sink};
 use crate::backup::state;
 use crate::config::{Policy, Script};

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use crate::backup::declared;
-use crate::backup::restoring::journal::Journal;
+use crate::backup::journal::Journal;
 use crate::backup::volume;
 use crate::error::{Result, fail};
 use crate::host::Host;
@@ -14,6 +14,7 @@ pub fn write(host: &Host, name: &str, out: &mut dyn Write) -> Result {
         fail!("{}", entry.message());
     }
     let stage = declared::gather(host);
+    stage.require_no_rollback([&name.to_owned()], [])?;
     volume::archive(host, &stage, name, &mut |bytes| Ok(out.write_all(bytes)?))?;
     Ok(out.flush()?)
 }

@@ -5,28 +5,13 @@ use std::collections::BTreeMap;
 use super::{Receiver, Source};
 use crate::backup::declared;
 use crate::backup::job::Job;
+use crate::backup::journal::step::Kind;
+use crate::backup::journal::{Entry, Journal, Progress};
 use crate::backup::restoring::apply::Restore;
-use crate::backup::restoring::journal::{Entry, Journal, Progress};
-use crate::backup::restoring::step::Kind;
 use crate::backup::{RestoreOptions, RestoreStep, volume};
 use crate::error::{Context as _, Result, fail, log};
 use crate::host::Host;
 use crate::report::Stage;
-
-/// The ways to end this entry, if it is an import.
-pub fn message(entry: &Entry) -> Option<String> {
-    let (target, Kind::Import(options)) = (&entry.step.target, entry.step.kind()) else {
-        return None;
-    };
-    let name = target.strip_prefix("volume:")?;
-    let alternative = match entry.progress == Progress::Planned || entry.options.no_undo {
-        true => "keep the data as it is with `hive backup restore --abort",
-        false => "return to the previous data with `hive backup restore --undo",
-    };
-    Some(format!(
-        "the import into volume {name} is unfinished; complete it with `hive volumes import {name} {options} --final`, or {alternative} -l {target}`"
-    ))
-}
 
 /// Refuses an import that cannot succeed, before any service is stopped.
 fn check(stage: &Stage, name: &str, source: &Source) -> Result {

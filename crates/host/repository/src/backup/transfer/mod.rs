@@ -6,7 +6,6 @@
 
 mod export;
 pub(super) mod import;
-pub(crate) mod receiver;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -18,7 +17,7 @@ use crate::error::{Result, fail};
 use crate::host::Host;
 use crate::report::Stage;
 
-pub use receiver::{Pass, Receiver};
+pub use crate::backup::restoring::receiver::{Pass, Receiver};
 
 /// A request to the repository host.
 #[derive(Debug, Clone, Serialize, Deserialize)]

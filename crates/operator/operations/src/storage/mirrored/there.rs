@@ -66,7 +66,7 @@ pub fn by_reports(reports: &Reports) -> BTreeMap<String, Told> {
         for (name, volume) in &report.volumes {
             let told = all.entry(name.clone()).or_default();
             let list = match (&volume.resource, volume.part.as_str()) {
-                (Some(resource), "copy") if resource.disk == "UpToDate" => Some(&mut told.whole),
+                (Some(resource), "copy") if resource.is_up_to_date() => Some(&mut told.whole),
                 (None, "none") if volume.settled => Some(&mut told.clean),
                 (None, "none") if volume.trouble.is_some() => Some(&mut told.old),
                 _ => None,

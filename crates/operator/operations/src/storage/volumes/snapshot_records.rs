@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bollard::Docker;
-use hive_access::checkpoints::Checkpoint;
 use hive_deploy::actual::Actual;
 use hive_inventory::checkpoints::CONFIG_LABEL;
+use hive_snapshots::checkpoints::Checkpoint;
 
 use crate::error::Result;
 use crate::output;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use hive_access::checkpoints::WAIVE;
 use hive_access::failed_releases;
 use hive_deploy::actual::Actual;
 use hive_deploy::convergence::Goal;
 use hive_deploy::desired::VolumeSource;
 use hive_deploy::plan::{self, Images, Request};
 use hive_site::service::https;
+use hive_snapshots::checkpoints::WAIVE;
 use hive_storage::relocate::Convergence;
 use hive_volumes::sets::moves::Step;
 

@@ -1,4 +1,4 @@
-//! The snapshot before an update, and the rollback to it. [`hive_access::checkpoints`] decides what they cover.
+//! The snapshot before an update, and the rollback to it. [`hive_snapshots::checkpoints`] decides what they cover.
 
 pub mod rollback;
 
@@ -6,15 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bollard::models::ServiceSpec;
-use hive_access::checkpoints::{self, Checkpoint, History, Update, WAIVE};
+use hive_access::failed_releases;
 use hive_access::jobs::{PRE_DEPLOY, SETTINGS_PREFIX};
 use hive_access::local_data::{self, Service};
-use hive_access::{Engine, failed_releases};
 use hive_deploy::actual::Actual;
 use hive_deploy::plan::{Action, Kind, Plan, Step};
 use hive_deploy::split_image;
+use hive_docker::Engine;
 use hive_inventory::checkpoints::CONFIG_LABEL;
 use hive_repository::request::Request;
+use hive_snapshots::checkpoints::{self, Checkpoint, History, Update, WAIVE};
 
 use super::deployment::missing::has_record;
 use super::deployment::waiting::NotStarted;
@@ -122,7 +123,10 @@ async fn request(
     if !updates.iter().any(Update::may_need_snapshot) {
         return Ok(Vec::new());
     }
-    let planned = call(cluster, move |engine| checkpoints::plan(engine, &updates)).await?;
+    let planned = call(cluster, move |engine| {
+        checkpoints::plan(engine, &updates, hive_access::jobs::needed_by_migration)
+    })
+    .await?;
     let mut lines = Vec::new();
     for checkpoint in planned {
         if waiver.no_snapshot {
@@ -135,7 +139,7 @@ async fn request(
         let link = cluster.manager().await;
         let host = (context.stage.host(link.host())).context("the manager is not in the stage")?;
         let remote = Remote::new(&context.private, host);
-        let engine = Engine(link.socket().to_owned());
+        let engine = Engine::at(link.socket().to_owned());
         if !is_preview {
             claim::before_change(context.global)?;
         }
@@ -151,11 +155,11 @@ fn take(
     engine: &Engine,
     remote: &Remote,
     is_preview: bool,
-) -> hive_access::Result<String> {
+) -> hive_docker::Result<String> {
     checkpoint.take(engine, is_preview, |request| {
         match remote.call(&Request::Snapshot(request)) {
             Ok(output) => Ok(serde_json::from_slice(&output.stdout)?),
-            Err(error) => Err(hive_access::Error::Refused(error.to_string())),
+            Err(error) => Err(hive_docker::Error::Refused(error.to_string())),
         }
     })
 }

@@ -1,20 +1,23 @@
-//! `hive rollback --data`: shows what it discards, and has the repository host carry it out.
+//! `hive rollback --data`: shows what it discards, and has a host carry it out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitCode;
 
 use anyhow::anyhow;
-use hive_access::checkpoints::{self, Cause, Checkpoint, History, Wanted};
 use hive_access::local_data;
 use hive_deploy::actual::Actual;
 use hive_inventory::jobs::{FINISH_RESTORE, RESTORING, is_restoring};
-use hive_repository::backup::Rollback;
+use hive_inventory::seed::Member;
 use hive_repository::request::Request;
+use hive_site::Host;
+use hive_snapshots::checkpoints::{self, Cause, Checkpoint, History, Wanted};
+use hive_snapshots::rollback::Rollback;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::error::{CommandError, Result};
 use crate::output;
-use crate::repository::{Remote, RequestError};
+use crate::repository::{Remote, own_repository};
 use crate::site::phase_context::Context;
 use crate::swarm::cluster::{Cluster, session};
 use crate::swarm::{claim, confirmation, history};
@@ -39,18 +42,8 @@ pub struct Options<'a> {
 /// # Errors
 /// It is impossible, not confirmed or unfinished, or the services do not start afterwards.
 pub fn run(context: &Context<'_>, options: Options<'_>) -> Result<Vec<String>> {
-    let remote = Remote::repository(&context.private, context.stage)?;
-    let pending = remote
-        .call(&Request::PendingRollback(()))
-        .map_err(|error| {
-            let is_down = matches!(error, RequestError::Unreachable(..));
-            let error = CommandError::from(error).about("nothing was changed");
-            match is_down {
-                true => error.hint("the repository host carries out a rollback; start it first"),
-                false => error,
-            }
-        })?;
-    let (rollback, summary, is_new) = match serde_json::from_slice(&pending.stdout)? {
+    let (remote, pending) = coordinator(context)?;
+    let (rollback, summary, is_new) = match pending {
         Some(rollback) => {
             let summary = resumption(&rollback, options)?;
             (rollback, summary, false)
@@ -81,7 +74,7 @@ pub fn run(context: &Context<'_>, options: Options<'_>) -> Result<Vec<String>> {
     );
     let request = Request::RollBack(is_new.then(|| rollback.clone().into()));
     let result = remote.run(&request);
-    if !matches!(result, Ok(std::process::ExitCode::SUCCESS)) {
+    if !matches!(result, Ok(ExitCode::SUCCESS)) {
         let error = result.err().unwrap_or_else(|| anyhow!("see above").into());
         return Err(
             (error.about(&format!("the rollback of {name} has not succeeded")))
@@ -99,6 +92,48 @@ pub fn run(context: &Context<'_>, options: Options<'_>) -> Result<Vec<String>> {
     Ok(target.services.keys().cloned().collect())
 }
 
+/// Ends an unfinished rollback.
+pub fn abort(context: &Context<'_>, name: &str, yes: bool) -> Result<()> {
+    let (remote, pending) = coordinator(context)?;
+    if !pending.is_some_and(|it| it.target.covers(name)) {
+        return Err(anyhow!("{name} has no unfinished rollback").into());
+    }
+    let consequence =
+        format!("{name} will start with its data as it is, which may be partly rolled back.");
+    confirmation::ask(context.global, &consequence, name, yes)?;
+    claim::before_change(context.global)?;
+    history::note(context.global, format!("rollback of {name} aborted"));
+    match remote.run(&Request::AbortRollback(name.into()))? {
+        ExitCode::SUCCESS => Ok(()),
+        _ => Err(anyhow!("the rollback of {name} has not ended; see above").into()),
+    }
+}
+
+/// The first host that reaches the swarm, and the unfinished rollback. The repository host comes first, since it may
+/// have one from before an upgrade.
+fn coordinator(context: &Context<'_>) -> Result<(Remote, Option<Rollback>)> {
+    let repository = own_repository(context.stage);
+    let is_other = |host: &&Host| repository.is_none_or(|it| it.name != host.name);
+    let managers = context
+        .stage
+        .hosts()
+        .iter()
+        .filter(|host| host.member() == Some(Member::Manager));
+    let mut causes = Vec::new();
+    for host in repository.into_iter().chain(managers.filter(is_other)) {
+        let remote = Remote::new(&context.private, host);
+        match remote.call(&Request::PendingRollback(())) {
+            Ok(pending) => return Ok((remote, serde_json::from_slice(&pending.stdout)?)),
+            Err(error) => causes.push(error.to_string().trim().to_owned()),
+        }
+    }
+    let error = anyhow!(
+        "no host can carry out a rollback; nothing was changed\n{}",
+        causes.join("\n")
+    );
+    Err(CommandError::from(error).hint("see `hive status`"))
+}
+
 /// Refuses unless the options ask for the unfinished rollback.
 fn resumption(Rollback { target, .. }: &Rollback, options: Options<'_>) -> Result<String> {
     let (name, id) = (&target.name, target.id());
@@ -110,7 +145,7 @@ fn resumption(Rollback { target, .. }: &Rollback, options: Options<'_>) -> Resul
     if !is_wanted || !target.covers(options.name) {
         let error = anyhow!("the rollback of {name} to snapshot {id} is unfinished");
         return Err(CommandError::from(error).hint(format!(
-            "resume it with `hive rollback --data {name}`, or end it with `hive backup restore --abort`"
+            "resume it with `hive rollback --data {name}`, or end it with `hive rollback --data {name} --abort`"
         )));
     }
     Ok(format!(
@@ -158,7 +193,7 @@ async fn plan(context: &Context<'_>, options: Options<'_>) -> Result<Option<(Rol
         ));
     }
     let summary = summary(&target, &running, &warnings, options.no_undo, now);
-    Ok(Some((Rollback::new(target, before), summary)))
+    Ok(Some((Rollback { target, before }, summary)))
 }
 
 /// Refuses definitions that the swarm would refuse once the services are stopped.

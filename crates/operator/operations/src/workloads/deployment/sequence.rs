@@ -4,13 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use hive_access::checkpoints::Update;
 use hive_access::sequence::{self, Decision, Safeguard, Steps};
 use hive_deploy::actual::Actual;
 use hive_deploy::apply::{Ended, Inputs};
 use hive_deploy::convergence::ServiceState;
 use hive_deploy::plan::{self, Action, Images, Kind, Plan, Request};
 use hive_site::service::https::SERVICE;
+use hive_snapshots::checkpoints::Update;
 use serde::Serialize;
 
 use super::account::Account;

@@ -110,8 +110,8 @@ fn swarm_images(manager: &mut Manager) -> Result<BTreeSet<String>> {
     let templates = (specs.map(|spec| spec?.task_template)).chain(tasks.map(|task| task.spec));
     let images = templates.filter_map(|template| template?.container_spec?.image);
     let kept = manager.block_on(async |link| {
-        let engine = hive_access::Engine(link.socket().to_owned());
-        let read = move || hive_access::checkpoints::images(&engine);
+        let engine = hive_docker::Engine::at(link.socket().to_owned());
+        let read = move || hive_snapshots::checkpoints::images(&engine);
         Ok(tokio::task::spawn_blocking(read).await??)
     })?;
     Ok(images.chain(kept).collect())

@@ -3,10 +3,10 @@
 use std::io::{self, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hive_access::Engine;
 use hive_access::jobs::{Event, Execution, Outcome, POLL, Progress};
 use hive_context::terminal;
 use hive_deploy::managers::Managers as _;
+use hive_docker::Engine;
 use tokio::task::spawn_blocking;
 
 use crate::error::Result;
@@ -19,12 +19,12 @@ const RETRIES: usize = 3;
 /// Makes a blocking request, and repeats it through another manager after a transient error.
 pub(crate) async fn call<T: Send + 'static>(
     mut cluster: &Cluster,
-    request: impl Fn(&Engine) -> hive_access::Result<T> + Send + Sync + 'static,
+    request: impl Fn(&Engine) -> hive_docker::Result<T> + Send + Sync + 'static,
 ) -> Result<T> {
     let (request, mut retries) = (Arc::new(request), 0..RETRIES);
     loop {
         let (engine, request) = (
-            Engine(cluster.manager().await.socket().to_owned()),
+            Engine::at(cluster.manager().await.socket().to_owned()),
             request.clone(),
         );
         match spawn_blocking(move || request(&engine)).await? {

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bollard::models::{ServiceSpec, ServiceUpdateStatusStateEnum as Update};
+use hive_access::history;
 use hive_access::release::repository;
-use hive_access::{Engine, history};
 use hive_deploy::actual::Actual;
 use hive_deploy::desired::Desired;
 use hive_deploy::plan::{self, Action, Images, Kind, Plan, Request, Step};
 use hive_deploy::split_image;
+use hive_docker::Engine;
 
 use super::choice::{Choice, Origin};
 use super::describe::{image_change, is_older};
@@ -70,7 +71,7 @@ async fn rolled_back<'s>(
 /// The history's lines about `hive deploy`.
 async fn releases(cluster: &Cluster) -> Result<BTreeSet<String>> {
     let link = cluster.manager().await;
-    let engine = Engine(link.socket().to_owned());
+    let engine = Engine::at(link.socket().to_owned());
     let history = tokio::task::spawn_blocking(move || history::read(&engine)).await??;
     let entries = history.entries.into_iter();
     let releases = entries.filter(|entry| entry.command == "deploy");

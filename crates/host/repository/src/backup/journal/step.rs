@@ -12,6 +12,17 @@ const UNDO: &str = "the snapshot taken before its last restore";
 const ROLLBACK: &str = "snapshot ";
 const IMPORT: &str = "an import with ";
 
+/// How to restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Overwrite mirrored volumes without a snapshot.
+    pub no_undo: bool,
+    /// Make each restored file the latest backup.
+    pub make_latest: bool,
+}
+
 /// One file to restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreStep {
@@ -29,7 +40,7 @@ pub(crate) enum Kind<'a> {
     Backup(&'a str),
     /// The snapshot from before the volume's last restore.
     Undo,
-    /// The checkpoint `id` of the stack or service `name`.
+    /// The checkpoint `id` of the stack or service `name`, in a journal of release 0.5.0.
     Rollback {
         id: &'a str,
         name: &'a str,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Cause, Checkpoint, Snapshots};
-use crate::engine::{Error, Result};
+use hive_docker::{Error, Result};
 
 /// How many earlier checkpoints of the same services stay beside a new one.
 const KEPT: usize = 2;
@@ -63,6 +63,11 @@ impl History {
 
     fn of(&self, name: &str) -> Vec<&Checkpoint> {
         Vec::from_iter(self.0.iter().filter(|it| it.covers(name)))
+    }
+
+    /// Whether it has the checkpoint with this ID.
+    pub(crate) fn has(&self, id: &str) -> bool {
+        self.0.iter().any(|it| it.id() == id)
     }
 
     /// The image of a service's update, if the last event of the service was the rollback of that update.

@@ -1,8 +1,12 @@
 //! Blocking requests to Docker Engine. Objects stay JSON, so that an update keeps the fields that hive does not know.
 
-use std::io::{self, Read as _, Write as _};
+mod service;
+
+use std::fmt;
+use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -12,6 +16,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+pub use service::Service;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -44,7 +50,7 @@ impl Error {
 }
 
 /// The query that filters a list.
-pub(crate) fn filter(key: &str, value: &str) -> String {
+pub fn filter(key: &str, value: &str) -> String {
     // A host finds the label in a viewer's query without decoding it.
     const SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
     let filters = json!({key: [value]}).to_string();
@@ -54,32 +60,58 @@ pub(crate) fn filter(key: &str, value: &str) -> String {
 /// The result of a request.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A Docker socket.
-#[derive(Debug, Clone)]
-pub struct Engine(pub PathBuf);
+/// A connection to Docker Engine.
+pub trait Connection: Read + Write + Send {
+    /// Limits the wait for each read.
+    fn set_read_timeout(&self, timeout: Duration) -> io::Result<()>;
+}
+
+impl Connection for UnixStream {
+    fn set_read_timeout(&self, timeout: Duration) -> io::Result<()> {
+        Self::set_read_timeout(self, Some(timeout))
+    }
+}
+
+type Connect = dyn Fn() -> io::Result<Box<dyn Connection>> + Send + Sync;
+
+/// A Docker Engine. Each request has a connection of its own.
+#[derive(Clone)]
+pub struct Engine(Arc<Connect>);
+
+impl fmt::Debug for Engine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Engine")
+    }
+}
 
 /// A Docker config.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Config {
+pub struct Config {
+    /// Its ID.
     #[serde(rename = "ID")]
     pub id: String,
+    /// An update must name it.
     pub version: Version,
+    /// Its name, labels and data.
     pub spec: Value,
 }
 
 /// The Raft index of an object's last change.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Version {
+pub struct Version {
+    /// The index.
     pub index: u64,
 }
 
 impl Config {
+    /// Its name.
     pub fn name(&self) -> &str {
         self.spec["Name"].as_str().unwrap_or_default()
     }
 
+    /// Parses its data as JSON.
     pub fn data<T: DeserializeOwned>(&self) -> Result<T> {
         let data = STANDARD.decode(self.spec["Data"].as_str().unwrap_or_default());
         Ok(serde_json::from_slice(&data.unwrap_or_default())?)
@@ -87,32 +119,51 @@ impl Config {
 }
 
 impl Engine {
+    /// The engine behind a Unix socket.
+    pub fn at(socket: PathBuf) -> Self {
+        Self::over(move || Ok(Box::new(UnixStream::connect(&socket)?)))
+    }
+
+    /// The engine behind the connections of `connect`.
+    pub fn over(
+        connect: impl Fn() -> io::Result<Box<dyn Connection>> + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(connect))
+    }
+
     /// Sends a request, such as `GET /info`. The response ends with the connection.
-    pub(crate) fn send(&self, target: &str, body: &str) -> io::Result<UnixStream> {
+    pub fn send(&self, target: &str, body: &str) -> io::Result<Box<dyn Connection>> {
         self.send_with(target, "", body)
     }
 
-    fn send_with(&self, target: &str, headers: &str, body: &str) -> io::Result<UnixStream> {
+    fn send_with(
+        &self,
+        target: &str,
+        headers: &str,
+        body: &str,
+    ) -> io::Result<Box<dyn Connection>> {
         let request =
             docker_http::request(target, body).replacen("\r\n", &format!("\r\n{headers}"), 1);
-        let mut stream = UnixStream::connect(&self.0)?;
+        let mut stream = self.0()?;
         stream.write_all(request.as_bytes())?;
+        stream.flush()?;
         Ok(stream)
     }
 
-    pub(crate) fn call<T: DeserializeOwned>(&self, target: &str, body: &str) -> Result<T> {
+    /// Sends a request, and parses the response.
+    pub fn call<T: DeserializeOwned>(&self, target: &str, body: &str) -> Result<T> {
         self.call_with(target, "", body)
     }
 
     /// Each line of `headers` ends with CRLF.
-    pub(crate) fn call_with<T: DeserializeOwned>(
+    pub fn call_with<T: DeserializeOwned>(
         &self,
         target: &str,
         headers: &str,
         body: &str,
     ) -> Result<T> {
         let (mut stream, mut response) = (self.send_with(target, headers, body)?, String::new());
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(TIMEOUT)?;
         stream.read_to_string(&mut response)?;
         let closed = || io::Error::other("Docker closed the connection");
         let (status, _, body) = docker_http::parse(&response).ok_or_else(closed)?;
@@ -128,19 +179,14 @@ impl Engine {
     }
 
     /// The configs that have this label.
-    pub(crate) fn configs(&self, label: &str) -> Result<Vec<Config>> {
+    pub fn configs(&self, label: &str) -> Result<Vec<Config>> {
         let configs: Option<_> =
             self.call(&format!("GET /configs?{}", filter("label", label)), "")?;
         Ok(configs.unwrap_or_default())
     }
 
     /// Returns false if the name is taken.
-    pub(crate) fn create_config(
-        &self,
-        name: &str,
-        label: &str,
-        data: &impl Serialize,
-    ) -> Result<bool> {
+    pub fn create_config(&self, name: &str, label: &str, data: &impl Serialize) -> Result<bool> {
         let data = STANDARD.encode(serde_json::to_vec(data)?);
         let spec = json!({"Name": name, "Labels": {label: ""}, "Data": data});
         match self.call::<Value>("POST /configs/create", &spec.to_string()) {
@@ -149,8 +195,18 @@ impl Engine {
         }
     }
 
+    /// Writes the labels of a config. Fails if it has changed since it was read.
+    pub fn update_config(&self, config: &Config) -> Result<()> {
+        let request = format!(
+            "POST /configs/{}/update?version={}",
+            config.id, config.version.index
+        );
+        self.call::<Value>(&request, &config.spec.to_string())
+            .map(drop)
+    }
+
     /// Returns false if it was already gone.
-    pub(crate) fn remove_config(&self, config: &Config) -> Result<bool> {
+    pub fn remove_config(&self, config: &Config) -> Result<bool> {
         match self.call::<Value>(&format!("DELETE /configs/{}", config.id), "") {
             Err(Error::Docker(404, _)) => Ok(false),
             result => result.map(|_| true),

@@ -1,17 +1,19 @@
 //! The record of unfinished restores. Each change to services or data is recorded before it is made.
 
+pub mod step;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use hive_snapshots::rollback::Rollback;
+use hive_snapshots::services::Scale;
 use hive_system::LockFile;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use self::step::{Kind, RestoreOptions, RestoreStep};
 use super::place::Place;
-use crate::backup::checkpoint::rollback::{self, Rollback};
 use crate::backup::job::{Job, Source};
-use crate::backup::services::Scale;
-use crate::backup::{RestoreOptions, RestoreStep};
 use crate::error::{Result, log};
 use crate::files;
 use crate::host::below;
@@ -83,11 +85,25 @@ impl Entry {
     }
 
     pub fn message(&self) -> String {
-        let import = crate::backup::transfer::import::message(self);
-        if let Some(message) = import.or_else(|| rollback::message(self)) {
-            return message;
-        }
         let RestoreStep { target, file, .. } = &self.step;
+        match self.step.kind() {
+            Kind::Import(options) => {
+                let name = target.strip_prefix("volume:").unwrap_or(target);
+                let alternative = match self.progress == Progress::Planned || self.options.no_undo {
+                    true => "keep the data as it is with `hive backup restore --abort",
+                    false => "return to the previous data with `hive backup restore --undo",
+                };
+                return format!(
+                    "the import into volume {name} is unfinished; complete it with `hive volumes import {name} {options} --final`, or {alternative} -l {target}`"
+                );
+            }
+            Kind::Rollback { name, .. } => {
+                return format!(
+                    "the rollback of {target} to {file} is unfinished; resume it with `hive rollback --data {name}`"
+                );
+            }
+            Kind::Backup(_) | Kind::Undo => {}
+        }
         let first = self.first_step();
         format!(
             "the restore of {target} from {file} is unfinished; {first}resume it with `hive backup restore -l {target}`, or keep the data as it is with `hive backup restore --abort -l {target}`"
@@ -99,6 +115,9 @@ impl Entry {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Undo {
     pub host: String,
+    /// The other hosts that have it.
+    #[serde(default)]
+    pub standbys: Vec<String>,
     pub time: Timestamp,
     /// Equal for the volumes that were restored from one backup of their set.
     pub set: Option<String>,
@@ -118,7 +137,7 @@ pub struct Journal {
     pub undo: BTreeMap<String, Undo>,
     /// The restores that were ended with partly written data, until that is replaced or accepted.
     pub aborted: Vec<Entry>,
-    /// What the entries of a rollback share.
+    /// What the entries of a rollback of release 0.5.0 share, until they move to the swarm.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Rollback>,
 }

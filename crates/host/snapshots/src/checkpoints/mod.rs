@@ -1,7 +1,7 @@
 //! The state of services before an update: their definitions, and where the snapshots of their mirrored volumes are.
 //!
 //! The manual calls a checkpoint a snapshot. `scope` decides what one covers, `history` which ones are kept and restored,
-//! and `store` keeps each in a Docker config. The hosts' agents take the snapshots, and the repository host restores them.
+//! and `store` keeps each in a Docker config.
 
 mod history;
 mod scope;
@@ -13,11 +13,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use history::{History, Wanted};
-pub use scope::{Update, definitions};
-pub use store::{define, images, settle, store};
+pub(crate) use scope::volumes_of;
+pub use scope::{Needs, Update, definitions};
+pub use store::{images, settle};
+pub(crate) use store::{remove, store};
 
-use crate::engine::{Engine, Error, Result};
-use crate::jobs::Service;
+use hive_docker::{Engine, Error, Result};
 
 /// `false` waives the snapshot before an update. With `true`, a stage that cannot take one refuses the update.
 pub const SETTING_LABEL: &str = "hive.snapshot-before-update";
@@ -76,7 +77,6 @@ pub struct Checkpoint {
 
 /// What the hosts are to snapshot at one instant.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Request {
     /// The name of the snapshots.
     pub id: String,
@@ -94,7 +94,7 @@ pub struct Request {
 pub enum Response {
     /// By volume.
     Taken(BTreeMap<String, Snapshots>),
-    /// Why the stage could not restore them.
+    /// Why the stage could not restore them. Only hosts of release 0.5.0 respond with this.
     Unsupported(String),
 }
 
@@ -178,7 +178,7 @@ impl Checkpoint {
             true => format!("{name} gets a snapshot before it changes: "),
             false => {
                 store(engine, &self).map_err(|error| refused(error.to_string()))?;
-                store::remove(engine, &superseded)?;
+                remove(engine, &superseded)?;
                 let (id, seconds) = (self.id(), start.elapsed().as_secs_f64());
                 format!("took snapshot {id} of {name} in {seconds:.1} s: ")
             }
@@ -198,13 +198,9 @@ impl Checkpoint {
 }
 
 /// The checkpoints that these updates need.
-pub fn plan(engine: &Engine, updates: &[Update]) -> Result<Vec<Checkpoint>> {
+pub fn plan(engine: &Engine, updates: &[Update], needs: Needs) -> Result<Vec<Checkpoint>> {
     if !updates.iter().any(Update::may_need_snapshot) {
         return Ok(Vec::new());
     }
-    scope::checkpoints(&definitions(engine)?, updates)
-}
-
-fn services(engine: &Engine) -> Result<Vec<Service>> {
-    engine.call("GET /services", "")
+    scope::checkpoints(&definitions(engine)?, updates, needs)
 }

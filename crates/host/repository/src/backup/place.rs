@@ -108,7 +108,7 @@ impl Place {
                 }
                 let mut nodes = host.peers.iter().filter(|peer| peer.member.is_some());
                 let only_node = nodes.next().filter(|_| nodes.next().is_none());
-                let last = swarm.tasks(stage, service)?.first().map(|task| task.peer);
+                let last = swarm.last_host(stage, service)?;
                 (mounts, last.or(only_node))
             }
         };

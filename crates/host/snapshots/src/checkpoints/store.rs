@@ -1,4 +1,4 @@
-//! Checkpoints in Docker configs, which viewers cannot read, and writing their definitions back.
+//! Checkpoints in Docker configs, which viewers cannot read.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{Cause, Checkpoint, History, VERSION, scope};
-use crate::engine::{Config, Engine, Error, Result};
-use crate::jobs::Service;
+use hive_docker::{Config, Engine, Result};
 
 /// The value of [`CONFIG_LABEL`] once the update or rollback has succeeded.
 const FINISHED: &str = "finished";
@@ -56,29 +55,24 @@ impl Checkpoint {
 }
 
 /// Records a checkpoint, or whether a recorded one is finished.
-pub fn store(engine: &Engine, checkpoint: &Checkpoint) -> Result<()> {
+pub(crate) fn store(engine: &Engine, checkpoint: &Checkpoint) -> Result<()> {
     let name = config_name(&checkpoint.id());
     let state = if checkpoint.is_finished { FINISHED } else { "" };
     let configs = engine.configs(CONFIG_LABEL)?;
-    let (request, spec) = match configs.into_iter().find(|config| config.name() == name) {
-        Some(mut config) => {
-            config.spec["Labels"][CONFIG_LABEL] = state.into();
-            let (id, version) = (config.id, config.version.index);
-            (format!("{id}/update?version={version}"), config.spec)
-        }
-        None => {
-            let kept = Vec::from_iter(checkpoint.grants().into_iter().map(|(_, name)| name));
-            let labels = json!({CONFIG_LABEL: state, KEEPS_LABEL: kept.join(" ")});
-            let data = STANDARD.encode(serde_json::to_vec(checkpoint)?);
-            let spec = json!({"Name": name, "Labels": labels, "Data": data});
-            ("create".to_owned(), spec)
-        }
-    };
-    let request = format!("POST /configs/{request}");
-    engine.call::<Value>(&request, &spec.to_string()).map(drop)
+    if let Some(mut config) = configs.into_iter().find(|config| config.name() == name) {
+        config.spec["Labels"][CONFIG_LABEL] = state.into();
+        return engine.update_config(&config);
+    }
+    let kept = Vec::from_iter(checkpoint.grants().into_iter().map(|(_, name)| name));
+    let labels = json!({CONFIG_LABEL: state, KEEPS_LABEL: kept.join(" ")});
+    let data = STANDARD.encode(serde_json::to_vec(checkpoint)?);
+    let spec = json!({"Name": name, "Labels": labels, "Data": data});
+    engine
+        .call::<Value>("POST /configs/create", &spec.to_string())
+        .map(drop)
 }
 
-pub(super) fn remove(engine: &Engine, ids: &[String]) -> Result<()> {
+pub(crate) fn remove(engine: &Engine, ids: &[String]) -> Result<()> {
     if ids.is_empty() {
         return Ok(());
     }
@@ -116,34 +110,4 @@ pub fn images(engine: &Engine) -> Result<BTreeSet<String>> {
     let (history, now) = (History::read(engine)?, Timestamp::now().as_second());
     let current = history.0.iter().filter(|it| !it.is_expired(now));
     Ok((current.flat_map(Checkpoint::images).map(str::to_owned)).collect())
-}
-
-/// Gives a service this specification, or removes it. It keeps its registry login.
-pub fn define(engine: &Engine, name: &str, spec: Option<&Value>) -> Result<()> {
-    let is_global = |spec: &Value| spec["Mode"]["Global"].is_object();
-    let mut attempts = 0..5;
-    loop {
-        let request = match (Service::find(engine, name)?, spec) {
-            (None, None) => return Ok(()),
-            (None, Some(_)) => "create".to_owned(),
-            (Some(found), Some(spec)) if is_global(&found.spec) == is_global(spec) => {
-                format!("{}/update?version={}", found.id, found.version.index)
-            }
-            (Some(found), _) => {
-                engine.call::<Value>(&format!("DELETE /services/{}", found.id), "")?;
-                continue;
-            }
-        };
-        let mut body = spec.cloned().unwrap_or_default();
-        // dockerd crashes when it compares a task that has a placement with a service that has none.
-        if body["TaskTemplate"]["Placement"].is_null() {
-            body["TaskTemplate"]["Placement"] = json!({});
-        }
-        let body = body.to_string();
-        match engine.call::<Value>(&format!("POST /services/{request}"), &body) {
-            Err(Error::Docker(_, message))
-                if message.contains("out of sequence") && attempts.next().is_some() => {}
-            result => return result.map(drop),
-        }
-    }
 }

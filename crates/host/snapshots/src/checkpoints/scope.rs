@@ -7,8 +7,10 @@ use hive_inventory::jobs::RUNNER_LABEL;
 use serde_json::Value;
 
 use super::{Checkpoint, SETTING_LABEL, Snapshots, VERSION};
-use crate::engine::{Engine, Error, Result};
-use crate::jobs::{Job, PRE_DEPLOY, labels};
+use hive_docker::{Engine, Error, Result, Service};
+
+/// The services that the migration in a specification needs.
+pub type Needs = fn(&Value) -> Result<Vec<String>>;
 
 /// A service that is about to be changed or created.
 #[derive(Debug, Clone)]
@@ -49,6 +51,11 @@ pub(super) fn mounts(spec: &Value) -> impl Iterator<Item = &Value> {
     mounts.into_iter().flatten()
 }
 
+/// The sources of all its mounts. It may leave out the driver of a volume that Docker knows.
+pub(crate) fn volumes_of(spec: &Value) -> impl Iterator<Item = &str> {
+    mounts(spec).filter_map(|mount| mount["Source"].as_str())
+}
+
 fn mirrored_volumes(spec: &Value) -> impl Iterator<Item = &str> {
     let is_mirrored = |mount: &&Value| mount["VolumeOptions"]["DriverConfig"]["Name"] == "drbd";
     (mounts(spec).filter(is_mirrored)).filter_map(|mount| mount["Source"].as_str())
@@ -63,7 +70,7 @@ fn is_job(spec: &Value) -> bool {
 
 /// The specifications of the swarm's services, without jobs.
 pub fn definitions(engine: &Engine) -> Result<BTreeMap<String, Value>> {
-    let services = super::services(engine)?.into_iter();
+    let services = Service::all(engine)?.into_iter();
     let services = services.filter(|service| !is_job(&service.spec));
     Ok(services
         .map(|service| (service.name().to_owned(), service.spec))
@@ -71,7 +78,7 @@ pub fn definitions(engine: &Engine) -> Result<BTreeMap<String, Value>> {
 }
 
 /// A service, the others of its stack and those that it needs, and so on for each of them.
-fn dependencies(specs: &[(&str, &Value)], name: &str) -> Result<BTreeSet<String>> {
+fn dependencies(specs: &[(&str, &Value)], name: &str, needs: Needs) -> Result<BTreeSet<String>> {
     let (mut found, mut pending) = (BTreeSet::new(), vec![name.to_owned()]);
     let mut stacks = BTreeSet::new();
     while let Some(name) = pending.pop() {
@@ -80,10 +87,10 @@ fn dependencies(specs: &[(&str, &Value)], name: &str) -> Result<BTreeSet<String>
         }
         for (_, spec) in specs.iter().filter(|(other, _)| *other == name) {
             found.insert(name.clone());
-            let labels = labels(spec);
-            let job = Job::read(&labels, PRE_DEPLOY)?;
-            pending.extend(job.into_iter().flat_map(|job| job.needs));
-            let depends_on = labels.get(DEPENDS_ON_LABEL).map_or("", String::as_str);
+            pending.extend(needs(spec)?);
+            let depends_on = spec["Labels"][DEPENDS_ON_LABEL]
+                .as_str()
+                .unwrap_or_default();
             pending.extend(depends_on.split_whitespace().map(str::to_owned));
             if let Some(own) = stack(spec).filter(|own| stacks.insert(*own)) {
                 let others = specs.iter().filter(|(_, spec)| stack(spec) == Some(own));
@@ -98,6 +105,7 @@ fn dependencies(specs: &[(&str, &Value)], name: &str) -> Result<BTreeSet<String>
 pub(super) fn checkpoints(
     running: &BTreeMap<String, Value>,
     updates: &[Update],
+    needs: Needs,
 ) -> Result<Vec<Checkpoint>> {
     let old = running.iter().map(|(name, spec)| (name.as_str(), spec));
     let new = updates.iter().map(|update| (update.name(), &update.spec));
@@ -118,7 +126,7 @@ pub(super) fn checkpoints(
             version: VERSION,
             ..Checkpoint::default()
         };
-        for name in dependencies(&specs, name)? {
+        for name in dependencies(&specs, name, needs)? {
             let spec = running.get(&name);
             let volumes = spec.into_iter().flat_map(mirrored_volumes);
             (own.volumes).extend(volumes.map(|it| (it.to_owned(), Snapshots::default())));
@@ -181,10 +189,7 @@ mod tests {
                 Some(("stack", name)) => labels["com.docker.stack.namespace"] = name.into(),
                 Some(("depends", name)) => labels[DEPENDS_ON_LABEL] = name.into(),
                 Some(("setting", value)) => labels[SETTING_LABEL] = value.into(),
-                Some((_, name)) => {
-                    let settings = json!({"timeout": 1, "needs": [name]}).to_string();
-                    labels["hive.job.pre-deploy"] = settings.into();
-                }
+                Some((_, name)) => labels["needs"] = name.into(),
                 None => {
                     let driver = if word == word.to_lowercase() {
                         "drbd"
@@ -231,7 +236,12 @@ mod tests {
             let words = words.chain(it.unsaved().into_iter().map(|name| format!("-{name}")));
             format!("{}: {}", it.name, Vec::from_iter(words).join(" "))
         };
-        let all = checkpoints(&running.into(), &Vec::from_iter(updates))?;
+        let needs: Needs = |spec| {
+            Ok(Vec::from_iter(
+                spec["Labels"]["needs"].as_str().map(str::to_owned),
+            ))
+        };
+        let all = checkpoints(&running.into(), &Vec::from_iter(updates), needs)?;
         Ok(Vec::from_iter(all.into_iter().map(describe)).join("; "))
     }
 

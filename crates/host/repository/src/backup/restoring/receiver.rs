@@ -12,7 +12,7 @@ use hive_system::Program;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::declared;
-use crate::backup::restoring::place::{self, Place};
+use crate::backup::place::{self, Place};
 use crate::backup::shell::Shell;
 use crate::backup::shell::tools;
 use crate::backup::volume;
@@ -94,7 +94,7 @@ impl Receiver {
         command
     }
 
-    pub(super) fn start(host: &Host, volume: &str) -> Result<Self> {
+    pub(crate) fn start(host: &Host, volume: &str) -> Result<Self> {
         let (stage, place) = (declared::gather(host), Place::of_volume(volume));
         let peer = place.peer(&stage)?;
         let run = tools::container(host, peer, &container_name(volume))?
@@ -120,17 +120,17 @@ impl Receiver {
         Shell::new(exec).run(script, &[path], Stdio::null())
     }
 
-    pub(super) fn require_complete(&self, host: &Host) -> Result {
+    pub(crate) fn require_complete(&self, host: &Host) -> Result {
         let tested = self.run(host, r#"test -e "$1""#, COMPLETE);
         tested.context(format_args!("volume {} is not verified", self.volume))
     }
 
-    pub(super) fn release(&self, host: &Host) -> Result {
+    pub(crate) fn release(&self, host: &Host) -> Result {
         self.run(host, tools::RELEASE, &directory())?;
         self.remove(host)
     }
 
-    pub(super) fn remove(&self, host: &Host) -> Result {
+    pub(crate) fn remove(&self, host: &Host) -> Result {
         let remove = self.docker(host)?.args(["rm", "--force", &self.container]);
         Ok(remove.output().map(drop)?)
     }
@@ -144,8 +144,7 @@ pub(crate) fn is_available(host: &Host) -> bool {
 /// Ends any pass that still writes to the volume on `peer`.
 pub(crate) fn remove_leftover(host: &Host, peer: &Peer, volume: &str) {
     // If it remains, the volume driver refuses the next writer.
-    let remove = host.docker(peer).args(["rm", "--force"]);
-    drop(remove.arg(container_name(volume)).output());
+    tools::remove_container(host, peer, &container_name(volume));
 }
 
 /// Replaces this process with a pass. `docker exec` would copy all data through three more processes.
