@@ -373,7 +373,7 @@ pub const SUITES: &[Suite] = &[
         all("tests repository").only("updates::switch::").cluster(),
         all("tests repository").only("updates::failover::").cluster(),
     ]).needs(debian::FOR_REPOSITORY)
-        .covers(&["crates/host/repository/src/backup/checkpoint", "tests/tests/repository/updates/failover.rs"]),
+        .covers(&["crates/host/snapshots", "crates/host/volumes/src/switch.rs", "crates/host/repository/src/backup/snapshots", "tests/tests/repository/updates/failover.rs"]),
     suite("calendar", "one VM after a day, a week, 91 days and 400 days, with a package archive and a tag that move", &[all("tests calendar").only("year::")])
         .covers(&["crates/host/repository/src/alerts", "builder/src/lock", "builder/src/oci", "examples/weekly-update.sh", "tests/tests/calendar"]),
     suite("absence", "engines in namespaces: a node returns after two rotations of the gossip key, or lacks Docker's network agent", &[all("appliance membership").only("absence::")])

@@ -9,6 +9,7 @@ mod switch;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use hive_tests::cluster::Cluster;
@@ -111,8 +112,8 @@ fn create(cluster: &Cluster) {
 }
 
 /// Kills the host's side of a command when that prints `text`, and then the script `ready` succeeds there.
-fn kill_at(cluster: &Cluster, line: &str, text: &str, ready: &str) {
-    let mut command = cli(cluster, &hive_program(), line);
+fn kill_at(cluster: &Cluster, program: &Path, line: &str, text: &str, ready: &str) {
+    let mut command = cli(cluster, program, line);
     let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stderr.take().unwrap()).lines();
     let mut lines = lines.map_while(Result::ok).inspect(|it| println!("{it}"));
@@ -154,7 +155,7 @@ fn fail_and_roll_back(cluster: &Cluster) {
         ("will be resumed", has_undo),
         ("volume trac_db: switching", "true"),
     ] {
-        kill_at(cluster, command, text, ready);
+        kill_at(cluster, &hive_program(), command, text, ready);
     }
     expect(cluster, "apply --yes", 1, &["stopped for a restore"]);
     let status = said(&cli(cluster, &hive_program(), "status").output().unwrap());
@@ -165,7 +166,13 @@ fn fail_and_roll_back(cluster: &Cluster) {
         1,
         &["is unfinished"],
     );
-    kill_at(cluster, command, "starting the service", "true");
+    kill_at(
+        cluster,
+        &hive_program(),
+        command,
+        "starting the service",
+        "true",
+    );
     expect(cluster, command, 0, &[]);
     require_uploads(cluster, "saved later");
     assert_eq!(web_image(cluster), old);

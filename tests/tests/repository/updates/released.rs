@@ -1,4 +1,5 @@
-//! The snapshots that release 0.5.0 took on one host are restored after its upgrade. It also times rollbacks.
+//! The snapshots that release 0.5.0 took on one host, and its unfinished rollback, survive the upgrade. It also times
+//! rollbacks.
 
 use std::fs;
 use std::path::Path;
@@ -9,6 +10,7 @@ use hive_tests::hive_program;
 use hive_tests::image::{Image, Images};
 use hive_tests::released::released_cli;
 
+use super::kill_at;
 use crate::growth::{FIRST, cli, edit, expect, run_steps};
 
 const SERVICES: &str = r#"plugin: hive_services
@@ -92,7 +94,7 @@ fn create(cluster: &Cluster) {
     }
 }
 
-fn use_the_release(cluster: &Cluster) {
+fn restore_with_the_release(cluster: &Cluster) {
     let old = &released_cli();
     in_volume(cluster, "small", "head -c 39M /dev/urandom >file");
     timed(cluster, old, "backup run -l volume:small", "the backup");
@@ -103,31 +105,36 @@ fn use_the_release(cluster: &Cluster) {
         "backup restore --yes -l volume:small",
         "a restore of 39 MiB with 0.5.0",
     );
+}
+
+fn interrupt_a_rollback_of_the_release(cluster: &Cluster) {
+    let old = &released_cli();
     write_gigabytes(cluster, 1);
-    update(cluster, old);
-    timed(
+    fs::write(cluster.path(".hive/expected"), update(cluster, old)).unwrap();
+    let is_writing = "test -e /var/lib/hive/volumes/bulk/data/large";
+    kill_at(
         cluster,
         old,
         "rollback --data bulk --yes",
-        "a rollback of 1 GB with 0.5.0",
+        "restoring the definitions",
+        is_writing,
     );
-    fs::write(cluster.path(".hive/expected"), update(cluster, old)).unwrap();
 }
 
 fn upgrade(cluster: &Cluster) {
     for line in ["lock", "bake", "upgrade --yes"] {
         timed(cluster, &hive_program(), line, line);
     }
-    cluster.sh(FIRST, "within 300 runs bulk 1; within 300 runs small 1");
+    cluster.sh(FIRST, "within 300 runs small 1");
 }
 
 fn restore_its_snapshots(cluster: &Cluster) {
     let new = &hive_program();
-    timed(
+    expect(
         cluster,
-        new,
         "rollback --data bulk --yes",
-        "a rollback of 1 GB",
+        0,
+        &["will be resumed", "is back at"],
     );
     assert_eq!(
         describe(cluster),
@@ -172,6 +179,7 @@ fn roll_back(cluster: &Cluster, what: &str) {
 }
 
 fn roll_back_more(cluster: &Cluster) {
+    roll_back(cluster, "a rollback of 1 GB");
     in_volume(cluster, "bulk", "seq 200000 | xargs touch; sync");
     roll_back(cluster, "a rollback of 1 GB and 200,000 files");
     write_gigabytes(cluster, 7);
@@ -185,10 +193,11 @@ fn the_snapshots_of_the_last_release_are_restored_at_any_size() {
         &released_cli(),
         &[
             ("R1", &create),
-            ("R2", &use_the_release),
-            ("R3", &upgrade),
-            ("R4", &restore_its_snapshots),
-            ("R5", &roll_back_more),
+            ("R2", &restore_with_the_release),
+            ("R3", &interrupt_a_rollback_of_the_release),
+            ("R4", &upgrade),
+            ("R5", &restore_its_snapshots),
+            ("R6", &roll_back_more),
         ],
     );
 }

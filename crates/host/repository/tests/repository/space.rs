@@ -54,10 +54,12 @@ fn a_restore_that_cannot_fit_changes_nothing_and_an_undo_keeps_clones() {
 
     // The record is ahead of the file system, so the check passes and the write fails.
     mock_volumes::declare(&stage, "a", 800 << 20);
+    worker.sh("rm -r /var/volumes/a/dir");
+    let damaged = content(&stage, "a");
     assert_fails(restore(&stage, latest()), "hive build-volumes");
     assert_has(status(&stage), "it does not fit");
     stdout(restore(&stage, undo()));
-    assert_eq!(content(&stage, "a"), cloned);
+    assert_eq!(content(&stage, "a"), damaged);
 
     assert_fails(restore(&stage, latest()), "hive build-volumes");
     worker.sh("truncate -s 800M /dev/shm/images/a; losetup --set-capacity /dev/shm/a; xfs_growfs /var/lib/hive/volumes/a");
