@@ -232,8 +232,8 @@ impl Request {
             Self::RollBack(it) => Agents::connect(host)?.run(it.map(|it| *it)),
             Self::AbortRollback(name) => {
                 match Agents::connect(host)?.abort(|it| it.covers(&name))? {
-                    true => Ok(()),
-                    false => fail!("{name} has no unfinished rollback"),
+                    Some(_) => Ok(()),
+                    None => fail!("{name} has no unfinished rollback"),
                 }
             }
             Self::TestAlerts => alerts::test(host),

@@ -181,11 +181,17 @@ pub fn migrate(root: &Path) -> Result {
             format!("{volume}+undo"),
             Snapshot::new(root, &volume, UNDO)?,
         );
+        // A host that was down during a restore has kept the snapshot of the one before.
+        let is_superseded = replica::instance_tag(&group, &new.logical_volume)?.is_some()
+            && fs::metadata(&new.marker)
+                .and_then(|it| it.modified())
+                .is_ok_and(|time| time >= created);
         // A volume that was recreated since then is not its origin.
-        if lvm::snapshots_of(&group, &volume)
-            .text()?
-            .split_whitespace()
-            .any(|it| it == old)
+        if !is_superseded
+            && lvm::snapshots_of(&group, &volume)
+                .text()?
+                .split_whitespace()
+                .any(|it| it == old)
             && let Some(tag) = replica::instance_tag(&group, &volume)?
         {
             let (name, group) = (volume.clone(), group.clone());

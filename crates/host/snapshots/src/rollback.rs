@@ -48,6 +48,8 @@ pub trait Hosts {
 
     /// Shows a line of progress.
     fn log(&self, line: impl fmt::Display);
+    /// Fails unless all volumes can be switched to the checkpoint.
+    fn require_snapshots(&self, target: &Checkpoint) -> Result<(), Self::Error>;
     /// Returns once the services have no tasks, and the volumes no users.
     fn wait_for_stop(&self, scope: &Scope) -> Result<(), Self::Error>;
     /// Takes snapshots.
@@ -210,6 +212,8 @@ impl Journal {
         }
         hosts.wait_for_stop(&scope)?;
         if self.step == Step::Stopping {
+            // They could expire until the journal was stored.
+            hosts.require_snapshots(&target)?;
             self.record(engine, Step::Stopping)?;
             let before = &mut self.rollback.before;
             checkpoints::remove(engine, &[before.id()]).map_err(Error::from)?;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
+use hive_snapshots::checkpoints::Checkpoint;
+
 use super::apply::Restore;
 use super::receiver;
 use crate::backup::job::{self, Job};
@@ -18,20 +20,21 @@ use crate::host::Host;
 
 /// Ends unfinished restores with the data as it is. A volume is released even if the record was lost with this host.
 pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
+    let is_part = |target: &Checkpoint, name: &str| {
+        target.covers(name)
+            || job::volume_of(name).is_some_and(|it| target.volumes.contains_key(it))
+    };
     // Without quorum, a rollback cannot be ended, but a restore that has stopped no service can.
-    let has_ended_rollback = Agents::connect(host).map_or(Ok(false), |agents| {
-        agents.abort(|target| {
-            let has_volume =
-                |name| job::volume_of(name).is_some_and(|it| target.volumes.contains_key(it));
-            targets.is_empty()
-                || targets
-                    .iter()
-                    .any(|name| target.covers(name) || has_volume(name))
-        })
+    let ended = Agents::connect(host).map_or(Ok(None), |agents| {
+        agents
+            .abort(|target| targets.is_empty() || targets.iter().any(|name| is_part(target, name)))
     })?;
-    if has_ended_rollback && !targets.is_empty() {
+    let mut rest = targets.to_vec();
+    rest.retain(|name| ended.as_ref().is_none_or(|target| !is_part(target, name)));
+    if rest.is_empty() && !targets.is_empty() {
         return Ok(());
     }
+    let targets = &rest;
     let all = Targets::expand(host, targets)?.all;
     let mut steps = super::restore::to_resume(host, &all, sets::Scope::WholeSets)?;
     if targets.is_empty() {
@@ -49,7 +52,7 @@ pub(crate) fn abort(host: &Host, targets: &[String]) -> Result {
         }
     }
     if steps.is_empty() && volumes.is_empty() {
-        if has_ended_rollback {
+        if ended.is_some() && targets.is_empty() {
             return Ok(());
         }
         fail!("there is no unfinished restore of these targets; see `hive status`");

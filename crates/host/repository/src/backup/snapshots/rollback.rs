@@ -32,6 +32,13 @@ impl Hosts for Agents<'_> {
         log(line);
     }
 
+    fn require_snapshots(&self, target: &Checkpoint) -> Result {
+        for (name, snapshots) in &target.volumes {
+            super::source(self.host, &self.stage, name, &target.id(), &snapshots.hosts)?;
+        }
+        Ok(())
+    }
+
     fn wait_for_stop(&self, scope: &Scope) -> Result {
         self.swarm
             .wait_for_stop(self.host, &scope.services, &scope.volumes)
@@ -113,13 +120,13 @@ impl<'a> Agents<'a> {
     pub fn check(&self, rollback: Rollback) -> Result<Journal> {
         let journal = Journal::plan(&self.swarm.0, rollback)?;
         let target = &journal.rollback.target;
-        for (name, snapshots) in &target.volumes {
+        for name in target.volumes.keys() {
             if self.stage.is_restoring(name) {
                 fail!("a restore of volume {name} is running or unfinished; see `hive status`");
             }
             volume::current_replica(&self.stage, name)?;
-            super::source(self.host, &self.stage, name, &target.id(), &snapshots.hosts)?;
         }
+        self.require_snapshots(target)?;
         Ok(journal)
     }
 
@@ -147,16 +154,17 @@ impl<'a> Agents<'a> {
             .run(engine, self)
     }
 
-    /// Ends the pending rollback if it `is_selected`. Returns whether it did.
-    pub fn abort(&self, is_selected: impl Fn(&Checkpoint) -> bool) -> Result<bool> {
+    /// Ends the pending rollback if it `is_selected`. Returns its target.
+    pub fn abort(&self, is_selected: impl Fn(&Checkpoint) -> bool) -> Result<Option<Checkpoint>> {
         let _running = self.lock()?;
         let Some(journal) = self
             .pending()?
             .filter(|it| is_selected(&it.rollback.target))
         else {
-            return Ok(false);
+            return Ok(None);
         };
+        let target = journal.rollback.target.clone();
         journal.abort(&self.swarm.0, self)?;
-        Ok(true)
+        Ok(Some(target))
     }
 }
